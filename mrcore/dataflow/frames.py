@@ -103,10 +103,5 @@ def DataFrame(data: Any = None) -> Dataset[dict[str, Any]]:  # noqa: N802 - the 
     return Dataset(plan_of_frame(data) or stored("from_dicts", of_rows("DataFrame", data)))
 
 
-def as_dataset(data: object) -> Dataset[Any] | None:
-    """Returns the dataset of a frame or of Arrow data; None for anything else."""
-    return None if (plan := plan_of_frame(data)) is None else Dataset(plan)
-
-
 def _dataset_of(call: str, data: Any) -> Dataset[dict[str, Any]]:
     return data if isinstance(data, Dataset) else Dataset(stored(call, of_frame(call, data)))

@@ -18,7 +18,6 @@ if TYPE_CHECKING:
 _SWITCHES = {
     "fill": "fill=True", "lazy-quotes": "lazy_quotes=True", "drop-empty-rows": "drop_empty_rows=True",
     "no-detect": "detect=False", "no-header": "header=False", "skip-spaces": "skip_spaces=True",
-    "all-files": "all_files=True",
 }  # fmt: skip
 _RENAMED = {"type": "types", "null": "nulls", "skip-lines": "skip_lines"}
 _WITH_VALUE = "type|null|skip-lines|header|schema|encoding|delimiter|quote|escape|comment|decimal|thousands|duplicates"
@@ -74,3 +73,12 @@ def name_arguments(error: MrcoreError) -> None:
     """Applies :func:`as_arguments` to the message of an error."""
     if error.args and isinstance(text := error.args[0], str) and not isinstance(error, UserCodeError):
         error.args = (as_arguments(text) + _OR_SCHEMA * (" --type " in text), *error.args[1:])
+
+
+def note_arguments(error: MrcoreError) -> None:
+    """Adds a note to an error with the arguments for those of its flags that it does not translate itself."""
+    text = str(error)
+    found = {flag[0]: _argument(flag) for flag in re.finditer(_FLAG, text)}
+    found |= {"--skip-bad": "executor=mr.Local(skip_bad=N)"} if "--skip-bad" in text and "skip_bad" not in text else {}
+    if missing := [f"{flag} is {argument}" for flag, argument in found.items() if argument not in text]:
+        error.add_note(f"In Python, {'; '.join(missing)}.")

@@ -90,6 +90,9 @@ def test_messages_name_arguments_and_no_flags(folder, capsys):
     (folder / "b.jsonl").write_text('{"a": 1}\n')
     with pytest.raises(mr.UsageError, match=r"add format=$"):
         mr.read_files(".")
+    (folder / "c.csv").write_text("a\n1\nx\n")
+    with pytest.raises(mr.BadRecordError, match=r"In Python, --null=x is nulls=\['x'\]; .*skip_bad=N"):
+        mr.read_csv("c.csv", schema="a int").collect(INLINE)
     (folder / "c.csv").write_text("a,b\n1, x\n2, y\n")
     assert mr.read_csv("c.csv").collect(INLINE)[0]["b"] == " x"
     assert "part of the values: '1, x': skip_spaces=True drops them" in capsys.readouterr().err

@@ -100,6 +100,26 @@ def test_rows_keep_objects_and_keys_outside_the_schema(tmp_path):
         mr.read_jsonl(tmp_path / "a.jsonl").with_row_index("late").collect(INLINE)
 
 
+@pytest.mark.parametrize("step", ["with_row_index", "limit"])
+def test_json_lines_are_native_and_keep_keys_outside_the_schema(tmp_path, step):
+    rows = [{"a": at % 7, "text": "x" * 400} for at in range(4000)]
+    rows[3500] |= {"z": None, "late": [2**70, "é"]}
+    (tmp_path / "a.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
+    read = mr.read_jsonl(tmp_path / "a.jsonl")
+    found, expected = (read.limit(3999), rows[:-1]) if step == "limit" else (read.with_row_index(), numbered(rows))
+    assert "Python objects" not in found.write_jsonl("out", run=False).explain()
+    keys = read.group_by("a").agg().where(mr.col("a") == 0)
+    for made, wanted in (
+        (found, expected), (found.sort_by("a"), sorted(expected, key=lambda row: row["a"])),
+        (found.join(keys, on="a"), expected[::7]), (found.where(mr.col("a") == 0).map(dict), expected[::7]),
+    ):  # fmt: skip
+        made.write_jsonl(tmp_path / "out.jsonl", overwrite=True, executor=INLINE)
+        assert list(map(json.loads, (tmp_path / "out.jsonl").read_text().splitlines())) == wanted
+        assert made.collect(INLINE) == wanted
+    found.join(keys, on="a").write_jsonl(tmp_path / "parts", executor=INLINE)
+    assert sum('"late"' in part.read_text() for part in (tmp_path / "parts").glob("part*")) == 1
+
+
 def test_selected_keys_of_json_are_numbered_natively(folder):
     rows = mr.read_jsonl(folder / "rows.jsonl")
     found = rows.with_row_index().group_by("text").agg(first=mr.min("index"), id=mr.min("id"), key=mr.max("key"))

@@ -114,8 +114,8 @@ def test_options_win(read, text, options, rows):
     ("k,v\na,1\n,\n,\n", 3, "rows with only delimiters .*: 2, .*--drop-empty-rows"),
     ("k,v\na,1\nb,2\nTotal,3\n", 3, "looks like a total, and counts as a row: 'Total,3'"),
     ("a,b\n1,2\n# by Ann, in May\n3,4\n", 3, "may be a comment.*'# by Ann, in May'"),
-    ("Sales, March\nshop,n\na,1\nb,2\n", 3, "line 2 looks like a header.*--skip-lines 1"),
-    ("a;b\nx;1.500\ny;900\n", 2, "1.500 is read as a fraction.*--thousands"),
+    ("Sales, March\nshop,n\na,1\nb,2\n", 3, "line 2 looks like a header.*skip_lines=1"),
+    ("a;b\nx;1.500\ny;900\n", 2, "1.500 is read as a fraction.*thousands="),
     ("land,2025,2026\na,1,2\n", 1, "^$"),
 ])  # fmt: skip
 def test_what_may_be_meant_is_told_and_not_changed(read, capsys, text, count, told):
@@ -131,7 +131,7 @@ def test_a_file_of_tsv_without_quotes_leaves_the_quoting_of_others_alone(tmp_pat
 
 def test_a_value_over_several_lines_in_the_only_column_of_tsv_is_told(read, capsys):
     assert read('t\n"So it\ngoes."\n', "a.tsv").size(INLINE) == 1
-    assert "--quote ''" in capsys.readouterr().err
+    assert "quote=''" in capsys.readouterr().err
     assert read('t\n"So it\ngoes."\n', "a.tsv", quote="").size(INLINE) == 2
 
 

@@ -231,7 +231,7 @@ def test_values_of_other_writers_lose_nothing(texts, wanted):
 def test_the_note_about_text_names_the_type_that_gives_numbers(capsys):
     put({"out/k=3.10/a.csv": "v\n1\n", "out/k=3.9/a.csv": "v\n2\n"})
     mr.read_csv("out")
-    assert "'3.10' would lose digits" in (said := capsys.readouterr().err) and "--type k=float" in said
+    assert "'3.10' would lose digits" in (said := capsys.readouterr().err) and "types={'k': 'float'}" in said
     assert [row["k"] for row in mr.read_csv("out", types={"k": float}).collect(HERE)] == [3.1, 3.9]
 
 

@@ -1,6 +1,7 @@
-"""Finds the distinct rows of JSON lines, which may differ only in keys that no column has.
+"""Carries the keys of JSON lines that no column has through steps on columns, such as that to distinct rows.
 
-Groups know nothing but columns. So these keys stand in one more column, as a text, while the rows are grouped.
+Groups know nothing but columns. So these keys stand in one more column, as a text, while the rows are grouped. They
+pass through the column files of a limit or a row index in the same way.
 """
 
 from __future__ import annotations
@@ -9,7 +10,8 @@ import json
 from typing import Any
 
 from mrcore.engine.expr.expressions import Call, Col
-from mrcore.formats.row_form import Column
+from mrcore.errors import UsageError
+from mrcore.formats.row_form import CARRIED_KEYS, Column
 from mrcore.plan.functions.row_makers import RowMaker
 from mrcore.plan.nodes import Apply, GroupBy, Node, Select, Union, Where
 
@@ -63,3 +65,28 @@ class KeysOfText(RowMaker):
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
         text = row.pop(self.name)
         return row if text is None else row | json.loads(text)
+
+
+class CarriedKeys(KeysAsText):
+    """Like :class:`KeysAsText`, for rows that must come back as they were: with their nulls, and in their order."""
+
+    def __init__(self, columns: tuple[Column, ...]) -> None:
+        super().__init__((*columns, CARRIED_KEYS))
+
+    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
+        made = {name: row[name] for name in self.names}
+        others = {key: value for key, value in row.items() if key not in made}
+        return {**made, self.name: json.dumps(others) if others else None}
+
+
+class RestoredKeys(KeysOfText):
+    """Undoes :class:`CarriedKeys`. Native code takes the batches in which no row has such keys."""
+
+    def __init__(self, columns: tuple[Column, ...]) -> None:
+        super().__init__(columns, CARRIED_KEYS.name)
+
+    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
+        others = json.loads(row.pop(self.name) or "{}")
+        if clash := next((key for key in others if key in row), None):
+            raise UsageError(f"with_row_index(): row {row[clash]} has the key {clash!r}: pass another name")
+        return row | others

@@ -9,7 +9,7 @@ from __future__ import annotations
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Lookup, Select, columns_after
 from mrcore.engine.udf.program import RowPairing
-from mrcore.formats.row_form import Column, JsonLines
+from mrcore.formats.row_form import CARRIED_KEYS, Column, JsonLines
 from mrcore.kernels.lookup import FILTER
 from mrcore.plan.joins import LEFT, RIGHT, SOURCES, SPARED
 from mrcore.plan.physical.native_rows import batches_of, columns_read, doing_of, merging_of
@@ -124,7 +124,7 @@ def join_input(stage: Stage, source: Source) -> JoinInput | None:
     columns, is_native = tuple([Column(one.name, one.type, unseen=one.unseen) for one in made]), can_be_left(made)
     if isinstance(read.form, JsonLines) and not read.form.is_closed and columns_read(source)[1]:
         is_native = False  # a row may have keys that no column has
-    return JoinInput(doing.steps, columns, is_native)
+    return JoinInput(doing.steps, columns, is_native and CARRIED_KEYS not in read.columns)
 
 
 def _steps_after(graph: StageGraph, index: int) -> tuple[RowStep, ...] | None:

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections import Counter
 
+import msgspec
+
 from mrcore.plan.nodes import (
     Apply,
     Best,
@@ -28,6 +30,7 @@ from mrcore.plan.nodes import (
     Size,
     Sort,
     SortLines,
+    Table,
     Tokens,
     Union,
     Where,
@@ -81,24 +84,39 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
 def _materialize_shared(plan: Node) -> Node:
     """Returns the plan in which rows with several readers are left in column files, and not as Python objects.
 
-    So are those that go from a join or a sort into a union, and the first rows: both get a stage of their own.
+    So are those that go from a join or a sort into a union, first rows and numbered ones: all get a stage of their own.
     """
     nodes = walk(plan)
     readers = Counter(below.digest for node in nodes for below in node.inputs)
     shared = {node.digest for node in nodes if readers[node.digest] > 1 and isinstance(node, _MAKES_ROWS)}
     branches = [one for node in nodes if isinstance(node, Union) and columns_of(node) for one in node.branches]
     shared |= {one.digest for one in branches if isinstance(before_steps(one), Join | Order | Best)}
-    limits = {node.digest for node in nodes if isinstance(node, Limit)}
+    limits = {node.digest for node in nodes if isinstance(node, Limit | RowIndex)}
     if not (shared or limits) or any(isinstance(node, Clocked) for node in nodes):  # event time needs the rows' files
         return plan
     made: dict[bytes, Node] = {}
     for node in nodes:
         new = node.reading(tuple([made[one.digest] for one in node.inputs]))
         is_left = (node.digest in shared or node.digest in limits) and has_all_columns(node) and not _is_filtered(node)
-        if is_left and (columns := columns_of(node)) and can_be_left(columns):
+        if isinstance(new, Limit | RowIndex) and not has_all_columns(node):
+            new = _with_other_keys(new, node.inputs[0])
+        elif is_left and not isinstance(new, RowIndex) and (columns := columns_of(node)) and can_be_left(columns):
             new = Limit(new.input, new.limit, columns) if isinstance(new, Limit) else Materialized(new, columns)
         made[node.digest] = new
     return made[plan.digest]
+
+
+def _with_other_keys(node: Limit | RowIndex, rows: Node) -> Node:
+    """Returns a step on rows of JSON lines that carries their keys outside the schema in one more column."""
+    columns = columns_of(rows)
+    is_scanned = isinstance(before_steps(rows), Table) if isinstance(node, Limit) else not _is_filtered(rows)
+    if not (columns and is_scanned and can_be_left(columns)):
+        return node
+    from mrcore.plan.functions.other_keys import CarriedKeys, RestoredKeys
+
+    carried = CarriedKeys(columns)
+    made = msgspec.structs.replace(node, input=Apply(node.input, "map", carried), columns=carried.columns)
+    return Apply(made, "map", RestoredKeys((columns_of(made) or ())[:-1]))
 
 
 @cached_in_nodes()
