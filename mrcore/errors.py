@@ -123,14 +123,8 @@ class AuthenticationError(MrcoreError):
 
 
 def short_tracebacks(public: F) -> F:
-    """Decorates a function, or all public methods of a class: errors reach the user without the frames of mrcore."""
+    """Decorates a function whose errors reach the user without the frames of mrcore."""
     import functools
-
-    if isinstance(public, type):
-        for name, method in list(vars(public).items()):
-            if not name.startswith("_") and isinstance(method, type(short_tracebacks)):
-                setattr(public, name, short_tracebacks(method))
-        return public
 
     @functools.wraps(public)
     def call(*arguments: Any, **keywords: Any) -> Any:
@@ -146,7 +140,7 @@ def short_tracebacks(public: F) -> F:
 def shorten_traceback(error: BaseException) -> None:
     """Keeps only the user's frames in an error and its causes, if the function that has caught it is the outermost."""
     caller = sys._getframe(1).f_back
-    if wants_all_frames() or (caller is not None and _package_of(caller) == "mrcore"):
+    if os.environ.get("MRCORE_TRACEBACK") == "full" or (caller is not None and _package_of(caller) == "mrcore"):
         return
     if getattr(error, "exit_code", 1) != 1 and hasattr(error, "__notes__"):  # no defect: a worker's frames say nothing
         error.__notes__ = [note for note in error.__notes__ if note and not note.startswith("Traceback (")]
@@ -158,24 +152,19 @@ def shorten_traceback(error: BaseException) -> None:
             entries.append(entry)
             entry = entry.tb_next
         for one in reversed(entries):
-            if is_users(one.tb_frame):
+            if _is_users(one.tb_frame):
                 kept = type(one)(kept, one.tb_frame, one.tb_lasti, one.tb_lineno)
         field.__set__(link, kept)
         link = link.__cause__
 
 
-def is_users(frame: FrameType) -> bool:
+def _is_users(frame: FrameType) -> bool:
     """Whether a frame belongs neither to mrcore nor to the standard library."""
     return _package_of(frame) != "mrcore" and _package_of(frame) not in sys.stdlib_module_names
 
 
 def _package_of(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__")).partition(".")[0]
-
-
-def wants_all_frames() -> bool:
-    """Whether ``MRCORE_TRACEBACK=full`` asks for the frames of mrcore, too."""
-    return os.environ.get("MRCORE_TRACEBACK") == "full"
 
 
 def shown(path: bytes | str) -> str:

@@ -839,6 +839,29 @@ class Dataset(Generic[T_co]):
 
         return self.select(col("*").null_count())
 
+    def explode(
+        self, columns: str | Sequence[str], *more_columns: str, empty_as_null: bool = False, keep_nulls: bool = True
+    ) -> Dataset[dict[str, Any]]:
+        """Makes a row of each element of the lists in a column. The other columns are repeated.
+
+        >>> mr.read_csv("sales.csv").select(part=mr.col("country").str.split(" ")).explode("part").take(3)
+
+        The fields of elements that are objects have names such as ``items.price``. Several columns explode side by
+        side, so their lists must have equal lengths in each row.
+
+        Args:
+            empty_as_null: an empty list gives a row with a null, and not none.
+            keep_nulls: a null gives a row with a null, and not none.
+
+        Raises:
+            UsageError: a column does not exist, or has no lists.
+        """
+        from mrcore.dataflow.selection import plain_names
+        from mrcore.plan.lists import explode
+
+        names = plain_names("explode", [columns, *more_columns])
+        return self._rows()._transform(explode, names, bool(empty_as_null), bool(keep_nulls))
+
     def with_row_index(self, name: str = "index", offset: int = 0) -> Dataset[dict[str, Any]]:
         """Adds a first column that numbers the rows in the order of :meth:`collect`, beginning with ``offset``.
 
@@ -894,7 +917,7 @@ class Dataset(Generic[T_co]):
             UsageError: a column does not exist, the key types differ, or two output columns have the same name.
         """
         from mrcore.dataflow.grouped import check_keys_of
-        from mrcore.dataflow.selection import join_keys
+        from mrcore.dataflow.selection import plain_names
         from mrcore.plan import joins
         from mrcore.plan.text_numbers import NO_COLUMNS, fit_columns, tell_of_keys
 
@@ -903,7 +926,7 @@ class Dataset(Generic[T_co]):
         if coalesce is False and how != "full":
             raise UsageError("join(coalesce=False) needs how='full': otherwise copy the key with with_columns() first")
         both = self._rows(), _dataset_of("join", other)._rows()
-        keys = [join_keys(on) or join_keys(own) for own in (left_on, right_on)]
+        keys = [plain_names("join", [on]) or plain_names("join", [own]) for own in (left_on, right_on)]
         if bool(keys[0]) == (how == "cross") or len(keys[0]) != len(keys[1]):
             raise UsageError(
                 "join() needs a key: pass on='column', or left_on and right_on of equal length; how='cross' takes none"

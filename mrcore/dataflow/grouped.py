@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 from typing import Any, Generic, NoReturn, Self, TypeVar
 
 from mrcore.dataflow.arguments import explains_methods, missing_name, whole_number
@@ -101,6 +100,8 @@ class Grouped(Generic[DatasetT]):
         return self._grouped(results) if is_plain else self._of_expressions(results)
 
     def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        import copy
+
         from mrcore.dataflow.aggregation import aggregate, before_keys
 
         def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
@@ -212,21 +213,6 @@ class OrderedGroups(Grouped[Any]):
     def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> NoReturn:
         """Raises an error."""
         raise UsageError("top() and head() sort the groups by key: remove maintain_order=True")
-
-
-def keyed(rows: Dataset[Any], columns: Sequence[Any], computed: dict[str, Any]) -> tuple[Node, tuple[str, ...]]:
-    """Returns rows with a column for each argument of ``group_by()``, and the names of these."""
-    keys = tuple(columns)
-    if computed or not all(isinstance(one, str) for one in keys) or len(set(keys)) < len(keys):
-        from mrcore.dataflow.expressions import Expr
-        from mrcore.dataflow.selection import named_columns
-
-        found = named_columns("group_by", rows.plan, columns, computed)
-        new = {name: one for name, one in found.items() if name in computed or one != Col(name)}
-        keys, made = tuple(found), {name: one if callable(one) else Expr(one) for name, one in new.items()}
-        rows = rows.with_columns(**made) if made else rows
-    check_keys_of(rows.plan, keys)
-    return rows.plan, keys
 
 
 def are_plain(results: dict[str, Any]) -> bool:

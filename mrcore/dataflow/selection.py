@@ -124,12 +124,12 @@ def is_bool(rows: Node, values: Expression) -> bool:
         return False
 
 
-def join_keys(given: Any) -> tuple[str, ...]:
-    """Returns the names in ``on``, ``left_on`` or ``right_on`` of a join."""
-    keys = [one.unresolved if isinstance(one, Expr) else one for one in flattened([] if given is None else [given])]
+def plain_names(method: str, arguments: Sequence[Any]) -> tuple[str, ...]:
+    """Returns the names among arguments that are names, ``col(name)``, lists of these, or None."""
+    keys = [one.unresolved if isinstance(one, Expr) else one for one in flattened(arguments) if one is not None]
     for key in [key for key in keys if type(key) is not Col and not isinstance(key, str)]:
         shown = Expr(key) if isinstance(key, Call | Col | Lit) else key
-        raise UsageError(f"join() needs column names, got {shown!r}: compute a key with with_columns() first")
+        raise UsageError(f"{method}() needs column names, got {shown!r}: compute a column with with_columns() first")
     return tuple([key if isinstance(key, str) else key.name for key in keys])
 
 

@@ -26,7 +26,10 @@ _SAME = (  # nodes that leave elements as they are
 )  # fmt: skip
 _KEEPS_TYPE = nodes.Distinct | nodes.SortLines
 _TIMED = nodes.Clocked | nodes.InWindows | nodes.InSessions
-_OF_ROWS = nodes.RowIndex | nodes.Select | nodes.GroupBy | nodes.Join | nodes.Union | _TIMED | nodes.LateForSessions
+_OF_ROWS = (  # rows from rows
+    nodes.RowIndex | nodes.Select | nodes.Explode | nodes.GroupBy | nodes.Join | nodes.Union | _TIMED
+    | nodes.LateForSessions
+)  # fmt: skip
 NATIVE_ENCODINGS = ("utf-8", "ascii")  # sorting and writing the bytes of such text gives the same as decoding it
 
 
@@ -111,6 +114,9 @@ def schema_of(node: Node) -> Schema | None:
         return Schema(columns_after(fields, node.steps)) if node.steps else Schema(node.columns, node.inner)
     if isinstance(node, nodes.Union | nodes.Join):
         return _schema_of_several(node)
+    if isinstance(node, nodes.Explode) and (lists := schema_of(node.input)) is not None:
+        exploded = lists.with_columns(node.step.columns)
+        return Schema(exploded.columns, (*exploded.inner, *node.inner))
     if isinstance(node, nodes.RowIndex):
         below = schema_of(node.input)
         return None if below is None else Schema((Column(node.name, "int"), *below.columns), below.inner)
@@ -239,8 +245,9 @@ def groups_left_rows(node: nodes.GroupBy) -> bool:
 
 def before_steps(node: Node) -> Node | None:
     """Returns what a chain of steps on rows begins with, if native code takes all of them; else None."""
-    while isinstance(node, nodes.Select | nodes.Where):
-        computed = [node.condition] if isinstance(node, nodes.Where) else [one for _, one in node.columns]
+    while isinstance(node, nodes.Select | nodes.Where | nodes.Explode):
+        computed = [node.condition] if isinstance(node, nodes.Where) else []
+        computed += [one for _, one in node.columns] if isinstance(node, nodes.Select) else []
         if not all(map(expressions.is_native, computed)):
             return None
         node = node.input
