@@ -12,7 +12,7 @@ from mrcore.formats.row_form import Column, JsonLines
 from mrcore.plan.functions.function_columns import FunctionColumns
 from mrcore.plan.functions.other_keys import KeysOfText
 from mrcore.plan.functions.row_makers import RowMaker
-from mrcore.plan.nodes import Apply, Join, Node, RowIndex, Select, Table, Union, cached_in_nodes
+from mrcore.plan.nodes import Apply, Explode, Join, Node, RowIndex, Select, Table, Union, cached_in_nodes
 from mrcore.plan.properties import maker_of
 
 TYPE_CHECKING = False
@@ -57,6 +57,8 @@ def may_have_more(rows: Node) -> bool:
     maker = maker_of(rows)
     if isinstance(maker, Table):
         return isinstance(maker.form, JsonLines) and not maker.form.is_closed and not maker.steps
+    if isinstance(maker, Explode):
+        return may_have_more(maker.input)
     if isinstance(maker, Select):
         return maker.keeps and may_have_more(maker.input)
     if isinstance(maker, Apply):

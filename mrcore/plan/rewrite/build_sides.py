@@ -13,6 +13,7 @@ import msgspec
 from mrcore.engine.expr.expressions import IS_IN, Call, Col, Lit, entries_of, fold
 from mrcore.plan.joins import SPARED
 from mrcore.plan.nodes import (
+    Explode,
     GroupBy,
     Join,
     Limit,
@@ -75,7 +76,7 @@ def _estimate(node: Node) -> _Estimate:
         return _Estimate(size * part, fraction * part)
     if isinstance(node, Limit):
         return _Estimate(node.limit * ROW_BYTES, 0)
-    if isinstance(node, Select | GroupBy | Order | RowIndex):
+    if isinstance(node, Select | Explode | GroupBy | Order | RowIndex):
         return _estimate(node.input)
     return _Estimate(0, 1)
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from mrcore.engine.expr.expressions import Col, columns_in
+from mrcore.engine.expr.expressions import Call, Col, columns_in, fold
 from mrcore.engine.row_spec import BOUNDS, HIDDEN
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import (
@@ -40,6 +40,7 @@ from mrcore.plan.nodes import (
     Best,
     Clocked,
     EventTime,
+    Explode,
     GroupBy,
     InSessions,
     InWindows,
@@ -60,7 +61,7 @@ from mrcore.plan.nodes import (
     Write,
     walk,
 )
-from mrcore.plan.properties import columns_of, has_all_columns, maker_of
+from mrcore.plan.properties import columns_of, has_all_columns, maker_of, schema_of
 from mrcore.plan.unions import union_of
 from mrcore.tuples import NamedTuple
 
@@ -77,11 +78,13 @@ class _Origin(NamedTuple):
     Attributes:
         table: that has the column, if it is one of JSON.
         is_list: they are lists of the column's values.
+        depth: they are elements of its lists, or of lists in these, so many levels down.
     """
 
     column: Column
     table: Table | None = None
     is_list: bool = False
+    depth: int = 0
 
 
 _Origins = dict[str, tuple[_Origin, ...]]
@@ -146,6 +149,8 @@ def _named(nodes: list[Node], at_end: Iterable[Column]) -> dict[str, bool]:
                     read += columns_in(one)
         elif isinstance(node, Where):
             read += columns_in(node.condition)
+        elif isinstance(node, Explode):
+            read += node.step.names
         elif isinstance(node, Order):
             read += [name for name, _ in node.by]
         elif isinstance(node, Best):
@@ -198,6 +203,9 @@ def _passed_on(node: Node, origins: _Origins) -> _Origins:
                 plain = [_Origin(column) for column in columns_of(node.input) or () if column.name == one.column]
                 made[one.name] = tuple([origin._replace(is_list=True) for origin in origins.get(one.column) or plain])
         return made
+    if isinstance(node, Explode):
+        kept = {name: one for name, one in origins.items() if name.partition(".")[0] not in node.step.names}
+        return kept | {one.name: _of_elements(origins.get(one.name, ()), one.type) for one in node.step.columns}
     if isinstance(node, InWindows | InSessions):
         return {name: one for name, one in origins.items() if name not in BOUNDS}
     code = node.code if isinstance(node, Apply) else None
@@ -239,10 +247,32 @@ def _renamed(known: dict[str, Any], made: Iterable[tuple[str, object]], *, keeps
 
 def _selected(node: Select, rows: _Rows) -> _Rows:
     origins, stored = [_renamed(known, node.columns, keeps=node.keeps) for known in (rows.origins, rows.stored)]
+    for name, one in node.columns:
+        if isinstance(one, Call) and (column := (schema_of(node) or {}).get(name)) and column.type == "json":
+            origins[name] = (_Origin(column),) if column.arrow else _of_lists(one, rows.origins)
     if not stored:
         return _Rows(node, origins, {})
     hidden = {} if node.keeps else {one.name: Col(one.name) for one in stored.values() if one.name}
     return _Rows(replace(node, input=rows.node, columns=(*node.columns, *hidden.items())), origins, stored)
+
+
+def _of_lists(call: Call, origins: _Origins) -> tuple[_Origin, ...]:
+    """Returns the origins of the lists or objects that an expression takes out of lists."""
+    from mrcore.engine.expr.list_operations import GIVE_ELEMENT, KEEP_ELEMENTS
+
+    def of_call(call: Call, given: list[tuple[_Origin, ...]]) -> tuple[_Origin, ...]:
+        if call.operation in GIVE_ELEMENT:
+            return _of_elements(given[0], "json")
+        return given[0] if call.operation in KEEP_ELEMENTS else ()
+
+    return fold(call, lambda leaf: origins.get(leaf.name, ()) if isinstance(leaf, Col) else (), of_call)
+
+
+def _of_elements(lists: tuple[_Origin, ...], kind: str) -> tuple[_Origin, ...]:
+    """Returns the origins of the elements of lists. JSON says nothing more of those that have a plain type."""
+    if kind != "json" and any(one.table is not None for one in lists):
+        return ()
+    return tuple([one._replace(is_list=False) if one.is_list else one._replace(depth=one.depth + 1) for one in lists])
 
 
 def _joined(node: Join, left: _Rows, right: _Rows) -> _Rows:
@@ -272,7 +302,7 @@ def _united(node: Union, branches: list[_Rows]) -> _Rows:
         found = [rows.origins.get(name, ()) for rows in branches]
         if all(found):
             every = [one for some in found for one in some]
-            different = {(one.column, one.table and one.table.digest, one.is_list): one for one in every}
+            different = {(one.column, one.table and one.table.digest, one.is_list, one.depth): one for one in every}
             origins[name] = tuple(different.values())
     stored = [{name: (one.name, one.arrow) for name, one in rows.stored.items()} for rows in branches]
     if stored and stored[0] and all(one == stored[0] for one in stored):
@@ -285,7 +315,7 @@ def _united(node: Union, branches: list[_Rows]) -> _Rows:
 def _shapes_of(origins: Iterable[_Origin]) -> dict[bytes, dict[str, Any]]:
     """Returns the types of keys of JSON, by the digests of their tables. Streams have none: any row may still come."""
     keys: dict[bytes, tuple[Table, dict[str, None]]] = {}
-    for column, table, _ in origins:
+    for column, table, *_ in origins:
         if table is not None and column.guessed and table.is_bounded and not table.cut:
             keys.setdefault(table.digest, (table, {}))[1][column.path[0]] = None
     if not keys:
@@ -316,7 +346,8 @@ def _type_of(origin: _Origin, shapes: dict[bytes, dict[str, Any]]) -> Any:
             if found is None or not arrow.types.is_struct(found) or key not in found.names:
                 return None
             found = found.field(key).type
-        return found
-    if column.type == "json" and not has_own_type(column):
-        return None
-    return arrow.list_(changed(output_type(column))) if origin.is_list else output_type(column)
+    else:
+        found = None if column.type == "json" and not has_own_type(column) else output_type(column)
+    for _ in range(origin.depth):
+        found = found.field(0).type if hasattr(found, "value_field") else None
+    return arrow.list_(changed(found)) if origin.is_list and origin.table is None and found is not None else found

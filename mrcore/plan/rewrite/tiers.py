@@ -14,6 +14,7 @@ from mrcore.plan.nodes import (
     Best,
     Clocked,
     Distinct,
+    Explode,
     Group,
     GroupBy,
     InSessions,
@@ -41,7 +42,7 @@ from mrcore.plan.nodes import (
 from mrcore.plan.properties import before_steps, can_be_left, columns_of, has_all_columns, is_native
 
 _OF_BOTH_TIERS = Tokens | Group | GroupBy | Distinct | Sort | SortLines | Size
-_MAKES_ROWS = Where | Select | Join | Order | Best | Union
+_MAKES_ROWS = Where | Select | Explode | Join | Order | Best | Union
 
 
 def choose_tiers(plan: Node, *, native: bool = True) -> Node:
@@ -68,7 +69,7 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
             from mrcore.plan.row_index import through_pickles
 
             return through_pickles(node)
-        if isinstance(node, Where | Select):  # those that native code takes are in the table by now
+        if isinstance(node, Where | Select | Explode):  # those that native code takes are in the table by now
             from mrcore.plan.rewrite.python_tier import row_step
 
             return row_step(node)

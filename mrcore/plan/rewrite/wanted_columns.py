@@ -7,6 +7,7 @@ from mrcore.engine.row_spec import BOUNDS, TIMES, columns_used
 from mrcore.formats.row_form import Columnar, Csv
 from mrcore.plan.nodes import (
     Best,
+    Explode,
     GroupBy,
     InSessions,
     Join,
@@ -75,6 +76,9 @@ def _wanted_below(node: Node, wanted: Wanted) -> list[Wanted]:
             return [read]
         computed = dict(node.columns)
         return [None if wanted is None else read | {name: None for name in wanted if name not in computed}]
+    if isinstance(node, Explode):
+        fields = {column.name for column in node.inner}
+        return [None if wanted is None else _named([*node.step.names, *[one for one in wanted if one not in fields]])]
     if isinstance(node, Join):
         return _wanted_of_sides(node, wanted)
     if isinstance(node, Union | Limit) and wanted is not None and (columns := columns_of(node)):
