@@ -114,10 +114,15 @@ class NumberMethods:
 
         Args:
             kind: such a type, ``datetime.date``, ``datetime.datetime``, a type of Polars such as ``pl.Int64``, or a
-                name such as ``"int64"``. Ints and floats of any width become those of 64 bits.
+                name such as ``"int64"``. Ints and floats of any width become those of 64 bits. ``list[int]`` and the
+                like convert the elements of lists, and always fail on one that cannot be converted.
             strict: fail on a value that cannot be converted, such as a string that is not a number, or bytes that are
                 not UTF-8. By default, and unlike in Polars, it becomes null, and a note says so.
         """
+        if getattr(kind, "__name__", type(kind).__name__).lower() == "list":
+            from mrcore.dataflow.namespaces.lists import cast_elements
+
+            return cast_elements(self, kind)
         made = call(cast_operation(kind), self)
         return call("math.required", made, self) if strict else made
 

@@ -20,6 +20,7 @@ from mrcore.formats.row_form import NUMBERS
 from mrcore.kernels.csv import is_missing
 from mrcore.kernels.value import DECIMALS
 from mrcore.notes import note
+from mrcore.plan.lists import fit_lists
 from mrcore.plan.nodes import Select, Table, walk
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.rewrite.json_columns import plain_operands
@@ -145,7 +146,7 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
     Raises:
         UsageError: as of :func:`mrcore.engine.expr.expression_types.type_of`, if it has such a column.
     """
-    schema, expression = schema_of(rows), fit_times(rows, expression)
+    schema, expression = schema_of(rows), fit_times(rows, fit_lists(rows, expression))
     used = [schema[name] for name in columns_in(expression) if name in schema] if schema is not None else []
     if schema is None or not any(_may_be_numbers(one) or one.is_empty or why_text(one) for one in used):
         return expression
