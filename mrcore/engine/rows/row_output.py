@@ -14,7 +14,7 @@ from mrcore.engine.rows.row_pipeline import RowPipeline, pipeline_of
 from mrcore.engine.udf.program import RowWriting
 from mrcore.errors import MrcoreError
 from mrcore.formats.folders import folder_of
-from mrcore.formats.row_form import Column, JsonLines
+from mrcore.formats.row_form import CARRIED_KEYS, Column, JsonLines
 from mrcore.kernels.columns import LineWriter
 from mrcore.kernels.lookup import FILTER
 from mrcore.kernels.rows import NotRows
@@ -63,6 +63,7 @@ class RowTaker:
         self._has_tables = any(isinstance(step, Lookup) and step.how != FILTER for step in steps)
         self._is_tried = self._pipeline.explodes and bool(source.skips) and not self._has_tables
         self._take, self._ctx, self._results = take, ctx, [column.name for column in columns_after(read, steps)]
+        self._carried = read.index(CARRIED_KEYS) if CARRIED_KEYS in read else None
         self.rows = 0
 
     def push_down(self, reader: Reader) -> None:
@@ -74,6 +75,8 @@ class RowTaker:
         """Takes a batch. Returns False if the functions must do that; then nothing has come of it."""
         leaves_keys = self._ctx is not None and self._ctx.other_key
         if self._may_have_more and not leaves_keys and columns.text(columns.count - 1):
+            return False
+        if self._carried is not None and columns.text(self._carried):
             return False
         if self._is_tried and self._pipeline.fails_on(columns):  # functions leave out the rows that fail
             return False

@@ -19,7 +19,7 @@ from mrcore.formats.arrow_types import LIST_OF
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, JsonLines
 from mrcore.plan.functions.exploded import Exploded
 from mrcore.plan.functions.known_columns import KnownColumns
-from mrcore.plan.functions.other_keys import KeysAsText
+from mrcore.plan.functions.other_keys import KeysAsText, RestoredKeys
 from mrcore.plan.functions.row_functions import ColumnOf, Computed, Condition, CsvLine, json_row
 from mrcore.plan.nodes import Hooks
 from mrcore.plan.physical.stages import Call, Chain, LeftRows, Lines, Rows, Shuffled, Text
@@ -92,7 +92,7 @@ def leading_steps(read: Rows, chain: Chain) -> list[RowStep]:
 
 def steps_of(source: Source) -> tuple[Columns, tuple[RowStep, ...]] | None:
     """Returns the columns that native code reads of a source, and all of its steps; None: only functions take them."""
-    if any(isinstance(call.code, KeysAsText | KnownColumns) for call in source.chain.calls):
+    if any(isinstance(call.code, KeysAsText | KnownColumns | RestoredKeys) for call in source.chain.calls):
         return None  # functions must get the rows with other keys
     columns, _ = columns_read(source)
     found = _steps(source.chain.calls, source.chain.hooks, columns)
@@ -132,6 +132,8 @@ def feeding_of(source: Source) -> RowFeeding | None:
     for call in source.chain.calls:
         step = _step_of(call, after)
         if step is None or isinstance(step, row_spec.Lookup | row_spec.Explode) or _replaces(call, inner):
+            break
+        if isinstance(call.code, RestoredKeys):  # only RowTaker finds the rows that need the function
             break
         steps.append(step)
         take_step(after, step)
@@ -248,6 +250,9 @@ def _step_of(call: Call, known: Mapping[str, Column]) -> RowStep | None:
         read = {name: None for _, one in made.columns for name in columns_in(one)}
     elif isinstance(call.code, KnownColumns):
         read = dict.fromkeys(call.code.names)
+        made = row_spec.Select(tuple([(name, Col(name)) for name in read]))
+    elif isinstance(call.code, RestoredKeys):  # RowTaker leaves batches with such keys to the function
+        read = dict.fromkeys([column.name for column in call.code.columns or ()])
         made = row_spec.Select(tuple([(name, Col(name)) for name in read]))
     elif isinstance(call.code, KeysAsText):  # native code takes only rows without other keys
         read = dict.fromkeys(call.code.names)
