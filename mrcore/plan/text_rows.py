@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import codecs
 
+from mrcore.engine.expr.expressions import Call, Col
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
@@ -12,15 +13,56 @@ from mrcore.plan.properties import element_type, fields_of, is_native, maker_of,
 WORD, FILE, COUNT = Column("word", "string"), Column("file", "string"), Column("count", "int")
 
 
-def as_rows(plan: Node) -> Node:
-    """Returns the elements as rows of their implied columns; the plan itself if they are rows, or imply none."""
+def as_rows(plan: Node, *, needs_types: bool = False) -> Node:
+    """Returns the elements as rows of their implied columns; the plan itself if they are rows, or imply none.
+
+    Args:
+        needs_types: values whose type only the user's functions know get the type ``json``, which files and joins
+            accept. Otherwise their rows have no schema, so that expressions take the values as they come.
+    """
     if schema_of(plan) is not None or (columns := implied_columns(plan)) is None:
         return plan
     from mrcore.plan.functions.implied_rows import PostingRows, TextRow
 
     if columns[1:2] == (FILE,):
         return nodes.Apply(plan, "flat_map", PostingRows(columns))
-    return nodes.Apply(plan, "map", TextRow(columns))
+    if (made := _of_native_rows(plan) if len(columns) == 1 else _of_grouped_rows(plan, columns)) is not None:
+        return made
+    return nodes.Apply(plan, "map", TextRow(columns, needs_types or columns[-1].type != "json"))
+
+
+def _of_grouped_rows(plan: Node, columns: tuple[Column, ...]) -> Node | None:
+    """Returns the counts of a column's values or words as groups of rows; None for other pairs."""
+    group = plan.input if isinstance(plan, nodes.Sort) else plan
+    if not isinstance(group, nodes.Group) or columns[1] != COUNT or columns[0].type in ("float", "json"):
+        return None
+    text = group.input.input if isinstance(group.input, nodes.Tokens) else None
+    if isinstance(text, nodes.Scan) or (isinstance(text, nodes.Apply) and type(text.input) is nodes.Table):
+        return None  # a count of text is faster
+    if (rows := _of_native_rows(group.input)) is None:
+        return None
+    from mrcore.plan.word_rows import counted, top
+
+    counts = counted(rows, (columns[0].name,), group.aggregate.least)
+    return top(counts, (columns[0].name, COUNT.name), plan.limit) if isinstance(plan, nodes.Sort) else counts
+
+
+def _of_native_rows(plan: Node) -> Node | None:
+    """Returns words, or the values of a column, as operators on rows make them; None if these cannot."""
+    from mrcore.plan.functions.row_functions import ColumnOf
+
+    if isinstance(plan, nodes.Apply) and isinstance(plan.code, ColumnOf) and schema_of(plan.input) is not None:
+        value = Col(plan.code.name)
+        present = nodes.Where(plan.input, Call("not", (Call("is_null", (value,)),)))
+        return nodes.Select(present, ((value.name, value),))
+    if not isinstance(plan, nodes.Tokens) or plan.keys.tokenizer == "lines" or plan.keys.cross_lines:
+        return None
+    is_read = isinstance(plan.input, nodes.Scan) or isinstance(getattr(plan.input, "code", None), ColumnOf)
+    if not is_read or (text := _column_of(plan.input)) is None or text.type != "string":
+        return None
+    from mrcore.plan.word_rows import Documents
+
+    return Documents(as_rows(plan.input), text.name, (), plan.keys).words()
 
 
 def implied_columns(plan: Node) -> tuple[Column, ...] | None:

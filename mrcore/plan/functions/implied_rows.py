@@ -5,24 +5,32 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.kernels.groups import Values
-from mrcore.plan.functions.row_makers import Named
+from mrcore.plan.functions.row_makers import RowMaker
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.formats.row_form import Column
 
 
-class TextRow(Named):
-    """Returns the row of a line, a word or a pair. Bytes become str, unless their column is binary."""
+class TextRow(RowMaker):
+    """Returns the row of a line, a word or a pair. Bytes become str, unless their column is binary.
+
+    Args:
+        is_typed: the types of ``parts`` are the schema of the rows; otherwise they have none.
+    """
 
     is_implied = True
 
-    def __reduce__(self) -> tuple[type[Named], tuple[Any, ...]]:
-        return type(self), (self.columns,)
+    def __init__(self, parts: tuple[Column, ...], is_typed: bool = True) -> None:
+        self.parts, self.columns = parts, parts if is_typed else None
 
     def __repr__(self) -> str:
-        return f"rows of {', '.join(column.name for column in self.columns)}"
+        return f"rows of {', '.join(column.name for column in self.parts)}"
 
     def __call__(self, element: Any) -> Any:
-        parts = (element,) if len(self.columns) == 1 else element
+        parts = (element,) if len(self.parts) == 1 else element
         row = {}
-        for column, value in zip(self.columns, parts, strict=True):
+        for column, value in zip(self.parts, parts, strict=True):
             if type(value) is bytes and column.type != "binary":
                 try:
                     value = value.decode()

@@ -1,0 +1,110 @@
+"""Words as rows: those of a column of documents, and their counts and indexes. All are plain operators on rows."""
+
+from __future__ import annotations
+
+from mrcore.engine.expr.expressions import Call, Col, Lit
+from mrcore.engine.expr.text_operations import TOKENS, keys_of, tokens_call
+from mrcore.engine.row_spec import RowAggregate
+from mrcore.errors import UsageError
+from mrcore.plan import nodes
+from mrcore.plan.functions.implied_rows import TextRow
+from mrcore.plan.lists import explode
+from mrcore.plan.nodes import Node
+from mrcore.plan.properties import columns_of, maker_of
+from mrcore.plan.text_rows import COUNT, WORD, as_rows
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.spec import KeyExtraction
+
+
+class Documents(NamedTuple):
+    """Rows whose ``column`` is cut into keys. Each key makes a row, with the columns ``by`` of its document."""
+
+    rows: Node
+    column: str
+    by: tuple[str, ...]
+    keys: KeyExtraction
+
+    def words(self) -> Node:
+        """Returns the rows of the keys."""
+        columns = (*[(name, Col(name)) for name in self.by], (WORD.name, tokens_call(Col(self.column), self.keys)))
+        return explode(nodes.Select(self.rows, columns), (WORD.name,), empty_as_null=False, keep_nulls=False)
+
+
+def documents_of(plan: Node) -> Documents | None:
+    """Returns the documents whose :meth:`Documents.words` a node is; None for other nodes."""
+    listed = plan.input if isinstance(plan, nodes.Explode) else None
+    if not isinstance(listed, nodes.Select):
+        return None
+    *by, (_, call) = listed.columns
+    if not isinstance(call, Call) or call.operation != TOKENS or not isinstance(text := call.arguments[0], Col):
+        return None
+    keys = keys_of(*[one.value for one in call.arguments if isinstance(one, Lit)])
+    return Documents(listed.input, text.name, tuple([name for name, _ in by]), keys)
+
+
+def names_of(plan: Node) -> tuple[str, ...] | None:
+    """Returns the columns of rows that have words or lines; None for all other elements."""
+    if (documents := documents_of(maker_of(plan))) is not None:
+        return *documents.by, WORD.name
+    maker = maker_of(plan)
+    if isinstance(maker, nodes.GroupBy):  # which has names even if its input has no known types
+        names = (*(maker.shown or maker.by), *[one.name for one in maker.aggregates])
+    else:
+        names = tuple([column.name for column in columns_of(plan) or ()])
+    return names if WORD.name in names or "line" in names else None
+
+
+def counted(rows: Node, names: tuple[str, ...], least: int = 1) -> Node:
+    """Returns each distinct row once, sorted by ``names``, with the column ``count``.
+
+    Raises:
+        UsageError: the rows have such a column.
+    """
+    if COUNT.name in names:
+        remedy = "add it up, as in group_by('word').agg(n=mr.sum('count')), or call size() for the number of rows"
+        raise UsageError(f"the rows have a column 'count' already: {remedy}")
+    made = _counted_first(rows, least)
+    if made is not None:
+        return made
+    made = nodes.GroupBy(rows, names, (RowAggregate(COUNT.name, "count"),))
+    return nodes.Where(made, Call("not", (Call("less", (Col(COUNT.name), Lit(least))),))) if least > 1 else made
+
+
+def _counted_first(rows: Node, least: int) -> Node | None:
+    """Returns filtered counts for the counts of filtered words of files: each distinct word is then tested once."""
+    filters = list[Node]()
+    while isinstance(rows, nodes.Where):
+        filters.append(rows)
+        rows = rows.input
+    documents = documents_of(rows)
+    if documents is None or documents.by or not rows.is_bounded:
+        return None
+    lines = documents.rows
+    if not (isinstance(lines, nodes.Apply) and type(lines.code) is TextRow and isinstance(lines.input, nodes.Scan)):
+        return None
+    if documents.keys.cross_lines or (documents.keys.matches_str and lines.input.encoding is None):
+        return None
+    counts = nodes.Group(nodes.Tokens(lines.input, documents.keys), nodes.Counting(least))
+    return nodes.on_top_of(as_rows(counts), filters)
+
+
+def top(rows: Node, names: tuple[str, ...], limit: int) -> Node:
+    """Returns the rows with the largest counts; ties are sorted by the other columns."""
+    order = ((COUNT.name, True), *[(name, False) for name in names if name != COUNT.name])
+    return nodes.Limit(nodes.Order(rows if COUNT.name in names else counted(rows, names), order), limit)
+
+
+def indexed(rows: Node, names: tuple[str, ...], *, counts: bool) -> Node:
+    """Returns a row for each word and each document that has it, sorted by word.
+
+    Raises:
+        UsageError: no column identifies the documents.
+    """
+    documents = [name for name in names if name != WORD.name]
+    if WORD.name not in names or not documents or COUNT.name in names:
+        raise UsageError("index() of rows needs words and their documents: call it after words('text', by='id')")
+    by = (WORD.name, *documents)
+    return counted(rows, by) if counts else nodes.GroupBy(rows, by, ())
