@@ -43,6 +43,7 @@ from mrcore.plan.properties import (
     fields_of,
     has_numbers,
     is_native,
+    maker_of,
     part_types,
     schema_of,
     was_text,
@@ -82,6 +83,13 @@ if TYPE_CHECKING:
 
     Names = str | Sequence[str]
     Words = Iterable[str | bytes]
+
+    class Tokenizing(TypedDict, total=False):
+        """The arguments that define a word."""
+
+        tokenizer: str
+        lower: bool
+        stop_words: Words | None
 
     class Written(TypedDict, total=False):
         """The arguments of a ``write_*()`` method that is called with ``run=False``."""
@@ -216,7 +224,7 @@ class Dataset(Generic[T_co]):
     def filter(self, function: Callable[[T_co], object]) -> Dataset[T_co]: ...
     @overload
     def filter(self, *conditions: Expr | Sequence[Expr], **constraints: Any) -> Dataset[dict[str, Any]]: ...
-    def filter(self, function: Any = True, *conditions: Any, **constraints: Any) -> Dataset[Any]:  # type: ignore[misc]
+    def filter(self, function: Any = True, *conditions: Any, **constraints: Any) -> Dataset[Any]:
         """Keeps the rows for which all conditions are true, or the elements for which ``function(element)`` is.
 
         >>> mr.read_csv("sales.csv").filter(mr.col("amount") > 9, country="DE").collect()
@@ -346,12 +354,24 @@ class Dataset(Generic[T_co]):
 
     # ---- transformations: text -------------------------------------------------------------------
 
-    def words(
-        self: Dataset[TextT], *, tokenizer: str = "whitespace", lower: bool = False, stop_words: Words | None = None
-    ) -> Dataset[TextT]:
+    @overload
+    def words(self: Dataset[TextT], **how: Unpack[Tokenizing]) -> Dataset[TextT]: ...
+    @overload
+    def words(self, column: str | None = None, *, by: Names = (), **how: Unpack[Tokenizing]) -> Dataset[Any]: ...
+    def words(  # type: ignore[misc]
+        self, column: str | None = None, *, by: Names = (), tokenizer: str = "whitespace", lower: bool = False,
+        stop_words: Words | None = None,
+    ) -> Dataset[Any]:  # fmt: skip
         """Tokenizes each element, which must be text. The words of a str are str, and those of bytes are bytes.
 
+        Of rows, it tokenizes one column, and returns a row for each word. :meth:`count`, :meth:`top`, :meth:`index` and
+        :meth:`ngrams` accept such rows, and return rows.
+
+        >>> mr.read_jsonl("posts.jsonl").words("text", by="id", lower=True).count().write_csv("counts.csv")
+
         Args:
+            column: of rows, the one with the text; optional if it is the only one.
+            by: of rows, the columns that identify a document. The result has these, and ``word``.
             tokenizer: defines a word:
 
                 - ``whitespace``: a maximal run of bytes outside 0x09-0x0D and 0x20.
@@ -370,28 +390,42 @@ class Dataset(Generic[T_co]):
                 list of text, or the elements are pairs.
         """
         keys = word_keys(tokenizer, lower, stop_words, is_bytes=element_type(self._plan) == "bytes")
-        return self._tokens("words", keys)
+        return self._tokens("words", keys, column, by)
 
+    @overload
     def ngrams(
-        self: Dataset[TextT], n: int, n_max: int | None = None, *, tokenizer: str = "whitespace", lower: bool = False,
-        stop_words: Words | None = None, cross_lines: bool = False,
-    ) -> Dataset[TextT]:  # fmt: skip
+        self: Dataset[TextT], n: int, n_max: int | None = None, *, cross_lines: bool = False, **how: Unpack[Tokenizing]
+    ) -> Dataset[TextT]: ...
+    @overload
+    def ngrams(
+        self, n: int, n_max: int | None = None, *, column: str | None = None, by: Names = (), cross_lines: bool = False,
+        **how: Unpack[Tokenizing],
+    ) -> Dataset[Any]: ...  # fmt: skip
+    def ngrams(  # type: ignore[misc]
+        self, n: int, n_max: int | None = None, *, column: str | None = None, by: Names = (),
+        tokenizer: str = "whitespace", lower: bool = False, stop_words: Words | None = None, cross_lines: bool = False,
+    ) -> Dataset[Any]:  # fmt: skip
         """Produces n-grams: sequences of ``n`` words of a line, joined by one space.
 
         Args:
             n: the number of words, 1 to 64.
             n_max: if given, produce all n-grams of ``n`` to ``n_max`` words.
-            tokenizer, lower, stop_words: as for :meth:`words`. After ``words()``, pass them there instead. Stop words
-                are dropped first, so an n-gram spans them.
+            column, by, tokenizer, lower, stop_words: as for :meth:`words`. After ``words()``, pass them there instead.
+                Stop words are dropped first, so an n-gram spans them.
             cross_lines: let n-grams span lines, but not files or elements.
 
         Raises:
             UsageError: the elements are n-grams or pairs, ``n`` is out of range, ``tokenizer`` or ``lower`` is given
                 after ``words()``, or ``cross_lines`` is given after ``checkpoint()`` or ``cache()`` of text.
         """
-        text, plan = self, self.plan
+        text, plan = Dataset[Any](self.plan), self.plan
         keys = word_keys(tokenizer, lower, stop_words, is_bytes=element_type(plan) == "bytes")
-        if isinstance(plan, nodes.Tokens) and plan.keys.tokenizer != "lines":
+        if isinstance(plan, nodes.Explode) and column is None and not by and keys == KeyExtraction():
+            from mrcore.plan.word_rows import documents_of
+
+            if (documents := documents_of(plan)) is not None:
+                text, column, by, keys = Dataset(documents.rows), *documents[1:]
+        elif isinstance(plan, nodes.Tokens) and plan.keys.tokenizer != "lines":
             if keys != KeyExtraction():
                 raise UsageError("ngrams() after words() takes no tokenizer, lower or stop_words: pass them to words()")
             text, keys = Dataset(plan.input), plan.keys
@@ -405,7 +439,7 @@ class Dataset(Generic[T_co]):
         keys = msgspec.structs.replace(keys, n_min=n, n_max=n_max, cross_lines=bool(cross_lines))
         if isinstance(text.plan, nodes.Scan):
             check_across_lines(keys, text.plan.encoding)
-        return text._tokens("ngrams", keys)
+        return text._tokens("ngrams", keys, column, by)
 
     def lines(self: Dataset[TextT], *, lower: bool = False) -> Dataset[TextT]:
         """Splits each element, which must be text, into lines without their LF.
@@ -495,7 +529,9 @@ class Dataset(Generic[T_co]):
     def index(self, *, counts: bool = False) -> Dataset[Any]:
         """Builds an inverted index: a ``(token, files)`` pair for each distinct word, n-gram or line, sorted by token.
 
-        ``files`` is a list of file names as bytes, in path order.
+        ``files`` is a list of file names as bytes, in path order. As rows, the index has one for each word and file:
+        ``word``, ``file`` and perhaps ``count``. After ``words(column, by=...)`` it is such rows, with the columns
+        ``by`` for ``file``.
 
         Args:
             counts: make ``files`` a list of ``(file, count)`` pairs, with the token's frequency in each file.
@@ -503,8 +539,15 @@ class Dataset(Generic[T_co]):
         Raises:
             UsageError: another transformation precedes it, so the file of an element is unknown.
         """
+        if names := self._word_columns():
+            from mrcore.plan.word_rows import indexed
+
+            return Dataset(indexed(self._plan, names, counts=bool(counts)))
         if not self._is_text():
-            raise UsageError("index() must directly follow read_text(), or its words(), ngrams() or lines()")
+            raise UsageError(
+                "index() must directly follow read_text(), or its words(), ngrams() or lines(); of rows, it follows "
+                "words('text', by='id')"
+            )
         plan, keys = self.plan, nodes.LINES
         if isinstance(plan, nodes.Tokens):
             keys, plan = plan.keys, plan.input
@@ -519,6 +562,9 @@ class Dataset(Generic[T_co]):
     def count(self, executor: Executor | None = None, *, min_count: int = 1) -> Dataset[tuple[T_co, int]] | int:
         """Counts the occurrences of each distinct element: ``(element, count)`` pairs, sorted by element.
 
+        Methods on rows see the columns ``word`` (or ``line``) and ``count``. Rows that have a column ``word`` or
+        ``line`` are counted by all their columns, and give rows with ``count``.
+
         For the total number of elements, use :meth:`size`. ``distinct(approx=True).count()`` and
         ``distinct().count(executor)`` also return that number, for compatibility with mrcore 0.1.0.
 
@@ -530,6 +576,10 @@ class Dataset(Generic[T_co]):
             return self.size(executor)
         if executor is not None:
             _refuse("count() is a transformation and takes no executor: pass it to collect() or size()")
+        if names := self._word_columns():
+            from mrcore.plan.word_rows import counted
+
+            return Dataset(counted(self._plan, names, whole_number(min_count, 1, "min_count")))
         self._refuse_rows("count", "size() is their number, and group_by('column').len() counts by value")
         return self._transform(nodes.Group, nodes.Counting(whole_number(min_count, 1, "min_count")))
 
@@ -544,6 +594,10 @@ class Dataset(Generic[T_co]):
         other elements are counted first: ``words().top(3)`` is ``words().count().top(3)``.
         """
         limit = whole_number(count, 1, "the count of top()")
+        if names := self._word_columns():
+            from mrcore.plan.word_rows import top
+
+            return Dataset(top(self._plan, names, limit))
         self._refuse_rows("top", f"write top_k({limit}, by='column')")
         numbers = self if has_numbers(self._plan) else self._transform(nodes.Group, nodes.Counting(1))
         return numbers._transform(nodes.Sort, limit)
@@ -925,7 +979,7 @@ class Dataset(Generic[T_co]):
             raise UsageError(f"unknown join type {how!r}: use one of {', '.join(hows)}")
         if coalesce is False and how != "full":
             raise UsageError("join(coalesce=False) needs how='full': otherwise copy the key with with_columns() first")
-        both = self._rows(), _dataset_of("join", other)._rows()
+        both = self._rows(needs_types=True), _dataset_of("join", other)._rows(needs_types=True)
         keys = [plain_names("join", [on]) or plain_names("join", [own]) for own in (left_on, right_on)]
         if bool(keys[0]) == (how == "cross") or len(keys[0]) != len(keys[1]):
             raise UsageError(
@@ -973,7 +1027,7 @@ class Dataset(Generic[T_co]):
         from mrcore.dataflow.grouped import Grouped, OrderedGroups
 
         is_ordered = isinstance(computed.get("maintain_order"), bool) and computed.pop("maintain_order")
-        groups = (OrderedGroups if is_ordered else Grouped)(self._rows().plan, (), Dataset)
+        groups: Grouped[Any] = (OrderedGroups if is_ordered else Grouped)(self._rows().plan, (), Dataset)
         if not groups._keyed(columns, computed)._by:
             raise UsageError("group_by() needs at least one column: agg() of a dataset aggregates all rows")
         return groups
@@ -1312,7 +1366,7 @@ class Dataset(Generic[T_co]):
         from mrcore.formats.arrow_library import import_pyarrow
 
         import_pyarrow()  # before the job runs
-        if (table := self._rows()).plan is not self._plan:
+        if (table := self._rows(needs_types=True)).plan is not self._plan:
             return table.to_arrow(executor, plain_types=plain_types)
         columns = columns_of(self._plan)
         if columns is None:
@@ -1687,21 +1741,33 @@ class Dataset(Generic[T_co]):
     def _apply(self, kind: str, function: object) -> Dataset[Any]:
         return self._transform(nodes.Apply, kind, function_of(kind, function))
 
-    def _tokens(self, name: str, keys: KeyExtraction) -> Dataset[Any]:
+    def _tokens(self, name: str, keys: KeyExtraction, column: str | None = None, by: Names = ()) -> Dataset[Any]:
         check_keys(keys)
+        if name != "lines" and (column is not None or by or schema_of(self._plan) is not None):
+            from mrcore.dataflow.documents import words_of_rows
+
+            return Dataset(words_of_rows(name, self._plan, column, by, keys))
         self._refuse_rows(name, f"write field('column').{name}()")
         if element_type(self._plan) == "pairs":
             raise UsageError(f"{name}() needs text, got pairs: select the key or the value with map() first")
         return self._transform(nodes.Tokens, keys)
 
-    def _rows(self) -> Dataset[Any]:
+    def _word_columns(self) -> tuple[str, ...] | None:
+        """Returns the columns of rows that have words or lines; None for all other elements."""
+        if schema_of(self._plan) is None and not isinstance(maker_of(self._plan), nodes.Explode | nodes.GroupBy):
+            return None
+        from mrcore.plan.word_rows import names_of
+
+        return names_of(self._plan)
+
+    def _rows(self, *, needs_types: bool = False) -> Dataset[Any]:
         """Returns lines, words and pairs as rows of their columns; other elements stay."""
         self._refuse_estimate()
         if schema_of(self._plan) is not None:
             return self
         from mrcore.plan.text_rows import as_rows
 
-        return Dataset(as_rows(self._plan))
+        return Dataset(as_rows(self._plan, needs_types=needs_types))
 
     def _select(self, unnamed: Sequence[Any], named: Mapping[str, Any], *, keeps: bool) -> Dataset[Any]:
         from mrcore.dataflow.placeholders import placeholders_in
@@ -1835,7 +1901,7 @@ class Dataset(Generic[T_co]):
         elif columns is None and (by or form not in ("text", "jsonl")):
             from mrcore.dataflow.selection import no_columns
 
-            if (rows := self._rows()).plan is self._plan:
+            if (rows := self._rows(needs_types=True)).plan is self._plan:
                 raise no_columns(name, self._plan)
             return rows._sink(name, form, path, how)
         if how.reducers not in (None, 1) and not how.single and _is_python_sort(self._plan):

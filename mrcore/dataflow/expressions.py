@@ -174,7 +174,7 @@ class Expr(NumberMethods, Operand):
         return call("less", other, self).alias(self._name)
 
     def __le__(self, other: Any) -> Expr:
-        return ~(self > other)
+        return ~self.__gt__(other)
 
     def __ge__(self, other: Any) -> Expr:
         return ~call("less", self, other)

@@ -13,6 +13,7 @@ from mrcore.plan import nodes
 from mrcore.plan.functions.known_columns import without_others
 from mrcore.plan.functions.other_keys import unused_name
 from mrcore.plan.properties import columns_of, schema_of
+from mrcore.plan.text_numbers import NO_COLUMNS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -149,7 +150,7 @@ def _are_scalars(rows: Rows) -> bool:
 
 def join_equal(left: Rows, right: Rows, keys: Sequence[str], how: str = "left") -> Rows:
     """Joins on keys in which null equals null; without keys, each row with each. The keys appear once."""
-    schema, names = schema_of(right.plan) or {}, column_names("join", right.plan)
+    schema, names = schema_of(right.plan) or NO_COLUMNS, column_names("join", right.plan)
     parts = [] if keys else [lit(1)]
     for key in keys:
         zero = Lit("", "json") if schema[key].type == "json" else lit(_ZEROS.get(schema[key].type, 0)).made

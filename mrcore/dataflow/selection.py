@@ -17,7 +17,7 @@ from mrcore.engine.row_spec import HIDDEN, TypesOf
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.plan.nodes import Items
 from mrcore.plan.properties import columns_of, maker_of, schema_of
-from mrcore.plan.text_numbers import fit_expression
+from mrcore.plan.text_numbers import NO_COLUMNS, fit_expression
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -73,7 +73,7 @@ def named_columns(
     Raises:
         UsageError: an argument is none of these, or two columns have the same name.
     """
-    schema, given = schema_of(rows) or {}, list[Expr]()
+    schema, given = schema_of(rows) or NO_COLUMNS, list[Expr]()
     for one in flattened(unnamed):
         if not isinstance(one, str | Expr) and not is_aggregate(one):
             keywords = ", ".join([f"{name}=..." for name in one]) if isinstance(one, Mapping) else "name=..."
@@ -130,7 +130,7 @@ def plain_names(method: str, arguments: Sequence[Any]) -> tuple[str, ...]:
     for key in [key for key in keys if type(key) is not Col and not isinstance(key, str)]:
         shown = Expr(key) if isinstance(key, Call | Col | Lit) else key
         raise UsageError(f"{method}() needs column names, got {shown!r}: compute a column with with_columns() first")
-    return tuple([key if isinstance(key, str) else key.name for key in keys])
+    return tuple([key.name if isinstance(key, Col) else str(key) for key in keys])
 
 
 def _expanded(method: str, rows: Node, given: Expr, keys: Collection[str]) -> list[tuple[str, Expression]]:

@@ -223,7 +223,7 @@ def is_native(node: Node) -> bool:
         return groups_left_rows(node)
     if isinstance(node, nodes.GroupBy) and (wide := {one.name for one in node.columns if one.type in WIDE_TYPES}):
         return wide.isdisjoint(columns_used(node.by, node.aggregates))
-    if isinstance(node, nodes.SortLines) and isinstance(below, nodes.Scan) and getattr(below.paths, "decoding", ""):
+    if isinstance(node, nodes.SortLines) and getattr(getattr(below, "paths", ()), "decoding", None):
         return False  # the native sort takes the bytes of files as they are
     if not isinstance(below, _TAKES.get(type(node), ())):
         return False

@@ -71,7 +71,7 @@ class Quantile(Several):
     nearest = False
 
     def __init__(
-        self, column: str | float | None = None, quantile: float | None = None, *, interpolate: bool = False,
+        self, column: Any = None, quantile: float | None = None, *, interpolate: bool = False,
         approx: bool = False, nearest: bool = False,
     ) -> None:  # fmt: skip
         if quantile is None and not isinstance(column, str):
