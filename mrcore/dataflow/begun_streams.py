@@ -6,6 +6,7 @@ from __future__ import annotations
 import contextlib
 
 from mrcore.errors import UsageError, shown
+from mrcore.formats.row_form import TextLines
 from mrcore.notes import note
 from mrcore.streaming.planner.begun_columns import (
     changed_column,
@@ -33,6 +34,8 @@ def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade
     An upgrade may read further columns, and those whose type the user states get that type.
     """
     if isinstance(begun.program, CountProgram) or begun.program.source is None:
+        return sinks
+    if isinstance(begun.program.source.form, TextLines):  # its columns are stated, not guessed
         return sinks
     beside = begun.program.output.beside
     columns = (*begun.program.source.columns, *(() if beside is None else beside.source.columns))

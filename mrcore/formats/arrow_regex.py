@@ -10,6 +10,7 @@ import sys
 from typing import Any
 
 from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.row_form import show_extract
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,6 +28,11 @@ def is_loaded() -> bool:
 def is_installed() -> bool:
     """Whether pyarrow is there."""
     return is_loaded() or importlib.util.find_spec("pyarrow") is not None
+
+
+def show_scan(pattern: str) -> str:
+    """Returns what ``explain()`` says of a native scan with a pattern."""
+    return f"{show_extract(pattern)} by {'RE2' if is_installed() else 're, because RE2 needs pyarrow'}"
 
 
 def search(pattern: str, data: bytes, bounds: bytes, *, has_groups: bool) -> Answer | None:

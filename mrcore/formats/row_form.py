@@ -157,6 +157,33 @@ class JsonLines(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
         return "json" if self.has_documents else ""
 
 
+IS_MATCHED = "\0matched"
+"""The hidden column of :class:`TextLines` that says whether a line matches the pattern."""
+
+
+class TextLines(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag="text"):
+    """Each line of a file is a row. Only :mod:`mrcore.plan.rewrite.line_tables` makes tables of this form.
+
+    Attributes:
+        pattern: of ``re``, whose named groups are the columns; empty: the only column is the line.
+        types: of the groups that are not text, with the formats of times.
+        decoding: of lines that are not UTF-8, as of :func:`mrcore.formats.encodings.decoding_of`; empty: none.
+        is_binary: lines may have any bytes.
+    """
+
+    pattern: str = ""
+    types: tuple[tuple[str, str], ...] = ()
+    decoding: str = ""
+    is_binary: bool = False
+    encoding: ClassVar[str] = ""
+    quote: ClassVar[str] = ""
+
+
+def show_extract(pattern: str) -> str:
+    """Returns the call that makes rows of lines with a pattern, as messages and the states of streams have it."""
+    return f"extract({pattern[:60]!r})"
+
+
 class Columnar(msgspec.Struct, frozen=True, array_like=True):
     """The files hold columns, which pyarrow reads."""
 
@@ -198,7 +225,7 @@ class ColumnFiles(msgspec.Struct, frozen=True, array_like=True, tag="columns"):
 
 
 ColumnarForm = Parquet | Arrow | NamedColumnar
-RowForm = Csv | JsonLines | ColumnarForm | TableFile | ColumnFiles
+RowForm = Csv | JsonLines | ColumnarForm | TableFile | ColumnFiles | TextLines
 
 
 def columnar_form(name: str) -> ColumnarForm:
@@ -208,6 +235,8 @@ def columnar_form(name: str) -> ColumnarForm:
 
 def file_format(form: RowForm) -> FileFormat:
     """Returns the format of the form of a job's input."""
+    if isinstance(form, TextLines):
+        return FileFormat("text", "text", (), "text")
     return FORMATS[form.name if isinstance(form, NamedColumnar) else str(form.__struct_config__.tag)]
 
 

@@ -88,7 +88,7 @@ def test_functions_make_rows_before_and_behind(tables, kind, monkeypatch):
     def grouped():
         joined = rows.join(countries, left_on="country", right_on="code")
         if kind == "extracted behind":
-            joined = joined.with_columns(name=NAME.extract(r"(\w)", 1))
+            joined = joined.with_columns(name=NAME.extract(r"(?=(\w))", 1))
         return joined.group_by("name").agg(n=mr.count()).collect(mr.Inline())
 
     found = grouped()

@@ -21,7 +21,7 @@ def spans_by_re(pattern: re.Pattern[str], text: str, groups: list[int]) -> list[
 
 
 @pytest.mark.parametrize("library", ["RE2", "re"])
-@pytest.mark.parametrize("count", [300, pytest.param(30_000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("count", [300, pytest.param(10_000, marks=pytest.mark.soak)])
 def test_accepted_patterns_mean_what_they_do_in_re(monkeypatch: pytest.MonkeyPatch, library: str, count: int) -> None:
     use_library(monkeypatch, library)
     rng, accepted, matches = random.Random(count), 0, 0

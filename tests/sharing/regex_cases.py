@@ -42,9 +42,10 @@ def random_pattern(rng: random.Random, *, is_python: bool) -> str:
 
 
 def random_texts(rng: random.Random, count: int) -> list[str]:
-    """Characters come in runs, which the prefilter shortens."""
+    """Characters come in runs, which the prefilter shortens. Texts are short, because ``re`` may backtrack."""
     some = [rng.sample(CHARACTERS, rng.choice((3, 6, len(CHARACTERS)))) for _ in range(count)]
-    return ["".join([rng.choice(one) * rng.choice((1, 1, 1, 2, 4)) for _ in range(rng.randrange(9))]) for one in some]
+    runs = [[rng.choice(one) * rng.choice((1, 1, 1, 2, 4)) for _ in range(rng.randrange(9))] for one in some]
+    return ["".join(parts)[:11] for parts in runs]
 
 
 def use_library(monkeypatch: pytest.MonkeyPatch, name: str) -> None:

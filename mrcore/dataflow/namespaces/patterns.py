@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import warnings
 
-from mrcore.dataflow.expressions import Expr
 from mrcore.dataflow.namespaces import Namespace
+from mrcore.dataflow.operands import Operand
 from mrcore.engine.regex.syntax import Invalid, Unsupported, escaped, polars_pattern
 from mrcore.errors import UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.dataflow.expressions import Expr
 
 _SHOWN_MAX = 80  # characters of a pattern in a message
 
@@ -20,7 +24,7 @@ def checked_pattern(method: str, pattern: object, *, literal: bool = False) -> s
     """
     if not isinstance(pattern, str):
         remedy = "write it as a str, or use a function in with_columns()"
-        if isinstance(pattern, Expr) and method in ("contains", "replace_all"):
+        if isinstance(pattern, Operand) and method in ("contains", "replace_all"):
             remedy = f"add literal=True to search for the text of a column, {remedy}"
         raise UsageError(f"str.{method}(): the pattern must be a constant str, not {type(pattern).__name__}: {remedy}")
     called = f"str.{method}({pattern[:_SHOWN_MAX]!r})"
@@ -81,7 +85,7 @@ class PatternMethods(Namespace):
             return self._call("regex.extract", pattern, group_index)
         warnings.warn(
             f"str.extract({pattern[:_SHOWN_MAX]!r}) is always null, because the pattern has no group {group_index}: "
-            "add parentheses, or group_index=0 for the whole match", stacklevel=2,
+            "add parentheses, or group_index=0 for the whole match", stacklevel=3,
         )  # fmt: skip
         return self._nulls()
 
@@ -108,7 +112,7 @@ class PatternMethods(Namespace):
 
     def replace_all(self, pattern: str | Expr, value: str | Expr, *, literal: bool = False) -> Expr:
         """Replaces all matches; see :meth:`replace`. With ``literal``, pattern and value may be expressions."""
-        if literal and (isinstance(pattern, Expr) or isinstance(value, Expr)):
+        if literal and (isinstance(pattern, Operand) or isinstance(value, Operand)):
             return self._call("replace", pattern, value)
         return self._replace("replace_all", pattern, value, -1, literal=literal)
 

@@ -12,7 +12,7 @@ Test = Callable[[str], object]
 
 _LAST_CASED = 0x1E943
 _ENCLOSED_LETTERS = re.compile("[\u24b6-\u24e9\U0001f130-\U0001f149\U0001f150-\U0001f169\U0001f170-\U0001f189]")
-_CATEGORIES = ["l", "lu", "ll", "lt", "lm", "lo", "m", "mn", "mc", "me", "n", "nd", "nl", "no", "p", "pc", "pd", "ps", "pe", "pi", "pf", "po", "s", "sm", "sc", "sk", "so", "z", "zs", "zl", "zp", "c", "cc", "cf", "co", "cn"]  # fmt: skip
+_CATEGORIES = re.compile("l[ultmo]?|m[nce]?|n[dlo]?|p[cdseifo]?|s[mcko]?|z[slp]?|c[cfon]?")
 _LONG_NAMES = {
     "letter": "l", "uppercaseletter": "lu", "lowercaseletter": "ll", "mark": "m", "nonspacingmark": "mn", "number": "n",
     "decimalnumber": "nd", "punctuation": "p", "symbol": "s", "currencysymbol": "sc", "mathsymbol": "sm",
@@ -46,7 +46,7 @@ def of_property(name: str) -> Test | None:
     """
     name = re.sub(r"(?i)^(?:gc|general_category|sc|script)[=:]", "", name)
     short = re.sub("[ _-]", "", name).lower()
-    if (short := _LONG_NAMES.get(short, short)) in _CATEGORIES:
+    if _CATEGORIES.fullmatch(short := _LONG_NAMES.get(short, short)):
         return lambda character: unicodedata.category(character).lower().startswith(short)
     from mrcore.formats.arrow_regex import script_test
 

@@ -67,11 +67,6 @@ def _kept_matcher(thread: int, text: str, groups: tuple[int, ...], limit: int) -
     return matcher_of(text, groups, limit)
 
 
-def library() -> str:
-    """Returns what matches patterns in this installation, for ``explain()``."""
-    return "RE2" if arrow_regex.is_installed() else "re, because RE2 needs pyarrow"
-
-
 class _Edges(NamedTuple):
     """The sets with which a match of a node can begin and end."""
 

@@ -21,7 +21,7 @@ from mrcore.engine.spec import RowRange, RowSource, Span
 from mrcore.errors import BudgetError, InputError, shown
 from mrcore.formats.csv_header import row_end
 from mrcore.formats.registry import ARROW_MEMORY, SCAN_LEAST, SCAN_SHARE
-from mrcore.formats.row_form import Column, Columnar, ColumnFiles, Csv, JsonLines, TableFile
+from mrcore.formats.row_form import Column, Columnar, ColumnFiles, Csv, JsonLines, TableFile, TextLines
 from mrcore.kernels.csv import CsvReader
 from mrcore.kernels.hash import drawn
 from mrcore.storage.files import reading
@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from mrcore.engine.row_spec import Sampling
     from mrcore.engine.scan.column_rows import ColumnReader
     from mrcore.engine.scan.folder_reader import FolderReader
+    from mrcore.engine.scan.line_rows import LineRows
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.formats.row_form import RowForm
     from mrcore.kernels.columns import Columns, TextReader
@@ -76,9 +77,9 @@ class RowReader:
         self.skipped = self.rows = self.pruned = 0
         self.ranges: list[RowRange] = []
         self._is_guess = False  # whether the first row of the span was guessed
-        self._passed = 0  # lines of JSON in the span before the buffer; of CSV, the rows that were read before the span
+        self._passed = 0  # lines in the span before the buffer; of CSV, the rows that were read before the span
         self.batch = None  # as :class:`mrcore.engine.scan.parquet_rows.ParquetReader` has it
-        self._files = JsonRows(source, memory) if isinstance(source.form, JsonLines) else CsvRows(source, source.form)
+        self._files = files_of(source, memory)
         self.columns: Columns = self._files.columns
         self._names = tuple([column.name for column in source.columns])
         self._buffer = bytearray(WINDOW)
@@ -165,7 +166,7 @@ class RowReader:
             elif span.start > begin:
                 first = next_line(fd, span.start, span.stop)
             self._add_range(span, first, span.stop)
-            self._passed = 0 if isinstance(self._files, JsonRows) else self.rows + self._others + self.skipped
+            self._passed = self.rows + self._others + self.skipped if isinstance(self._files, CsvRows) else 0
             if self._log is not None:
                 self._log.begin(span.path, goes_on=span.start > begin)
             try:
@@ -208,7 +209,7 @@ class RowReader:
             if is_end and span.cut:
                 yield from self._read_to_cut(fd, span, reader, held)
             done = held if is_end and span.cut else reader.next
-            if self._log is not None and isinstance(self._files, JsonRows):
+            if self._log is not None and not isinstance(self._files, CsvRows):
                 self._passed = self._rows_before(done)
             self._progress(min(done, max(0, span.stop - base)))
             reader.end()
@@ -234,7 +235,7 @@ class RowReader:
                 self.rows += rows
                 if rows:
                     yield self.columns
-            if isinstance(self._files, CsvRows):
+            if not isinstance(self._files, JsonRows):
                 self._files.report(reader, self._buffer, span.path)
             if not reader.fault:
                 return
@@ -257,7 +258,7 @@ class RowReader:
     def _skip_stump(self, fd: int, span: Span) -> None:
         """Leaves out a file that ends too early in its first line, which may be half a header."""
         self._open, self._base = (fd, span), 0
-        self._passed = 0 if isinstance(self._files, JsonRows) else self.rows + self._others + self.skipped
+        self._passed = self.rows + self._others + self.skipped if isinstance(self._files, CsvRows) else 0
         self._buffer[: span.size] = read_at(fd, span.size, 0)
         if self._log is not None:
             self._log.begin(span.path, goes_on=False)
@@ -275,7 +276,7 @@ class RowReader:
     def _read_apart(self, fd: int, span: Span, reader: TextReader, text: bytes) -> Iterator[Columns]:
         """Reads a text in place of the faulty row at which the reader stopped."""
         kept = self._buffer, self._base, self._passed
-        if isinstance(self._files, JsonRows):
+        if not isinstance(self._files, CsvRows):
             self._passed = self._rows_before(reader.next)
         self._buffer, self._base = bytearray(text), self._base + reader.next
         reader.begin(self._buffer)
@@ -314,7 +315,7 @@ class RowReader:
             return
         text = bytes(self._buffer[start : min(end, start + TEXT_BYTES)]).rstrip(b"\r\n")
         unit, byte = "row", -1 if self._form.encoding else self._base + fault
-        if isinstance(self._files, JsonRows):
+        if not isinstance(self._files, CsvRows):
             unit, text = "line", text.partition(b"\n")[0]
         row = SkippedRow(
             self._open[1].path, self._base + start, byte, self._rows_before(start), unit, column, reason, text
@@ -322,8 +323,8 @@ class RowReader:
         self._log.add(row)
 
     def _rows_before(self, at: int) -> int:
-        """Returns how many rows of CSV, or lines of JSON, begin in the span before an offset of the buffer."""
-        if isinstance(self._files, JsonRows):
+        """Returns how many rows of CSV, or lines, begin in the span before an offset of the buffer."""
+        if not isinstance(self._files, CsvRows):
             return self._passed + self._buffer.count(b"\n", 0, at)
         return self.rows + self._others + self.skipped - self._passed
 
@@ -353,7 +354,19 @@ def reader_of(
     return RowReader(source, memory, progress, log)
 
 
-def mended(files: CsvRows | JsonRows, reader: TextReader, row: bytearray) -> bytes:
+def files_of(source: RowSource, memory: int) -> CsvRows | JsonRows | LineRows:
+    """Returns what opens the files of a source whose rows are text."""
+    if isinstance(source.form, TextLines):
+        from mrcore.engine.scan.line_rows import LineRows
+
+        return LineRows(source, source.form)
+    if isinstance(source.form, JsonLines):
+        return JsonRows(source, memory)
+    assert isinstance(source.form, Csv)
+    return CsvRows(source, source.form)
+
+
+def mended(files: CsvRows | JsonRows | LineRows, reader: TextReader, row: bytearray) -> bytes:
     """Returns what the faulty row at which a kernel stopped stands for; no bytes if it is a fault."""
     return files.mended(reader, row) if isinstance(files, CsvRows) else files.mended(reader.fault, row)
 

@@ -12,7 +12,7 @@ from typing import Any
 from mrcore.engine.expr.conversions import failures_of_group, report_failures, unmatched_lines
 from mrcore.engine.expr.expressions import INT_MAX
 from mrcore.errors import UsageError, did_you_mean
-from mrcore.formats.row_form import WIDE_TYPES, Column, check_type
+from mrcore.formats.row_form import WIDE_TYPES, Column, check_type, show_extract
 from mrcore.formats.time_formats import split_type
 from mrcore.kernels.number import parse_float, parse_int
 from mrcore.kernels.value import DECIMALS, counted, read_time, read_value
@@ -108,7 +108,14 @@ class Extracted(RowMaker):
         return Extracted, (self.pattern, self.types)
 
     def __repr__(self) -> str:
-        return f"extract({self.pattern[:SHOWN_MAX]!r})"
+        return show_extract(self.pattern)
+
+    @property
+    def is_native(self) -> bool:
+        """Whether the pattern means the same to RE2, so that a native scan can take the place of this function."""
+        from mrcore.engine.regex.syntax import python_pattern
+
+        return python_pattern(self.pattern) is not None
 
     def __call__(self, text: str | bytes) -> tuple[dict[str, Any], ...]:
         found = self._search(text.decode() if isinstance(text, bytes) else text)

@@ -39,10 +39,12 @@ def _prepare_rows(plan: Node, memory: int | None) -> Node:
     from mrcore.plan.rewrite.column_values import group_values
     from mrcore.plan.rewrite.early_conditions import place_conditions
     from mrcore.plan.rewrite.json_columns import key_json_values
+    from mrcore.plan.rewrite.line_tables import read_line_tables
     from mrcore.plan.rewrite.row_columns import state_columns, type_expressions
     from mrcore.plan.rewrite.row_counts import count_rows
     from mrcore.plan.rewrite.wanted_columns import leave_out_columns
 
+    plan = read_line_tables(plan) if plan.is_bounded else plan  # the state of a stream has a say; see code_like()
     plan = place_conditions(type_expressions(key_json_values(group_values(forget_times(plan)))))
     plan = state_columns(leave_out_columns(count_rows(plan)))
     if {nodes.Order, nodes.GroupBy} <= set(map(type, walk(plan))):

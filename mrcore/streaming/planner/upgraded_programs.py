@@ -7,14 +7,17 @@ The planner chooses that layout by what it knows of the rows: typed columns with
 from __future__ import annotations
 
 import functools
+import re
 from typing import Any
 
 from msgspec.structs import replace
 
+from mrcore.engine.expr.expressions import Call, Expression, Lit, compact, fold
 from mrcore.engine.row_spec import BOUNDS, HIDDEN, columns_used
 from mrcore.formats.row_form import Column
 from mrcore.plan.functions.row_functions import value_of_column
-from mrcore.plan.nodes import Apply, Clocked, Scan, Table, rebuild
+from mrcore.plan.nodes import Apply, Clocked, Scan, Select, Table, Where, rebuild
+from mrcore.plan.rewrite.line_tables import read_line_tables
 from mrcore.streaming.operators.fed_rows import FedFunctions
 from mrcore.streaming.operators.group_functions import FunctionsBehind
 from mrcore.streaming.planner.fed_streams import UntypedRows, feeding_of
@@ -47,7 +50,12 @@ def code_like(ends: Sequence[Node], stored: StreamProgram | None) -> StreamCode:
 
     Errors are those of :func:`mrcore.streaming.planner.stream_ends.code_of_ends`.
     """
+    if stored is None or getattr(stored, "source", None) is not None:  # else functions have counted its text in bytes
+        ends = [read_line_tables(end) for end in ends]
     code = code_of_ends(ends)
+    if isinstance(stored, PythonProgram | PairProgram) and _extracts(code.program) and not _extracts(stored):
+        ends = [rebuild(end, _extracting_in_python) for end in ends]
+        code = code_of_ends(ends)
     if _needs_python(stored, code.program):
         code = code_of_ends([rebuild(end, _with_filter) for end in ends])
     program, functions = code.program, code.functions
@@ -82,6 +90,28 @@ def _needs_python(stored: StreamProgram | None, program: StreamProgram) -> bool:
     if native is None or _is_untyped(native):
         return True
     return any(one.definition.is_order_sensitive for one in native.grouping.aggregates)
+
+
+def _extracts(program: StreamProgram) -> bool:
+    """Whether native code computes the expression ``extract``, which only Python did up to mrcore 0.9.0."""
+    return "Call(operation='extract'" in repr(program)
+
+
+def _extracting_in_python(node: Node) -> Node:
+    """Returns a step whose patterns end with an empty comment, which leaves them to ``re``."""
+
+    def of_call(call: Call, arguments: list[Any]) -> Expression:
+        if call.operation == "extract":
+            pattern = arguments[1].value
+            arguments[1] = Lit(pattern + "\n" * bool(re.compile(pattern).flags & re.VERBOSE) + "(?#)")
+        return Call(call.operation, tuple(arguments))
+
+    def changed(expression: Expression) -> Expression:
+        return compact(fold(expression, lambda leaf: leaf, of_call))
+
+    if isinstance(node, Select):
+        return replace(node, columns=tuple([(name, changed(one)) for name, one in node.columns]))
+    return replace(node, condition=changed(node.condition)) if isinstance(node, Where) else node
 
 
 def _with_filter(node: Node) -> Node:

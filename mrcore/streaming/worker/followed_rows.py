@@ -13,12 +13,12 @@ from msgspec.structs import replace
 
 from mrcore.engine.scan.csv_rows import WINDOW, CsvRows, fault_end
 from mrcore.engine.scan.json_rows import JsonRows
-from mrcore.engine.scan.row_reader import ROW_SHARE, mended
+from mrcore.engine.scan.row_reader import ROW_SHARE, files_of, mended
 from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.engine.spec import RowSource
 from mrcore.errors import BadRecordError, BudgetError, InputError, shown
 from mrcore.formats.csv_header import read_header
-from mrcore.formats.row_form import Csv, JsonLines
+from mrcore.formats.row_form import Csv
 from mrcore.kernels.csv import CsvReader
 from mrcore.streaming.worker import bad_rows
 from mrcore.streaming.worker.followed_file import FollowedFile, Halted, Opened
@@ -49,9 +49,8 @@ class RowFormat:
     """
 
     def __init__(self, source: RowSource, memory: int) -> None:
-        assert isinstance(source.form, Csv | JsonLines)
         self.form, self._source, self._memory = source.form, source, memory
-        self._files = JsonRows(source, memory) if isinstance(source.form, JsonLines) else CsvRows(source, source.form)
+        self._files = files_of(source, memory)
         self.columns = self._files.columns
         self.buffer = bytearray(WINDOW)
 
@@ -89,7 +88,7 @@ class RowFormat:
 
     def report(self, file: Opened, reader: TextReader, text: bytearray) -> None:
         """Reports what a reader has left out or respelled in a text."""
-        if isinstance(self._files, CsvRows):
+        if not isinstance(self._files, JsonRows):
             self._files.report(reader, text, file.path)
 
     def mended(self, reader: TextReader, end: int) -> bytearray:

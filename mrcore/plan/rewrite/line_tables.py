@@ -1,0 +1,63 @@
+"""Reads text files natively as tables, where a function of ours would make a row of each line."""
+
+from __future__ import annotations
+
+import codecs
+
+from mrcore.engine.expr.expressions import Col
+from mrcore.formats.paths import options_of
+from mrcore.formats.row_form import IS_MATCHED, Column, TextLines
+from mrcore.plan.functions.implied_rows import TextRow
+from mrcore.plan.functions.row_makers import Extracted
+from mrcore.plan.nodes import (
+    LINES,
+    Apply,
+    FollowedScan,
+    FollowedTable,
+    Node,
+    Sample,
+    Scan,
+    Select,
+    Table,
+    Tokens,
+    Where,
+    rebuild,
+    walk,
+)
+
+
+def read_line_tables(plan: Node) -> Node:
+    """Returns the plan with a table in the place of ``read_text().extract()``, and of lines that are used as rows.
+
+    Those below a ``sample()`` stay, because a table would have other rows in the sample of the same seed.
+    """
+    nodes = walk(plan)
+    sampled = {one.digest for node in nodes if isinstance(node, Sample) for one in walk(node)}
+    return rebuild(plan, lambda node: node if node.digest in sampled else _table_of(node) or node)
+
+
+def _table_of(node: Node) -> Node | None:
+    if not isinstance(node, Apply):
+        return None
+    scan = node.input
+    if isinstance(scan, Tokens) and scan.keys == LINES and not scan.document:
+        scan = scan.input
+    if not isinstance(scan, Scan) or scan.form is not None or codecs.lookup(scan.encoding or "utf-8").name != "utf-8":
+        return None
+    code, decoding = node.code, options_of(scan.paths).decoding
+    if decoding and not decoding.startswith("utf-8:"):
+        return None
+    if isinstance(code, TextRow) and node.kind == "map" and len(code.columns) == 1:
+        is_binary = code.columns[0].type == "binary"
+        return _read(scan, TextLines(decoding=decoding, is_binary=is_binary), code.columns)
+    if not isinstance(code, Extracted) or not code.is_native or code.columns is None:
+        return None
+    form = TextLines(code.pattern, tuple(code.types.items()), decoding)
+    lines = _read(scan, form, (*code.columns, Column(IS_MATCHED, "bool")))
+    return Select(Where(lines, Col(IS_MATCHED)), tuple([(column.name, Col(column.name)) for column in code.columns]))
+
+
+def _read(scan: Scan, form: TextLines, columns: tuple[Column, ...]) -> Table:
+    if isinstance(scan, FollowedScan):
+        return FollowedTable(scan.paths, form, columns, scan.raw, listener=scan.listener)
+    return Table(scan.paths, form, columns, scan.raw, cut=scan.cut)
