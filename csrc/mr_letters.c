@@ -147,7 +147,7 @@ static size_t cluster_end(mr_string text, size_t at)
             return end;
         if (now < MR_BREAK_EXTEND)
             base = is_flag ? MR_BREAK_OTHER : now;
-        else if (point == NON_JOINER && base == MR_BREAK_CONSONANT)
+        else if (base == MR_BREAK_CONSONANT ? point == NON_JOINER : last == JOINER)
             base = MR_BREAK_OTHER;
         is_linked = now == MR_BREAK_LINKER || (is_linked && now == MR_BREAK_EXTEND);
         before = now;

@@ -1,7 +1,8 @@
 """The operations ``str.*`` of expressions (``csrc/mr_str.h``); see :mod:`mrcore.kernels.function`."""
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
-from mrcore.kernels._c cimport mr_arena, mr_column, mr_status, mr_string, uint8_t
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport int64_t, mr_arena, mr_column, mr_status, mr_string, uint8_t
 from mrcore.kernels.function cimport Function
 
 
@@ -11,6 +12,10 @@ cdef extern from "mr_letters.h" nogil:
     size_t MR_LETTERS_ROOM(size_t)
     size_t mr_letters_change(uint8_t *, mr_string, mr_letter_case)
     void mr_letters_reverse(uint8_t *, mr_string)
+
+cdef extern from "mr_nulls.h" nogil:
+    bint mr_is_null(const mr_column *, size_t)
+    void mr_nulls_join(mr_column *, const mr_column *, const mr_column *, size_t)
 
 cdef extern from "mr_str.h" nogil:
     ctypedef enum mr_str_operation:
@@ -59,8 +64,38 @@ cdef class _Str(Function):
         return mr_str(&self.options, out, a, b, c, rows, text)
 
 
+def not_a_bool(text):
+    """Returns the error of a text that stands for a truth value, and is none."""
+    return OverflowError(
+        f"{text[:100]!r} is neither true nor false: if it stands for a missing value, write nulls=[{text[:100]!r}]; "
+        "else compare the column with a text, as in == 'true'"
+    )
+
+
+cdef class _ToBool(Function):
+    cdef mr_status run(
+        self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
+    ) noexcept nogil:
+        cdef size_t row
+        cdef int64_t value
+        mr_nulls_join(out, a, a, rows)
+        for row in range(rows):
+            value = 0
+            if not mr_is_null(a, row) and _c.mr_value_parse(_c.MR_TYPE_BOOL, a.strings[row], &value):
+                with gil:
+                    self.explain(a.strings[row])
+                return _c.MR_CORRUPT
+            out.numbers[row] = value
+        return _c.MR_OK
+
+    cdef void explain(self, mr_string text) noexcept:
+        self.error = not_a_bool((<const char *>text.at)[:text.size].decode(errors="replace"))
+
+
 def bind(name, types, options):
     """Returns the function of an operation. Its options are at most one int, and one text or None for whitespace."""
+    if name == "to_bool":
+        return _ToBool()
     cdef _Str made = _Str()
     cdef int number = NAMES.index("join" if name == "concat" else name)
     cdef uint8_t byte

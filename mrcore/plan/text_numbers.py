@@ -1,7 +1,8 @@
 """Lets a text column stand for its numbers where a step needs numbers, and an empty column for any type.
 
 A column of numbers with gaps, such as ``9, NA, 100``, is text: copies, text operations and functions see what the file
-has. Aggregates, ordering, arithmetic and comparisons with numbers parse it first, and a note says so.
+has. Aggregates, ordering, arithmetic and comparisons with numbers parse it first, and a note says so. Likewise, a
+column of ``true`` and ``false`` is text, and is parsed where an expression needs truth values.
 """
 
 from __future__ import annotations
@@ -13,10 +14,21 @@ import shlex
 import msgspec
 
 from mrcore.engine.expr.expression_types import CONCAT, converted, scale_of, type_of_leaf, typed_call
-from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, Call, Col, Lit, columns_in, compact, fold, literals_of
+from mrcore.engine.expr.expressions import (
+    IS_IN,
+    OPERATIONS,
+    PARSES,
+    Call,
+    Col,
+    Lit,
+    columns_in,
+    compact,
+    fold,
+    literals_of,
+)
 from mrcore.engine.row_spec import HIDDEN, TypesOf
 from mrcore.errors import UsageError
-from mrcore.formats.row_form import NUMBERS
+from mrcore.formats.row_form import NUMBERS, JsonLines
 from mrcore.kernels.csv import is_missing
 from mrcore.kernels.value import DECIMALS
 from mrcore.notes import note
@@ -24,7 +36,7 @@ from mrcore.plan.lists import fit_lists
 from mrcore.plan.nodes import Select, Table, walk
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.rewrite.json_columns import plain_operands
-from mrcore.plan.text_times import as_time, first_text_of_json, fit_times
+from mrcore.plan.text_times import as_time, first_text, fit_times
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -42,6 +54,8 @@ PARSED = f"{HIDDEN}parsed "
 """Begins the names of the columns that aggregates read in place of text. A plan is shown as if they read the text."""
 NO_COLUMNS: Mapping[str, Column] = {}
 _NUMERIC = (*NUMBERS, *DECIMALS)
+_TRUTHS = ("true", "false")
+_QUOTED = r"-?(0|[1-9]\d{0,14})(\.\d+)?"
 
 
 def as_number(rows: Node, column: Column) -> Expression:
@@ -89,7 +103,7 @@ def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
     """Says so if a column that is ordered is text, or may be, although its file has numbers in it."""
     if column is not None and (why := why_text(column)):
         _tell(rows, f"column {name!r} is compared as text, because {why}")
-    elif column is not None and re.fullmatch(r"-?(0|[1-9]\d{0,14})(\.\d+)?", first := first_text_of_json(rows, name)):
+    elif column is not None and re.fullmatch(_QUOTED, first := first_text(rows, name, JsonLines)):
         _tell(
             rows,
             f"column {name!r} has numbers in quotes, such as {first!r}, which are compared as text: "
@@ -141,18 +155,24 @@ class _Typed(NamedTuple):
 
 
 def fit_expression(rows: Node, expression: Expression) -> Expression:
-    """Returns an expression of rows in which columns are parsed where it needs numbers.
+    """Returns an expression of rows in which columns are parsed where it needs numbers or truth values.
 
     Raises:
         UsageError: as of :func:`mrcore.engine.expr.expression_types.type_of`, if it has such a column.
     """
     schema, expression = schema_of(rows), fit_times(rows, fit_lists(rows, expression))
     used = [schema[name] for name in columns_in(expression) if name in schema] if schema is not None else []
-    if schema is None or not any(_may_be_numbers(one) or one.is_empty or why_text(one) for one in used):
+    has_numbers = any(_may_be_numbers(one) or one.is_empty or why_text(one) for one in used)
+    if schema is None or not (has_numbers or any(one.guessed and one.type == "string" for one in used)):
         return expression
-    types = TypesOf(schema)
+    types, truths = TypesOf(schema), set[str]()
 
     def of_call(call: Call, arguments: list[_Typed]) -> _Typed:
+        for at in _truth_places(call.operation, arguments):
+            value, kind = arguments[at]
+            if isinstance(value, Col) and kind == "string" and first_text(rows, value.name).lower() in _TRUTHS:
+                arguments[at] = _Typed(Call("str.to_bool", (value,)), "bool")
+                truths.add(value.name)
         may_join = call.operation == "add" and all(one.type in ("string", "null", "json") for one in arguments)
         if may_join and any(_is_text(one, schema) for one in arguments):
             call, may_join = Call(CONCAT, call.arguments), False
@@ -175,10 +195,20 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
         nulls = [column is not None and column.is_empty for column in columns]
         return _call(call.operation, [_NULL if is_null else one for one, is_null in zip(arguments, nulls, strict=True)])
 
-    return compact(fold(expression, lambda leaf: _Typed(leaf, type_of_leaf(leaf, types)), of_call).expression)
+    made = fold(expression, lambda leaf: _Typed(leaf, type_of_leaf(leaf, types)), of_call).expression
+    return compact(made) if has_numbers or truths else expression
 
 
 _NULL = _Typed(Lit(None), "null")
+
+
+def _truth_places(operation: str, arguments: Sequence[_Typed]) -> list[int]:
+    """Returns the indices of the arguments that have to be truth values, or may be."""
+    if operation in ("to_int", "math.to_bool", "math.addend"):
+        return [0]
+    takes = () if operation in (IS_IN, *PARSES) else OPERATIONS[operation].takes
+    is_beside = any(wanted == "same" and one.type == "bool" for wanted, one in zip(takes, arguments, strict=False))
+    return [at for at, wanted in enumerate(takes) if wanted == "bool" or (wanted == "same" and is_beside)]
 
 
 def _is_text(value: _Typed, schema: Mapping[str, Column]) -> bool:
@@ -208,8 +238,8 @@ def _numeric_places(call: Call, arguments: Sequence[_Typed], columns: Sequence[C
         return [0] if values and all(type_of_leaf(one, {}) in _NUMERIC for one in values) else []
     if call.operation in ("to_int", "to_float"):
         return [0] if columns[0] is not None and columns[0].separators else []
-    if call.operation == "math.to_bool":
-        return [0]
+    if call.operation in (*PARSES, "math.to_bool"):
+        return [] if call.operation in PARSES else [0]
     takes = OPERATIONS[call.operation].takes
     alike = [at for at, wanted in enumerate(takes) if wanted == "same"]
     are_numbers = call.operation in ("less", "equal") and all(

@@ -106,6 +106,8 @@ def typed_by_table(expression: Call, made: Sequence[tuple[Expression, str]]) -> 
             return Call(expression.operation, (value,)), wanted
         return typed_call(Call(f"to_{wanted}", expression.arguments), made)
     arguments, given = [one for one, _ in made], [kind for _, kind in made]
+    if expression.operation == "subtract" and set(given) == set(TIMES):
+        arguments, given = [converted(*one, "timestamp") for one in made], ["timestamp"] * 2
     name = _OF_TIMES.get((expression.operation, *given), expression.operation)
     operation = OPERATIONS[name]
     if name != expression.operation:

@@ -28,6 +28,7 @@ from xxhash import xxh3_64_hexdigest
 from mrcore.engine.expr import json_values
 from mrcore.engine.expr.conversions import CONVERSIONS, failures_of, parser_of, report_failures
 from mrcore.engine.expr.wide_values import ARITHMETIC, WIDEN, widen
+from mrcore.engine.expr.refused_value import RefusedValue
 from mrcore.errors import UsageError
 from mrcore.kernels.number import parse_float, parse_int
 from mrcore.kernels.unicode import change_case
@@ -524,7 +525,7 @@ def _pieces(expression: Expression) -> Iterator[str]:
             yield str(one.object) if one.kind else repr(one.value)
         elif one.operation == LET:
             left.append(_expanded(one))
-        elif one.operation in (*PARSES, "math.required", "math.addend"):  # nobody wrote it
+        elif one.operation in (*PARSES, "math.required", "math.addend", "str.to_bool"):  # nobody wrote it
             left.append(one.arguments[0])
         elif one.operation == IS_IN:
             value, values = one.arguments
@@ -662,7 +663,9 @@ def _function(expression: Call, functions: Sequence[Callable[[Any], Any]]) -> Ca
             with localcontext(_EXACT):
                 return known.compute(*values, *options)
         except OverflowError as error:
-            raise OverflowError(out_of_range(expression, *error.args[: known.may_fail])) from None
+            if known.may_fail and error.args:
+                raise RefusedValue(out_of_range(expression, error.args[0])) from None
+            raise OverflowError(out_of_range(expression)) from None
         except (TypeError, AttributeError):  # in rows whose types nobody knows
             if "." not in expression.operation:
                 raise
@@ -679,6 +682,8 @@ def _of_times(operation: str, a: Any, b: Any) -> Any:
             made = _time("timestamp")(a), _time("timestamp")(b)
             a, b = made if None not in made else (a, b)
         return OPERATIONS[operation].compute(a, b)
+    if {type(a), type(b)} == {datetime.date, datetime.datetime}:
+        a, b = map(_time("timestamp"), (a, b))
     if operation == "add" and type(a) is int:
         a, b = b, a
     name = _OF_TIMES.get((operation, type(a), type(b)), operation)

@@ -5,7 +5,8 @@ from __future__ import annotations
 import functools
 
 from mrcore.engine.expr.expressions import INT_MAX, Operation
-from mrcore.kernels.str_functions import NAMES, WHITESPACE, change_letters
+from mrcore.kernels.str_functions import NAMES, WHITESPACE, change_letters, not_a_bool
+from mrcore.kernels.value import read_value
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -38,6 +39,13 @@ def _to_integer(text: str, base: int) -> int | None:
     return made if -INT_MAX - 1 <= made <= INT_MAX else None
 
 
+def _to_bool(text: str) -> bool:
+    try:
+        return bool(read_value("bool", text.encode(errors="replace")))
+    except ValueError:
+        raise not_a_bool(text) from None
+
+
 _TEXT, _COUNTED = ("string",), ("string", "int")
 
 OPERATIONS = {
@@ -58,4 +66,5 @@ OPERATIONS = {
     "tail": Operation(_COUNTED, "string", lambda text, n: str.__getitem__(text, slice(-n if n else len(text), None))),
     "len_bytes": Operation(_TEXT, "int", lambda text: len(text.encode(errors="surrogatepass"))),
     "to_integer": Operation(_COUNTED, "int", _to_integer, options=1),
+    "to_bool": Operation(_TEXT, "bool", _to_bool, may_fail=True),  # only mrcore.plan.text_numbers puts it into plans
 }

@@ -15,8 +15,9 @@ import traceback
 import types
 from typing import Any
 
+from mrcore.engine.expr.refused_value import RefusedValue
 from mrcore.engine.interruption import Interrupted, take_no_notice
-from mrcore.errors import BudgetError, DiskFullError, MrcoreError, UserCodeError, plain_text, shown
+from mrcore.errors import BadRecordError, BudgetError, DiskFullError, MrcoreError, UserCodeError, plain_text, shown
 from mrcore.kernels.chain import YieldError
 from mrcore.kernels.groups import ValuesReadError
 from mrcore.kernels.memory import others_limit
@@ -90,6 +91,10 @@ class UserErrors:
                 unfit = UserCodeError(f"{shown(str(error))}{place}: {at}")
                 unfit.record = record()
                 raise unfit from None
+            case RefusedValue():  # without a record, only this class tells a stream that the row may be skipped
+                refused = (UserCodeError if record() is None else BadRecordError)(f"{shown(str(error))}: {where()}")
+                refused.record = record()
+                raise refused from None
             case ValuesReadError():
                 raise _wrapped(error, str(error), where, record) from error
             case RecordTooLarge():
