@@ -126,12 +126,14 @@ def first_text_of_json(rows: Node, name: str) -> str:
 def fit_times(rows: Node, expression: Expression) -> Expression:
     """Returns an expression in which text columns are read by their formats, where it converts or compares times.
 
+    Differences of times keep their unit; see :mod:`mrcore.plan.time_differences`.
+
     Raises:
         UsageError: as of :func:`detected_format`.
     """
     schema, changed = schema_of(rows), list[Call]()
     strings = {name for name in columns_in(expression) if schema and name in schema and schema[name].type == "string"}
-    if not strings:
+    if not strings and not (schema and _has_total(expression)):
         return expression
 
     def is_text(one: Expression) -> bool:
@@ -143,6 +145,10 @@ def fit_times(rows: Node, expression: Expression) -> Expression:
             if form := detected_format(rows, first.name):
                 made = time_of_text(first, "date" if call.operation == "to_date" else "timestamp", form)
                 made = Call(call.operation, (made,)) if call.operation in TIME_PARTS else made
+        elif call.operation == "dt.total":
+            from mrcore.plan.time_differences import total_of
+
+            made = total_of(rows, Call(call.operation, tuple(arguments)))
         elif call.operation.startswith("dt.") and isinstance(first, Col) and is_text(first):
             made = _with_order(rows, call.operation, first, arguments[1:])
         elif call.operation in ("less", "equal") and any(map(is_text, arguments)):
@@ -155,10 +161,16 @@ def fit_times(rows: Node, expression: Expression) -> Expression:
     return compact(made) if changed else expression
 
 
+def _has_total(expression: Expression) -> bool:
+    return isinstance(expression, Call) and (
+        expression.operation == "dt.total" or any(map(_has_total, expression.arguments))
+    )
+
+
 def _with_order(rows: Node, operation: str, text: Col, options: Sequence[Expression]) -> Call | None:
     """Returns an operation of ``dt`` that reads a text column in its order of day and month; None if it needs none."""
     parses = operation in ("dt.to_datetime", "dt.to_date")
-    if operation in ("dt.from_epoch", "dt.total") or (parses and options[0] != Lit("")):
+    if operation in ("dt.from_epoch", "dt.of_digits") or (parses and options[0] != Lit("")):
         return None
     if not (form := detected_format(rows, text.name)):
         return None

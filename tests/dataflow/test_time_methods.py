@@ -177,6 +177,15 @@ def test_functions_may_give_times_with_a_zone_and_durations():
     assert values_of(rows, col("wait").dt.total_hours(fractional=True)) == [-1.5]
 
 
+def test_a_difference_keeps_its_unit_where_its_type_changes(tmp_path):
+    rows, first = csv_of(tmp_path, "2026-01-02", "2026-01-05"), date(2026, 1, 1)
+    rows = rows.with_columns(days=col("x").str.to_date() - first, seconds=col("x").timestamp() - datetime(2026, 1, 1))
+    assert values_of(rows, col("days").mean().dt.total_hours()) == [60]
+    assert values_of(rows, col("seconds").cast(int).dt.total_days()) == [1, 4]
+    halves = rows.group_by("n").agg(half=(col("days") / 2).max()).sort("n").where(col("half") > timedelta(1))
+    assert values_of(rows.join(halves, on="n"), col("half").dt.total_hours()) == [48]
+
+
 def test_durations_of_parquet_have_totals(tmp_path):
     arrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
     parquet.write_table(arrow.table({"x": [timedelta(1, 60), None]}), tmp_path / "a.parquet")

@@ -201,6 +201,7 @@ _RECIPES: dict[str, tuple[str, int, Callable[..., _Recipe]]] = {
     "epoch": ("time", 1, lambda given, unit: _scaled("int", "d" if given == "date" else "us", unit)),
     "from_epoch": ("number", 1, _from_epoch),
     "total": ("difference", 2, _total),
+    "total_of_seconds": ("difference", 2, _total),  # see mrcore.plan.time_differences
     "to_datetime": ("text", 2, functools.partial(_parse, "timestamp")),
     "to_date": ("text", 2, functools.partial(_parse, "date")),
     "of_digits": ("text", 1, _of_digits),
