@@ -45,6 +45,10 @@ def _prepare_rows(plan: Node, memory: int | None) -> Node:
     from mrcore.plan.rewrite.wanted_columns import leave_out_columns
 
     plan = read_line_tables(plan) if plan.is_bounded else plan  # the state of a stream has a say; see code_like()
+    if any(isinstance(node, nodes.Explode) for node in walk(plan)):
+        from mrcore.plan.lists import read_fields
+
+        plan = read_fields(plan)
     plan = place_conditions(type_expressions(key_json_values(group_values(forget_times(plan)))))
     plan = state_columns(leave_out_columns(count_rows(plan)))
     if {nodes.Order, nodes.GroupBy} <= set(map(type, walk(plan))):
