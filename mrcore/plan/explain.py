@@ -137,6 +137,8 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return _show_io("read", file_format(node.form).name, _show_paths(node.paths) + given)
     if isinstance(node, nodes.Where):
         return f"where({show(node.condition, most)})"
+    if isinstance(node, nodes.Explode):
+        return str(node.step)
     if isinstance(node, nodes.Order):
         return f"sort_by({', '.join([f'-{name}' if descends else name for name, descends in node.by])})"
     if isinstance(node, nodes.Join):
@@ -402,6 +404,10 @@ def _show_read(read: Text | Rows | Objects | Output | LeftRows | Stored) -> str:
     if isinstance(read, Rows):
         some = "" if read.sample is None else f" ▸ sample {read.sample.fraction}"
         columns = ", ".join(f"{column.name.lstrip(HIDDEN)} {column.type}" for column in read.columns) or "no column"
+        if pattern := getattr(read.form, "pattern", ""):
+            from mrcore.formats.arrow_regex import show_scan
+
+            columns = f"{show_scan(pattern)} ▸ {columns}"
         return f"{file_format(read.form).method or file_format(read.form).name} ▸ {columns}{some}"
     if isinstance(read, Text):
         return f"text ▸ {_show_tokens(read.keys)}"
