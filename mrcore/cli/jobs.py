@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from mrcore.storage.history_reader import JobSummary, StoredJob
 
 _STATES = ("queued", "running", "succeeded", "failed", "cancelled", "interrupted", "crashed", "detached")
-LATEST, LISTED = 20, 200  # jobs in a plain list; and with a filter or as JSON
+LATEST, LISTED = 20, 200  # jobs in a plain list on a terminal; and otherwise
 WAIT_S = 5.0
 POLL_S = 0.05
 
@@ -53,7 +53,7 @@ def add_parser(verbs: Commands) -> None:
     lists.set_defaults(run=run_list)
     lists.add_argument(
         "--limit", type=int, metavar="N",
-        help=f"list the newest N jobs (default: {LATEST}; {LISTED} with --state, --search or --json)",
+        help=f"list the newest N jobs (default: {LISTED}; {LATEST} in a table on a terminal, without a filter)",
     )
     lists.add_argument("--state", choices=_STATES, metavar="STATE", help="only jobs in this state")
     lists.add_argument("--search", metavar="WORDS", help="only jobs whose ID, name or paths contain all these words")
@@ -95,7 +95,8 @@ def _here_or_served(here: Callable[[argparse.Namespace, set[int]], int]) -> Call
         if not 0 <= getattr(arguments, "wait", 0) < 1e9:  # this also refuses NaN
             raise UsageError(f"wait out of range: {arguments.wait}: write 0 or more seconds")
         if getattr(arguments, "limit", 1) is None:
-            arguments.limit = LISTED if arguments.state or arguments.search or arguments.json else LATEST
+            is_plain = os.isatty(1) and not (arguments.state or arguments.search or arguments.json)
+            arguments.limit = LATEST if is_plain else LISTED
         if getattr(arguments, "limit", 1) < 1:
             raise UsageError(f"--limit {arguments.limit}: write 1 or more")
         needs_service = arguments.token_file or getattr(arguments, "keep", False) or getattr(arguments, "output", None)
