@@ -93,7 +93,8 @@ def show_steps(plan: Node) -> str:
     names: list[str] = []
     while plan.inputs and len(names) < STEPS_SHOWN:
         plan = _skip_hidden(plan.inputs[0])
-        names.append(show_node(plan).partition("(")[0])
+        if (name := show_node(plan).partition("(")[0]).isidentifier():  # else it is a step of the planner's
+            names.append(name)
     return ("..." if plan.inputs else "") + ".".join(reversed(names))
 
 

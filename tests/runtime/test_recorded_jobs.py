@@ -45,7 +45,11 @@ def recorded(dataset):
      ["map: read_csv, map, key_by, group_by_key", "reduce: group_by_key, collect"]),
     (lambda rows: rows.join(rows.where(col("id") > 1), on="id", how="outer").sort_by("amount"),
      ["map: read_csv, filter, join", "reduce: join", "map: sort", "reduce: sort", "map: collect"]),
-], ids=["group_by", "words", "functions", "join"])  # fmt: skip
+    (lambda rows: mr.read_text("sales.csv", encoding="utf-8").extract(r"(?P<id>\w+),"),
+     ["map: read_text, extract, collect"]),
+    (lambda rows: rows.with_row_index().with_columns(parts=col("city").str.split(" ")).explode("parts"),
+     ["map: read_csv", "map: with_row_index, with_columns, explode, collect"]),
+], ids=["group_by", "words", "functions", "join", "extract", "explode"])  # fmt: skip
 def test_phases_have_the_names_of_their_operators(sales, build, phases):
     plan, found = recorded(build(sales))
     assert found == phases

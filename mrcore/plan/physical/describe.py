@@ -8,7 +8,7 @@ import msgspec
 
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import HIDDEN
-from mrcore.formats.row_form import file_format
+from mrcore.formats.row_form import ROW_NUMBER, file_format
 from mrcore.plan.key_checks import show_stop_words
 from mrcore.plan.nodes import Counting, Postings
 from mrcore.plan.physical.stages import Different, Number, Objects, Rows, Stored, Text, Top
@@ -158,12 +158,14 @@ def _of_source(source: Source) -> Iterator[str]:
     if isinstance(read, Text | Rows):
         reader = "read_text" if read.form is None else f"read_{file_format(read.form).method or 'files'}"
         yield getattr(read.paths, "origin", "").partition("(")[0] or reader
+        yield "extract" if getattr(read.form, "pattern", "") else ""
     if isinstance(read, Text):
         yield _of_keys(read.keys)
     elif isinstance(read, Rows) and read.sample is not None:
         yield "sample"
     elif isinstance(read, Objects | Stored):
         yield "from_items" if isinstance(read, Objects) else "cache"
+    yield "with_row_index" if ROW_NUMBER in getattr(read, "columns", ()) else ""
     yield from map(_of_step, getattr(read, "steps", ()))
     yield _CALLED.get(type(source.chain.operator).__name__, "")
     yield from map(_of_call, source.chain.calls)
@@ -174,12 +176,15 @@ def _of_keys(keys: KeyExtraction) -> str:
 
 
 def _of_step(step: Any) -> str:
-    """Names a row step by its tag. The planner adds projections of its own, so only those that compute count."""
+    """Names a row step by its tag. The planner's own filters and projections have none."""
+    condition = getattr(step, "condition", None) or getattr(step, "expression", None)
+    if isinstance(condition, Col) and condition.name.startswith(HIDDEN):
+        return ""
     if hasattr(step, "keeps") and hasattr(step, "columns"):
         computes = any(not isinstance(one, Col) and not name.startswith(HIDDEN) for name, one in step.columns)
         keeps = step.keeps or any(isinstance(one, Col) for _, one in step.columns)  # the last step names all columns
         return "" if not computes else "with_columns" if keeps else "select"
-    tag = str(step.__struct_config__.tag or "")
+    tag = str(step.__struct_config__.tag or "") if isinstance(step, msgspec.Struct) else type(step).__name__
     return _CALLED.get(tag, tag)
 
 
@@ -195,7 +200,7 @@ def _of_call(call: Call) -> str:
         return _of_keys(code.keys)
     if not kind.__module__.startswith("mrcore.plan."):
         return "" if is_ours(code) else _CALLED.get(call.kind, call.kind)
-    if kind.__name__ == "Computed":
+    if kind.__name__ in ("Computed", "Condition"):
         return _of_step(code)
     if isinstance(getattr(code, "step", None), msgspec.Struct):
         return _of_step(code.step)
