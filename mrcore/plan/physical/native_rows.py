@@ -273,12 +273,15 @@ def why_python(stage: Stage) -> str:
     """Returns why a stage runs Python functions: the first function of the user's, or what its elements are."""
     from mrcore.plan.functions import is_ours
     from mrcore.plan.functions.function_columns import FunctionColumns
+    from mrcore.plan.functions.row_makers import Extracted
 
     chains = (*(source.chain for source in stage.sources), stage.after)
     codes = [(call.code, call.kind) for chain in chains for call in chain.calls]
     users = [code.step if isinstance(code, FunctionColumns) else kind for code, kind in codes if not is_ours(code)]
     if users:
         return f"{users[0].replace('map_record', 'map').replace('batches', 'map_batches')}() calls a Python function"
+    if any(isinstance(code, Extracted) and not code.is_native for code, _ in codes):
+        return "only re can match the pattern of extract()"
     texts = [source.read for source in stage.sources if isinstance(source.read, Text)]
     if texts and texts[0].encoding is not None:
         return f"text in {texts[0].encoding} is decoded"
