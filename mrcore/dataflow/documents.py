@@ -27,6 +27,8 @@ def words_of_rows(name: str, rows: Node, column: object, by: object, keys: KeyEx
     known = columns_of(rows)
     if column is None and known is not None and len(known) == 1:
         column = known[0].name
+        if name == "ngrams" and column == WORD.name:
+            raise UsageError("ngrams() cannot follow a step on single words: drop words with stop_words=, before it")
     names = (by,) if isinstance(by, str) else tuple(by) if isinstance(by, list | tuple) else (by,)
     if not isinstance(column, str) or not all(isinstance(one, str) for one in names):
         raise UsageError(f"{name}() of rows needs the names of columns, as in {example}")

@@ -70,6 +70,8 @@ def implied_columns(plan: Node) -> tuple[Column, ...] | None:
 
     A part whose type only the user's functions know is of type ``json``.
     """
+    if isinstance(union := maker_of(plan), nodes.Union):
+        return _of_union(union)
     if element_type(plan) != "pairs":
         single = _column_of(plan)
         return None if single is None else (single,)
@@ -85,6 +87,19 @@ def implied_columns(plan: Node) -> tuple[Column, ...] | None:
     return Column("key", kinds[0] or "json"), Column("value", kinds[1] or "json")
 
 
+def _of_union(union: Node) -> tuple[Column, ...] | None:
+    """Returns the columns that all branches imply. Loops nest unions deeply, so this does not recurse into those."""
+    found, left, seen = set[tuple[Column, ...] | None](), [union], set[bytes]()
+    while left and len(found) < 2:
+        node = maker_of(left.pop())
+        if not isinstance(node, nodes.Union):
+            found.add(implied_columns(node))
+        elif node.digest not in seen:
+            seen.add(node.digest)
+            left += node.branches
+    return found.pop() if len(found) == 1 else None
+
+
 def _column_of(plan: Node) -> Column | None:
     """Returns the column of elements that have a single part."""
     maker = maker_of(plan)
@@ -94,8 +109,8 @@ def _column_of(plan: Node) -> Column | None:
         is_line = isinstance(maker, nodes.Scan) or maker.keys.tokenizer == "lines"
         return Column("line", "string") if is_line else WORD
     if isinstance(maker, nodes.Union):
-        first, *others = map(_column_of, maker.branches)
-        return first if all(one == first for one in others) else None
+        columns = _of_union(maker) or ()
+        return columns[0] if len(columns) == 1 else None
     if isinstance(maker, nodes.Apply):
         from mrcore.plan.functions.row_functions import ColumnOf
 

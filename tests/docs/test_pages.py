@@ -67,6 +67,7 @@ PAGES: dict[str, dict[str, How]] = {
     },
     "docs/guides/cli.md": {},
     "docs/guides/datasets.md": {},
+    "docs/guides/text.md": {},
     "docs/guides/sorting.md": {},
     "docs/guides/parquet.md": {},
     "CONTRIBUTING.md": {"make develop": How(NOT, "installs, and runs these tests")},
