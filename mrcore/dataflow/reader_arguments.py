@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from mrcore.dataflow.dataset import Dataset
 
 DATE_FILES, DATE_BYTES = 8, 1 << 20  # the sample in which try_parse_dates looks for dates
-_DATE = r"\d{4}-\d\d-\d\d"
-_TIMESTAMP = rf"{_DATE}(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)?)?"
+_DATE = r"(?:\d{4}[-/.]\d\d?[-/.]\d\d?|\d\d?[-/.]\d\d?[-/.]\d{4})"
+_TIMESTAMP = rf"{_DATE}(?:[T ]\d\d?:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)?)?"
 
 _OTHER_TYPES = {
     "int": r"(?i)u?int(8|16|32|64)|integer|long|bigint", "float": r"(?i)float(32|64)|double", "bool": r"(?i)boolean",
@@ -175,7 +175,7 @@ def _read_csv(
 
 
 def _dates_in(table: Any, columns: Sequence[Any]) -> list[str]:
-    """Returns ``date`` or ``timestamp`` for each column whose first values are such in ISO 8601; else an empty text."""
+    """Returns ``date`` or ``timestamp`` for each column whose first values are such, in digits; else an empty text."""
     from mrcore.formats.column_sample import texts_of
     from mrcore.formats.inputs import find_inputs
 

@@ -36,6 +36,13 @@ def test_csv_equals_polars(arguments):
     assert repr(mr.read_csv(io.StringIO(CSV), **DIALECT, **arguments).collect(INLINE)) == repr(expected)
 
 
+def test_the_order_of_day_and_month_is_not_guessed():
+    rows = mr.read_csv(io.StringIO("d,e\n31/01/2026,2026/02/03 4:05\n"), try_parse_dates=True).collect(INLINE)
+    assert list(map(str, rows[0].values())) == ["2026-01-31", "2026-02-03 04:05:00"]
+    with pytest.raises(mr.UsageError, match="DMY"):
+        mr.read_csv(io.StringIO("d\n02/01/2026\n"), try_parse_dates=True)
+
+
 def test_types_of_other_libraries():
     pl, pa = pytest.importorskip("polars"), pytest.importorskip("pyarrow")
     schema = {"id": pl.Decimal(9, 2), "day": pl.Date, "at": pl.Datetime("us"), "name": pl.String}

@@ -122,3 +122,17 @@ def test_partitions_do_not_keep_the_memory_of_long_strings():
     finally:
         tracemalloc.stop()
     assert encoder.rows == 100 and held < 3_000_000
+
+
+@pytest.mark.parametrize("count", [1, 1024])
+def test_a_further_column_gets_the_numbers_of_the_rows(count):
+    ((_, rows, data),) = encoded([(None, "a", 0.5)] * count)
+    columns = Columns(["string", "int"])
+    decoder = BatchDecoder(columns, len(TYPES), [1], True)
+    assert decoder.decode(data, 0, len(data), rows)
+    decoder.number(2**40)
+    assert (columns.values(0), columns.values(1)) == (["a"] * count, list(range(2**40, 2**40 + count)))
+    with pytest.raises(ValueError, match="no column for numbers"):
+        BatchDecoder(Columns(["string"]), len(TYPES), [], True)
+    with pytest.raises(ValueError, match="no column for numbers"):
+        BatchDecoder(Columns(["int"]), len(TYPES), [0]).number(0)
