@@ -165,6 +165,7 @@ cdef class TimeFunction(Function):
         """Computes a batch. ``MR_CORRUPT`` sets the row, and ``MR_FAULT`` the error."""
         cdef const int64_t *n = self.numbers
         cdef mr_status status
+        cdef mr_zone zone = self.zone  # threads may share the table, but not the place in their batches
         if self.kind == PART:
             return mr_times_part(self.level, out, a, rows, <mr_time_part>n[0])
         if self.kind == FLOOR_TO:
@@ -180,15 +181,14 @@ cdef class TimeFunction(Function):
         if self.kind == PARSE:
             row[0] = mr_times_parse(out, a, rows, <const char *>self.pattern.at)
             return _c.MR_CORRUPT if row[0] < rows and n[0] else _c.MR_OK
-        self.zone.row = 0
         while True:
-            status = mr_times_convert(&self.zone, out, a, rows)
+            status = mr_times_convert(&zone, out, a, rows)
             if status != _c.MR_NEED_ROOM:
-                row[0] = self.zone.row
+                row[0] = zone.row
                 return status
             with gil:
                 try:
-                    self.learn(self.zone.wanted)
+                    self.learn(zone.wanted)
                 except BaseException as error:
                     self.error = error
                     return _c.MR_FAULT

@@ -115,14 +115,6 @@ def first_text(rows: Node, name: str, form: type = object) -> str:
     return _first_texts(table).get(column.name, "")
 
 
-def first_text_of_json(rows: Node, name: str) -> str:
-    """Returns a first value of a text column whose type was guessed from JSON; empty if there is none."""
-    table, column = next(iter(_origins(rows, name)), (None, None))
-    if table is None or column is None or not column.guessed or not isinstance(table.form, JsonLines):
-        return ""
-    return _first_texts(table).get(column.name, "")
-
-
 def fit_times(rows: Node, expression: Expression) -> Expression:
     """Returns an expression in which text columns are read by their formats, where it converts or compares times.
 

@@ -118,16 +118,16 @@ def shift_at(time):
     return DAY // 3 if time < 9 * DAY else -DAY // 3 if time < 500 * DAY else DAY * 2 // 3
 
 
-@pytest.mark.sampled(2)
-@pytest.mark.parametrize("kind", [(1, 0), (2, DAY // 5)])
-def test_rows_in_calendar_days(kind, monkeypatch):
+@pytest.mark.parametrize("kind", [(1, 0), (2, DAY // 5), (1, 1, 0, 0), (5, 2, 1, -DAY)])
+def test_rows_in_calendar_days_and_months(kind, monkeypatch):
     monkeypatch.setattr(calendar_days, "BLOCKS_MAX", 3)
-    draw = random.Random(7)
+    draw, behind = random.Random(7), (3 if len(kind) == 2 else 150) * DAY
     times = [draw.choice((0, 8, 100, 499, 20_000, 2_000_000)) * DAY + draw.randrange(3 * DAY) for _ in range(3000)]
-    rows = [(time, str(time), time, draw.choice((TIME_MIN, time + draw.randrange(3 * DAY)))) for time in times]
-    days, grace = calendar_days.CalendarDays(*kind, shift_at), DAY // 3
+    rows = [(time, str(time), time, draw.choice((TIME_MIN, time + draw.randrange(behind)))) for time in times]
+    layout = calendar_days.CalendarDays if len(kind) == 2 else calendar_days.CalendarMonths
+    days, grace = layout(*kind, shift_at), DAY // 3
     types = ("int", "string", "int", "int")
-    made = Windows(types, (2, 3), (0, 1), 1, 1, 0, grace, days=calendar_days.DayTable(days))
+    made = Windows(types, (2, 3), (0, 1), days.span, days.stride, 0, grace, days=calendar_days.DayTable(days))
     found = []
     for columns in json_batches(rows, types):
         for batch in made.run(columns):

@@ -290,7 +290,7 @@ def with_timedelta(operation: str, arguments: Sequence[Any]) -> Expr:
     Raises:
         UsageError: it is not a sum with a time, or a comparison or quotient with a difference of times.
     """
-    a, b = (*arguments, None)[:2]
+    a, b = arguments[0], arguments[-1]
     values: Any = next(one for one in arguments if isinstance(one, Operand))
     if operation == "add" or (operation == "subtract" and values is a):
         return TimeMethods(values).offset_by(-b if operation == "subtract" else b if values is a else a)

@@ -178,7 +178,7 @@ def _plain(value: Any) -> Any:
     """Returns a value that a function made as one that columns hold, if there is one."""
     if isinstance(value, datetime.datetime):
         value = value.astimezone(datetime.UTC) if value.tzinfo else value
-        return datetime.datetime(*value.timetuple()[:6], value.microsecond)
+        return datetime.datetime.combine(value.date(), value.time().replace(fold=0))
     if isinstance(value, datetime.timedelta):
         return value.total_seconds()
     return float(value) if isinstance(value, Decimal) else value
