@@ -173,7 +173,7 @@ static mr_status write_texts(const mr_str_options *options, mr_column *out, cons
     return MR_OK;
 }
 
-/* ---- ints ------------------------------------------------------------------------------------ */
+/* ---- numbers --------------------------------------------------------------------------------- */
 
 /* Returns whether a text is digits, with or without a sign, whose number fits. */
 INLINE int to_integer(mr_string text, uint64_t base, uint64_t *made)
@@ -201,6 +201,14 @@ INLINE int to_integer(mr_string text, uint64_t base, uint64_t *made)
     return size <= INT64_MAX + is_negative;
 }
 
+INLINE int contains_any(const mr_str_options *options, mr_string text)
+{
+    size_t state = options->number;
+    for (size_t at = 0; at < text.size && state; at++)
+        state = options->moves[state + options->byte_class[text.at[at]]];
+    return !state;
+}
+
 /* Nulls are computed like the empty strings and zeros that they hold, and then cleared. */
 mr_status mr_str(const mr_str_options *options, mr_column *out, const mr_column *a, const mr_column *b,
                  const mr_column *c, size_t rows, mr_arena *arena)
@@ -221,6 +229,8 @@ mr_status mr_str(const mr_str_options *options, mr_column *out, const mr_column 
         take_parts(options, out->strings, a->strings, b, c, rows);
     } else if (options->operation == MR_STR_LEN_BYTES) {
         ROWS out->numbers[i] = a->strings[i].size;
+    } else if (options->operation == MR_STR_CONTAINS_ANY) {
+        ROWS out->numbers[i] = (uint64_t)contains_any(options, a->strings[i]);
     } else {
         ROWS {
             if (!to_integer(a->strings[i], options->number, &out->numbers[i]))

@@ -22,8 +22,9 @@ typedef enum {
     MR_STR_SLICE,
     MR_STR_HEAD,
     MR_STR_TAIL,
-    MR_STR_LEN_BYTES, /* from here on, it is an int */
-    MR_STR_TO_INTEGER
+    MR_STR_LEN_BYTES, /* from here on, it is a number */
+    MR_STR_TO_INTEGER,
+    MR_STR_CONTAINS_ANY
 } mr_str_operation;
 
 typedef struct {
@@ -31,6 +32,11 @@ typedef struct {
     mr_string text;        /* the characters to strip, the one to pad with, or the separator */
     size_t number;         /* the length to pad to, or the base, from 2 to 36                */
     uint8_t has_byte[256]; /* whether `text` has it                                          */
+
+    /* The automaton of CONTAINS_ANY (Aho and Corasick, CACM 18(6), 1975): from the state `number` on, the next state
+     * is moves[state + byte_class[byte]]. State 0 has found a text. */
+    const uint32_t *moves;
+    uint8_t byte_class[256];
 } mr_str_options;
 
 /* Makes the values of `out`, as mr_convert() does. */

@@ -1,8 +1,13 @@
 """The operations ``str.*`` of expressions (``csrc/mr_str.h``); see :mod:`mrcore.kernels.function`."""
+import itertools
+
+import msgspec
+
 from cpython.bytes cimport PyBytes_FromStringAndSize
+from libc.string cimport memcpy
 
 from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_arena, mr_column, mr_status, mr_string, uint8_t
+from mrcore.kernels._c cimport int64_t, mr_arena, mr_column, mr_status, mr_string, uint8_t, uint32_t
 from mrcore.kernels.function cimport Function
 
 
@@ -25,6 +30,8 @@ cdef extern from "mr_str.h" nogil:
         mr_string text
         size_t number
         uint8_t has_byte[256]
+        const uint32_t *moves
+        uint8_t byte_class[256]
     mr_status mr_str(
         const mr_str_options *, mr_column *, const mr_column *, const mr_column *, const mr_column *, size_t, mr_arena *
     )
@@ -32,7 +39,7 @@ cdef extern from "mr_str.h" nogil:
 NAMES = (  # in the order of mr_str_operation
     "to_lowercase", "to_uppercase", "to_titlecase", "reverse", "pad_start", "pad_end", "zfill", "join", "join_present",
     "strip_chars", "strip_chars_start", "strip_chars_end", "strip_prefix", "strip_suffix", "slice", "head", "tail",
-    "len_bytes", "to_integer",
+    "len_bytes", "to_integer", "contains_any",
 )
 WHITESPACE = (  # the property White_Space of Unicode
     "\t\n\v\f\r \x85\xa0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a\u2028\u2029\u202f"
@@ -62,6 +69,35 @@ cdef class _Str(Function):
         self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
     ) noexcept nogil:
         return mr_str(&self.options, out, a, b, c, rows, text)
+
+    cdef int make_automaton(self, list patterns, bint folds) except -1:
+        """Makes a state for each prefix of the patterns, shortest first, from that of its longest suffix."""
+        cdef uint32_t *moves
+        cdef size_t state, suffix, width, move
+        cdef set ends = {one.encode().lower() if folds else one.encode() for one in patterns}
+        cdef list letters = sorted(set(b"".join(ends)))
+        cdef list prefixes = sorted({one[:size] for one in ends for size in range(len(one) + 1)}, key=len)
+        width = len(letters) + 1
+        for number, byte in enumerate(letters, 1):
+            self.options.byte_class[byte] = number
+            self.options.byte_class[bytes([byte]).upper()[0] if folds else byte] = number
+        self.text = PyBytes_FromStringAndSize(NULL, (len(prefixes) + 1) * width * sizeof(uint32_t))
+        self.options.moves = moves = <uint32_t *><char *>self.text
+        self.options.number = 0 if b"" in ends else width
+        for move in range(2 * width):
+            moves[move] = width
+        states, suffixes = {b"": self.options.number}, {}
+        for _, level in itertools.groupby(prefixes[1:], len):
+            level = list(level)
+            for prefix in level:
+                state, move = states[prefix[:-1]], self.options.byte_class[prefix[-1]]
+                suffixes[prefix] = suffix = moves[state + move] if state else 0
+                states[prefix] = moves[state + move] = (len(states) + 1) * width if suffix and prefix not in ends else 0
+            for prefix in level:
+                state, suffix = states[prefix], suffixes[prefix]
+                if state:
+                    memcpy(moves + state, moves + suffix, width * sizeof(uint32_t))
+        return 0
 
 
 def not_a_bool(text):
@@ -93,13 +129,16 @@ cdef class _ToBool(Function):
 
 
 def bind(name, types, options):
-    """Returns the function of an operation. Its options are at most one int, and one text or None for whitespace."""
+    """Returns the function of an operation. Most have as options an int, or a text, or None for white space."""
     if name == "to_bool":
         return _ToBool()
     cdef _Str made = _Str()
     cdef int number = NAMES.index("join" if name == "concat" else name)
     cdef uint8_t byte
     made.options.operation, made.text = <mr_str_operation>number, b"0" if name == "zfill" else b""
+    if name == "contains_any":
+        made.make_automaton(msgspec.json.decode(options[0]), options[1])
+        return made
     for option in options:
         if isinstance(option, int):
             made.options.number = option

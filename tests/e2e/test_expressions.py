@@ -79,7 +79,7 @@ def test_what_cannot_be_converted(rows):
     read = mr.read_jsonl("x.jsonl")
     for make, said in (
         (lambda: a.round(1.5), "round(1.5): use an integer from -22 to 22"), (lambda: a.round(23), "round(23)"),
-        (lambda: a.cast(dict), "cast(dict): use int, float, str or bytes"),
+        (lambda: a.cast(dict), "cast(dict): use int, float, str, bool or bytes"),
         (lambda: read.select(x=a.upper()), "not defined for int"),
         (lambda: read.select(x=s.date().cast(int)), "not defined for date"),
         (lambda: read.select(x=s.round()), "not defined for string"),

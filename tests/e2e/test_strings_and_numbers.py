@@ -24,7 +24,7 @@ def on(column, name, *arguments, **options):
 
 
 CASES = [
-    *[on("s", name) for name in "to_lowercase to_uppercase to_titlecase len_chars len_bytes reverse".split()],
+    *[on("s", name) for name in ("to_lowercase", "to_uppercase", "to_titlecase", "len_chars", "len_bytes", "reverse")],
     *[on("s", f"strip_chars{side}", *some) for side in ("", "_start", "_end") for some in ((), ("aé日",))],
     *[on("s", name, "a") for name in ("starts_with", "ends_with", "strip_prefix", "strip_suffix")],
     *[on("s", name, count) for name in ("head", "tail", "slice") for count in (0, 3, -3, "n")],
@@ -35,7 +35,8 @@ CASES = [
     lambda m: m.col("s").str.strip_prefix(m.col("t")), lambda m: m.col("s").str.slice(1, m.col("k") + 1),
     lambda m: "<" + m.col("s") + "-" + m.col("t"), lambda m: m.concat_str("s", "n", m.col("n") > 0, separator=", "),
     lambda m: m.concat_str(["s", "t", "k"], separator="é", ignore_nulls=True),
-    *[on(one, name) for one in "nx" for name in "sqrt exp log log10 log1p floor ceil sign is_nan is_not_nan".split()],
+    *[on(one, name) for one in "nx" for name in ("sqrt", "exp", "log", "log10", "log1p", "floor", "ceil", "sign")],
+    *[on(one, name) for one in "nx" for name in ("is_nan", "is_not_nan")],
     *[on("x", "pow", exponent) for exponent in (2, 3, 0.5, -1, 1.7, "y", "k")],
     on("n", "pow", "k"), on("n", "pow", 0.5), lambda m: 2 ** m.col("k"), lambda m: 1.5 ** m.col("x"),
     on("x", "log", 2), on("x", "log", "y"), on("x", "is_finite"), on("x", "is_infinite"), on("x", "fill_nan", 7),
@@ -210,6 +211,7 @@ def test_types_of_polars_are_known_by_their_names():
     (lambda: col("s").str.pad_end(3, "ab"), "write one character"),
     (lambda: col("s").str.strip_chars(["a"]), "as one str"),
     (lambda: col("s").str.contains_any("a"), "needs a list"),
+    (lambda: col("s").str.contains_any(map(str, range(100_000))), "pass fewer at a time"),
     (lambda: col("s").str.to_integer(base=1), "from 2 to 36"),
     (lambda: col("s").str.to_integer(dtype=float), r"apply cast\(\)"),
     (lambda: col("s").hash(-1), "the seed must be"),

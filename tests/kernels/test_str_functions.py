@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import json
 import random
 import sys
 import unicodedata
@@ -20,7 +21,7 @@ rng = random.Random(38)
 
 
 def text_of(sizes):
-    letters = rng.choice(["aZz@[`{A", "ab -+0\t", "aé日😀 \u3000\xa0\xe0", "aAΣσß.'İŉǆΐ\u0301\r\n"])
+    letters = rng.choice(["aZz@[`{A", "ab -+0\t", "aé日😀 \u3000\xa0\xe0", "aAΣ\u03c3ß.'İŉǆΐ\u0301\r\n"])
     return None if rng.random() < 0.05 else "".join(rng.choices(letters, k=rng.choice(sizes)))
 
 
@@ -63,7 +64,7 @@ def test_each_letter_has_the_cases_that_python_knows():
 
 
 def test_a_word_begins_behind_whatever_is_not_alphabetic():
-    assert change_letters("to_titlecase", "it's a_b 1a 日a ßa ǆa ΟΔΟΣ") == "It'S A_B 1A 日a Ssa ǅa Οδος"  # noqa: RUF001
+    assert change_letters("to_titlecase", "it's a_b 1a 日a ßa ǆa ΟΔΟΣ") == "It'S A_B 1A 日a Ssa ǅa Οδος"
 
 
 def test_clusters_stay_together():
@@ -86,6 +87,18 @@ def test_integers(base):
     rows = [{"s": sign + one} for one in texts for sign in ("", "-", "+", "--")] + [{"s": None}]
     found = both(call("str.to_integer", s, base), {"s": "string"}, rows)
     assert found[8:12] == ([base + 2, -base - 2, base + 2, None] if base > 2 else [None] * 4)
+
+
+@pytest.mark.parametrize("folds", [False, True])
+def test_any_of_several_texts_is_found(folds):
+    dice = random.Random(1)
+
+    def words(count, least, most):
+        return ["".join(dice.choices("aabAé", k=dice.randint(least, most))) for _ in range(count)]
+
+    rows = [{"s": one} for one in (None, "z", *words(60, 0, 12))]
+    for patterns in [["", "a"], *[words(dice.randint(1, 6), 1 + at % 3, 6) for at in range(60)]]:
+        both(call("str.contains_any", s, json.dumps(patterns), folds), {"s": "string"}, rows)
 
 
 def test_truth_values():

@@ -5,19 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+import msgspec
+
 from mrcore.dataflow.namespaces.lists import SplittingMethods
 from mrcore.dataflow.namespaces.patterns import PatternMethods
 from mrcore.dataflow.namespaces.times import ParsingMethods
 from mrcore.dataflow.numbers import cast_operation, value_or_column
 from mrcore.dataflow.operands import Operand, call
 from mrcore.engine.expr.expressions import INT_MAX, Call, Col, Lit
-from mrcore.engine.regex.syntax import escaped
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.dataflow.expressions import Expr
 
+MOVES_MAX = 1 << 21  # of the automaton of contains_any(), which has 4 bytes for each
 PADDED_MAX = 4096  # characters, so that the padding of a batch takes at most 16 MiB
 
 
@@ -59,12 +61,11 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         texts = list(patterns) if isinstance(patterns, Iterable) and not isinstance(patterns, str | Operand) else []
         if not texts or not all(isinstance(one, str) for one in texts):
             raise UsageError(f"str.contains_any() needs a list of one or more strings, got {patterns!r}")
-
-        def pattern_of(one: str) -> str:
-            is_folded = ascii_case_insensitive and one.isascii() and one.isalpha()
-            return f"[{one}{one.swapcase()}]" if is_folded else escaped(one)
-
-        return self.contains("|".join(["".join(map(pattern_of, text)) for text in texts]))
+        letters = "".join(texts).encode()
+        if len(letters) * len(set(letters)) > MOVES_MAX:
+            remedy = "pass fewer at a time and join the results with |, or use is_in() for whole values"
+            raise UsageError(f"str.contains_any(): texts of {len(letters):,} bytes are too long: {remedy}")
+        return self._call("str.contains_any", msgspec.json.encode(texts).decode(), bool(ascii_case_insensitive))
 
     def strip_chars(self, characters: str | None = None) -> Expr:
         """The string without these characters at both ends; by default, without the white space of Unicode."""

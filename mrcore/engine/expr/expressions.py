@@ -27,8 +27,8 @@ from xxhash import xxh3_64_hexdigest
 
 from mrcore.engine.expr import json_values
 from mrcore.engine.expr.conversions import CONVERSIONS, failures_of, parser_of, report_failures
-from mrcore.engine.expr.wide_values import ARITHMETIC, WIDEN, widen
 from mrcore.engine.expr.refused_value import RefusedValue
+from mrcore.engine.expr.wide_values import ARITHMETIC, WIDEN, widen
 from mrcore.errors import UsageError
 from mrcore.kernels.number import parse_float, parse_int
 from mrcore.kernels.unicode import change_case

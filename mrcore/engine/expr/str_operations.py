@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import functools
 
+import msgspec
+
 from mrcore.engine.expr.expressions import INT_MAX, Operation
 from mrcore.kernels.str_functions import NAMES, WHITESPACE, change_letters, not_a_bool
 from mrcore.kernels.value import read_value
@@ -39,6 +41,16 @@ def _to_integer(text: str, base: int) -> int | None:
     return made if -INT_MAX - 1 <= made <= INT_MAX else None
 
 
+def _contains_any(text: str, patterns: str, folds: bool) -> bool:
+    found = text.encode(errors="surrogatepass")
+    return any(map((found.lower() if folds else found).__contains__, _patterns_of(patterns, folds)))
+
+
+@functools.lru_cache(4)
+def _patterns_of(array: str, folds: bool) -> list[bytes]:
+    return [one.encode().lower() if folds else one.encode() for one in msgspec.json.decode(array)]
+
+
 def _to_bool(text: str) -> bool:
     try:
         return bool(read_value("bool", text.encode(errors="replace")))
@@ -66,5 +78,6 @@ OPERATIONS = {
     "tail": Operation(_COUNTED, "string", lambda text, n: str.__getitem__(text, slice(-n if n else len(text), None))),
     "len_bytes": Operation(_TEXT, "int", lambda text: len(text.encode(errors="surrogatepass"))),
     "to_integer": Operation(_COUNTED, "int", _to_integer, options=1),
+    "contains_any": Operation((*_TEXT * 2, "bool"), "bool", _contains_any, options=2),  # the texts are an array of JSON
     "to_bool": Operation(_TEXT, "bool", _to_bool, may_fail=True),  # only mrcore.plan.text_numbers puts it into plans
 }
