@@ -534,6 +534,9 @@ def _pieces(expression: Expression) -> Iterator[str]:
                 left.append(functools.reduce(lambda a, b: Call("or", (a, b)), same))
             else:
                 left += [f", {count:,} values{_mark(values)})", value, f"{IS_IN}("]
+        elif one.operation == "text.tokens":  # its options may have thousands of stop words
+            text, tokenizer, *options = one.arguments
+            left += [f",{_mark(Call(one.operation, tuple(options)))})", tokenizer, ", ", text, "words("]
         else:
             sign = OPERATIONS[one.operation].sign
             left.append(")")
