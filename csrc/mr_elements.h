@@ -28,6 +28,7 @@ typedef struct {
 /* What is left of an array or an object: from its next value up to its closing bracket. */
 typedef struct {
     const uint8_t *at, *end;
+    int is_long; /* the text has 8 bytes or more */
 } mr_elements;
 
 /* A value as it is written. */
@@ -61,6 +62,7 @@ static inline int mr_elements_open(mr_elements *left, mr_string text, uint8_t br
     if (text.size < 2 || text.size > INT32_MAX || text.at[0] != bracket || text.at[text.size - 1] != bracket + 2)
         return 0;
     left->end = text.at + text.size - 1;
+    left->is_long = text.size >= 8;
     left->at = mr_elements_skip_blanks(text.at + 1, left->end);
     return 1;
 }
@@ -74,18 +76,24 @@ static inline int mr_elements_take(mr_elements *left, mr_element *element, uint8
     const uint64_t ones = 0x0101010101010101ull;
     const uint8_t *at = left->at, *end = left->end, *behind = NULL;
     element->is_plain = 1;
-    for (const uint8_t *next = at + 1; *at == '"' && end - next >= 7; next += 8) { /* `end` itself may be read */
-        const uint64_t word = mr_bytes_load(next, 8), quote = word ^ ones * '"', slash = word ^ ones * '\\';
+    for (const uint8_t *next = at + 1; *at == '"' && left->is_long && next < end; next += 8) {
+        const uint8_t *from = end - next < 7 ? end - 7 : next; /* the bracket at `end` may be read */
+        const uint64_t word = mr_bytes_load(from, 8) >> 8 * (next - from);
+        const uint64_t quote = word ^ ones * '"', slash = word ^ ones * '\\';
         const uint64_t found = ((quote - ones) | (slash - ones) | (word - ones * ' ')) & ~word & ones << 7;
         if (found) {
             next += __builtin_ctzll(found) / 8;
-            behind = *next == '"' ? next + 1 : NULL;
+            behind = next < end && *next == '"' ? next + 1 : NULL;
             break;
         }
     }
     if (!behind && !(behind = mr_element_end(at, end, &element->is_plain)))
         return 0;
     element->text = (mr_string){at, (size_t)(behind - at)};
+    if (end - behind > 1 && *behind == separator && !mr_elements_is_blank(behind[1])) {
+        left->at = behind + 1;
+        return 1;
+    }
     left->at = behind = mr_elements_skip_blanks(behind, end);
     if (behind == end)
         return separator == ',';

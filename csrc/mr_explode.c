@@ -79,7 +79,7 @@ mr_status mr_explode_next(mr_explode *state, const mr_column *in, size_t rows, m
             const mr_string text = in[places[i]].strings[row];
             size_t taken = count;
             if (mr_is_null(&in[places[i]], row))
-                state->left[i] = (mr_elements){0, 0};
+                state->left[i] = (mr_elements){0, 0, 0};
             else if (!state->is_open && !mr_elements_open(&state->left[i], text, '['))
                 return fail(state, MR_NO_LIST, text, i);
             if (take(state, i, text, &out[places[i]], &taken, most, &spare))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import struct
 from typing import Any
 
@@ -11,12 +12,13 @@ from mrcore.formats.arrow_types import DECIMAL_DIGITS, arrow_type, changed, sche
 from mrcore.formats.csv_header import text_of
 from mrcore.formats.json_text import json_of
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
-from mrcore.kernels.arrow import LAYOUTS
+from mrcore.kernels.arrow import LAYOUTS, ArrowReader
+from mrcore.kernels.columns import Columns
 from mrcore.kernels.value import DECIMALS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
     from mrcore.formats.row_form import Column
 
@@ -112,7 +114,56 @@ def json_array(array: Any) -> Any:
     arrow = import_pyarrow()
     if type_of_array(arrow.types, array.type) == "string":
         return decoded(array).cast(arrow.string())
+    if _is_list(arrow, array) and len(array) and not isinstance(array, arrow.ChunkedArray):
+        with contextlib.suppress(ValueError, OverflowError):  # Python has larger ints, and the better errors
+            return _json_texts(arrow, array).cast(arrow.string())
+    return _texts_of_objects(arrow, array)
+
+
+def _is_list(arrow: Any, array: Any) -> bool:
+    return bool(arrow.types.is_list(array.type) or arrow.types.is_large_list(array.type))
+
+
+def _texts_of_objects(arrow: Any, array: Any) -> Any:
     return arrow.array([json_of(value) for value in objects_of(array)[0]], arrow.string())
+
+
+def _json_texts(arrow: Any, array: Any) -> Any:
+    """Returns what :func:`_texts_of_objects` does, in large strings. Only rare types become Python objects."""
+    from mrcore.kernels.list_text import texts_of
+
+    text, count, bits = arrow.large_string(), len(array), array.offset % 8
+    if count and _is_list(arrow, array):
+        starts = array.offsets.cast(arrow.int64())
+        offsets = memoryview(starts.buffers()[1]).cast("B")[8 * starts.offset :][: 8 * count + 8].cast("q")
+        values = _batches_of(arrow, array.values.slice(offsets[0], offsets[count] - offsets[0]))
+        valid = array.buffers()[0][array.offset // 8 :] if array.null_count else None
+        buffers = [valid, *map(arrow.py_buffer, texts_of(values, count, offsets, bits))]
+        return arrow.Array.from_buffers(text, count, buffers, offset=bits)
+    if not arrow.types.is_struct(array.type) or not 0 < len(set(array.type.names)) == array.type.num_fields:
+        return _texts_of_objects(arrow, array).cast(text)
+    compute, parts = import_pyarrow(with_compute=True).compute, list[Any]()
+    for name, field in zip(array.type.names, array.flatten(), strict=True):
+        parts.append(arrow.scalar(f"{', ' if parts else '{'}{json_of(name)}: ", text))
+        buffers = [None, *map(arrow.py_buffer, texts_of(_batches_of(arrow, field), count))]
+        parts.append(arrow.Array.from_buffers(text, count, buffers))
+    made = compute.binary_join_element_wise(*parts, arrow.scalar("}", text), arrow.scalar("", text))
+    return compute.if_else(array.is_valid(), made, arrow.scalar(None, text)) if array.null_count else made
+
+
+def _batches_of(arrow: Any, array: Any) -> Iterator[Columns]:
+    """Yields the values of an array in a column: as they are if JSON has their type, and else as text."""
+    kind = type_of_array(arrow.types, array.type)
+    if kind in ("string", "int", "float", "bool"):
+        is_taken = kind == "string" and array.type in (arrow.string(), arrow.large_string())
+        arrays = [array if is_taken else typed_array(array, kind)]
+    else:
+        kind, arrays = "json", [_json_texts(arrow, array)]
+    columns = Columns([kind])
+    reader = ArrowReader(columns)
+    reader.begin(len(array), addresses_of(arrays), arrays)
+    while reader.read():
+        yield columns
 
 
 def wide_text(array: Any) -> Any:

@@ -23,6 +23,7 @@ import msgspec
 from mrcore.errors import BadRecordError
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import STORED, changed, type_of_array, without_views
+from mrcore.formats.json_text import decode_json
 from mrcore.formats.row_form import PLAIN_TYPES
 
 TYPE_CHECKING = False
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
 
 OBJECT_ROWS = 128  # that are Python objects at a time, which take ten times the memory of a vector of floats
+_IN_JSON = ("string", "int", "float", "bool")
 _OF_TEXT: dict[str, Callable[[str], Any]] = {
     "date": datetime.date.fromisoformat, "timestamp": datetime.datetime.fromisoformat, "binary": base64.b64decode,
 }  # fmt: skip
@@ -95,6 +97,9 @@ def output_array(array: Any, column: Column, wanted: Any) -> Any:
             return arrow.concat_arrays(pieces).view(wanted)
         if column.type in PLAIN_TYPES or wanted == arrow.string():
             return array if array.type == wanted else array.cast(wanted)
+        if arrow.types.is_list(wanted) and type_of_array(arrow.types, wanted.value_type) in _IN_JSON:
+            lists = [cell and (decode_json if cell[:1] == b"[" else pickle.loads)(cell) for cell in array.to_pylist()]
+            return array_of(lists, wanted)
         return array_of([cell and _object_of(cell, wanted) for cell in array.to_pylist()], wanted)
     except (arrow.ArrowException, ValueError, TypeError, OverflowError) as error:
         what = f"a value that does not fit type {wanted} of the output: column {column.name}: {error}"
