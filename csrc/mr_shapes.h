@@ -29,7 +29,17 @@ typedef struct {
     size_t shortest;    /* characters of the shortest match; 0: the whole text is one piece */
     int is_anchored;    /* only a piece at the start of the text counts */
     int has_context;    /* a shape includes the characters before and behind its piece */
+    int is_prefix;      /* each match begins with the required text */
+
+    /* The same classes of ASCII for vectors; mr_shapes_prepare() sets them. */
+    int has_avx2;
+    uint8_t symbols[8][16]; /* by both halves of a byte, with RUNS as the upper bit; each row is XORed with the last */
+    uint8_t begins[16], ends[16]; /* by the lower half of a byte, a bit for each upper half */
+    uint8_t ones[256][8];         /* the indices of the bits that are set in a byte */
 } mr_shapes;
+
+/* Completes the tables when `bytes` and `vector` are set. */
+void mr_shapes_prepare(mr_shapes *shapes);
 
 /* All zero at the start of a text. */
 typedef struct {

@@ -14,6 +14,7 @@ cdef extern from "mr_shapes.h" nogil:
         size_t shortest
         int is_anchored
         int has_context
+        int is_prefix
 
 cdef extern from "mr_column.h" nogil:
     enum: MR_BATCH

@@ -22,6 +22,7 @@ cdef extern from "mr_shapes.h" nogil:
     ctypedef struct mr_shape_cursor:
         size_t at
         size_t found
+    void mr_shapes_prepare(mr_shapes *)
     size_t mr_shapes_room(size_t size)
     mr_status mr_shapes_next(const mr_shapes *, mr_string, mr_shape_cursor *, uint8_t *, uint32_t *, size_t *)
     size_t mr_shapes_find(const mr_shapes *, mr_string, size_t)
@@ -113,6 +114,8 @@ cdef class Matcher:
         self.shapes.is_anchored, self.shapes.has_context = search.is_anchored, search.has_context
         for byte in range(0 if self.is_literal else 256):
             self.shapes.bytes[byte] = sum(search.classify(byte)) if byte < 128 else MR_SHAPE_WIDE
+        self.shapes.is_prefix = search.is_prefix
+        mr_shapes_prepare(&self.shapes)
         self.make_table(0)
 
     def __dealloc__(self):

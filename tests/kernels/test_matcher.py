@@ -10,6 +10,7 @@ from regex_cases import random_pattern, random_texts, use_library
 
 from mrcore.engine.regex.search import Search, matcher_of
 from mrcore.engine.regex.syntax import python_pattern
+from mrcore.kernels import cpu
 
 
 def spans_by_re(pattern: re.Pattern[str], text: str, groups: list[int]) -> list[list[slice | None]]:
@@ -37,6 +38,20 @@ def test_accepted_patterns_mean_what_they_do_in_re(monkeypatch: pytest.MonkeyPat
             assert matcher.spans(value.encode()) == expected, (text, value, groups)
             matches += len(expected)
     assert accepted > count // 2 and matches > 3 * count
+
+
+@pytest.mark.parametrize("level", cpu.available())
+def test_texts_of_several_vectors(level: str) -> None:
+    rng = random.Random(6)
+    patterns = [r"(\w+) (\d+)", r'"([^"]*)"', r"\b(b\S*)$", r"^(\S+) (.*?)1 ", r"(é+|K)\s", r"a b(\w*)", "([\0~\x7f]+)"]
+    texts = ["".join(random_texts(rng, rng.randrange(30))) + rng.choice("\0~\x7f") for _ in range(150)]
+    texts += [text.encode("ascii", "ignore").decode() * 2 for text in texts] + ["a" * size + " 1" for size in range(70)]
+    with cpu.forced(level):
+        for pattern in patterns:
+            matcher = matcher_of(pattern, [0, 1], -1, is_python=True)
+            for text in texts:
+                data, expected = text.encode(), [[found[0], found[1]] for found in re.finditer(pattern, text)]
+                assert [[data[span].decode() for span in spans] for spans in matcher.spans(data)] == expected
 
 
 @pytest.mark.parametrize("pattern", [

@@ -79,7 +79,8 @@ class Search:
 
     Attributes:
         required: a text that each match has.
-        is_literal: that text is the whole pattern.
+        is_prefix: each match begins with it.
+        is_literal: it is the whole pattern.
         is_anchored: a match begins where the text does.
         has_context: the characters next to a match matter.
         shortest: the length of the shortest match.
@@ -88,8 +89,10 @@ class Search:
     def __init__(self, pattern: Pattern, groups: tuple[int, ...], limit: int) -> None:
         self._pattern, self.groups, self.limit = pattern, groups, limit
         parts, self.shortest = list(_sequence(pattern.tree)), min(shortest(pattern.tree), 1 << 30)
-        spelled = itertools.groupby([one.literal if isinstance(one, Leaf) else "" for one in parts], bool)
-        required = max(["".join(run) for _, run in spelled], key=len, default="")
+        literals = [one.literal if isinstance(one, Leaf) else "" for one in parts if not isinstance(one, Anchor)]
+        runs = ["".join(run) for _, run in itertools.groupby(literals, bool)]
+        required = max(runs, key=len, default="")
+        self.is_prefix = runs[:1] == [required]
         self.required = required.encode(errors="surrogatepass")
         self.is_literal = 0 < len(required) == len(parts) and not any(groups)
         self.is_anchored, self.has_context = parts[:1] == [Anchor(r"\A")], bool(pattern.anchors)
