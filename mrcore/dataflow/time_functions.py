@@ -62,7 +62,7 @@ def _of_parts(kind: type[calendar.date], parts: tuple[Any, ...]) -> Expr:
             raise UsageError(f"{kind.__name__}{parts!r}: {error}") from None
     digits = _values(parts[0])
     for part in map(_values, parts[1:6]):  # 99 is no month, day, hour, minute or second
-        digits = digits * 100 + when(part.between(0, 59)).then(part).otherwise(99)
+        digits = digits * 100 + when(~part.between(0, 59)).then(99).otherwise(part)
     text = digits.cast(str).str.zfill(8 if kind is calendar.date else 14)
     if kind is calendar.datetime:
         text = text + "." + _values(parts[6]).cast(str).str.zfill(6)

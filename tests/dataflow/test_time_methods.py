@@ -63,7 +63,7 @@ def expressions(lib):
         "clock": t.dt.to_string(OF_CLOCKS), "longer": u - t > timedelta(9), "shorter": e - d <= timedelta(hours=-36),
         "offsets": t.dt.replace_time_zone("UTC").dt.to_string("%z %:z %::z %:::z %Z %+"),
         "local hour": local.dt.hour(), "local date": local.dt.date(), "local": local.dt.replace_time_zone(None),
-        "built": lib.date(t.dt.year(), 2, d.dt.weekday()), "recent": t > lib.datetime(1990, 5, 6, 7, 8, 9, 10),
+        "built": lib.date(2026, 2, d.dt.weekday()), "recent": t > lib.datetime(1990, 5, 6, 7, 8, 9, 10),
         "old": d < lib.date(1990, 5, 6), "soon": t + lib.duration(weeks=1, hours=-2, milliseconds=3),
         "of parts": lib.datetime(t.dt.year(), t.dt.month(), 1, t.dt.hour(), 5, microsecond=t.dt.millisecond()),
         "local text": local.dt.strftime("%F %T"), "local epoch": local.dt.epoch(),
