@@ -15,6 +15,7 @@ import functools
 import re
 import warnings
 
+from mrcore.errors import UsageError
 from mrcore.kernels.tokenize import TOKENIZERS
 
 CUT_CHARACTER = "a word has only a part of a character: remove (?a) and escapes of bytes from the tokenizer"
@@ -102,7 +103,7 @@ cdef class Tokens(Function):
             self.found.decode()  # a pattern for bytes may have cut a character
             text.at, text.size = <bytes?>self.found, len(self.found)
         except UnicodeDecodeError:
-            self.error = OverflowError(CUT_CHARACTER)
+            self.error = UsageError(CUT_CHARACTER)
             return _c.MR_CORRUPT
         except BaseException as error:
             self.error = error

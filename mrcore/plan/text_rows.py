@@ -7,10 +7,9 @@ import codecs
 from mrcore.engine.expr.expressions import Call, Col
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
+from mrcore.plan.functions.implied_rows import COUNT, FILE, WORD, PostingRows, TextRow
 from mrcore.plan.nodes import Node
 from mrcore.plan.properties import element_type, fields_of, is_native, maker_of, part_types, schema_of
-
-WORD, FILE, COUNT = Column("word", "string"), Column("file", "string"), Column("count", "int")
 
 
 def as_rows(plan: Node, *, needs_types: bool = False) -> Node:
@@ -22,8 +21,6 @@ def as_rows(plan: Node, *, needs_types: bool = False) -> Node:
     """
     if schema_of(plan) is not None or (columns := implied_columns(plan)) is None:
         return plan
-    from mrcore.plan.functions.implied_rows import PostingRows, TextRow
-
     if columns[1:2] == (FILE,):
         return nodes.Apply(plan, "flat_map", PostingRows(columns))
     if (made := _of_native_rows(plan) if len(columns) == 1 else _of_grouped_rows(plan, columns)) is not None:

@@ -7,11 +7,10 @@ from mrcore.engine.expr.text_operations import TOKENS, keys_of, tokens_call
 from mrcore.engine.row_spec import RowAggregate
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
-from mrcore.plan.functions.implied_rows import TextRow
+from mrcore.plan.functions.implied_rows import COUNT, WORD, TextRow
 from mrcore.plan.lists import explode
 from mrcore.plan.nodes import Node
 from mrcore.plan.properties import columns_of, maker_of
-from mrcore.plan.text_rows import COUNT, WORD, as_rows
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -88,7 +87,7 @@ def _counted_first(rows: Node, least: int) -> Node | None:
     if documents.keys.cross_lines or (documents.keys.matches_str and lines.input.encoding is None):
         return None
     counts = nodes.Group(nodes.Tokens(lines.input, documents.keys), nodes.Counting(least))
-    return nodes.on_top_of(as_rows(counts), filters)
+    return nodes.on_top_of(nodes.Apply(counts, "map", TextRow((WORD, COUNT))), filters)
 
 
 def top(rows: Node, names: tuple[str, ...], limit: int) -> Node:

@@ -57,6 +57,7 @@ def test_words_counts_and_indexes_by_document(documents):
     words = documents.words("text", by="id", **HOW)
     assert words.take(1, INLINE) == [dict(zip(("id", "word"), WORDS[0], strict=True))]
     assert values(words) == WORDS
+    assert words.size(INLINE) == len(WORDS)
     assert values(words.count()) == COUNTS
     assert values(words.count(min_count=3)) == [row for row in COUNTS if row[2] >= 3]
     assert values(words.top(4)) == sorted(COUNTS, key=lambda row: -row[2])[:4]

@@ -11,6 +11,7 @@ from mrcore.engine.expr.expressions import Call, Expression, Lit, Operation
 from mrcore.engine.spec import KeyExtraction
 from mrcore.engine.text.keys import folded_stop_words
 from mrcore.engine.text.splitter import splitter
+from mrcore.errors import UsageError
 from mrcore.kernels.text_functions import CUT_CHARACTER
 
 TYPE_CHECKING = False
@@ -45,8 +46,8 @@ def _tokens(text: object, *options: Any) -> list[str]:
     try:
         return [token.decode() for token in _splitter(*options)(text.encode())]
     except UnicodeDecodeError:
-        raise OverflowError(CUT_CHARACTER) from None
+        raise UsageError(CUT_CHARACTER) from None
 
 
 _OPTIONS = ("string", "bool", "int", "int", "bool", "bool", "string")
-OPERATIONS = {"tokens": Operation(("string", *_OPTIONS), "json", _tokens, options=len(_OPTIONS), may_fail=True)}
+OPERATIONS = {"tokens": Operation(("string", *_OPTIONS), "json", _tokens, options=len(_OPTIONS))}

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.formats.row_form import Column
 from mrcore.kernels.groups import Values
 from mrcore.plan.functions.row_makers import RowMaker
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from mrcore.formats.row_form import Column
+WORD, FILE, COUNT = Column("word", "string"), Column("file", "string"), Column("count", "int")
 
 
 class TextRow(RowMaker):
