@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "mr_bytes.h"
+#include "mr_characters.h"
 #include "mr_time.h"
 
 #define JULIAN_EPOCH 2440588 /* the Julian day of 1970-01-01, from which INT96 counts */
@@ -234,6 +235,15 @@ static size_t count_text(const mr_string *strings, size_t count, int is_dense)
 {
     const uint8_t *end = is_dense && count ? strings[count - 1].at + strings[count - 1].size : NULL;
     if (end && is_ascii(strings[0].at, (size_t)(end - strings[0].at)))
+        return count;
+    /* One pass over the buffer has no mispredicted ends. Its parts are UTF-8 too, unless they cut a character. */
+    int is_one_text = end != NULL;
+    for (size_t i = 0; i < count && is_one_text; i++) {
+        const uint8_t *at = strings[i].at;
+        size_t size = strings[i].size;
+        is_one_text = !size || (size < 0x80 && !mr_continues(*at) && (at + size == end || !mr_continues(at[size])));
+    }
+    if (is_one_text && is_utf8(strings[0].at, (size_t)(end - strings[0].at)))
         return count;
     for (size_t i = 0; i < count; i++)
         if (!is_utf8(strings[i].at, strings[i].size))

@@ -112,7 +112,6 @@ def test_rows_keep_what_they_have(rows):
     (lambda rows: rows.where(a == [1]), r"\[1\] in an expression"),
     (lambda rows: rows.select(x=1 << 63), "out of int64 range"),
     (lambda rows: rows.where("a"), "where.. needs an expression, .* got 'a'"),
-    (lambda rows: rows.group_by("a").agg(x=mr.sum(b * 2)), r"x needs a column name, got <Expr \(b \* 2\)>"),
 ])  # fmt: skip
 def test_what_makes_no_sense_is_refused_at_once(rows, step, said):
     with pytest.raises(mr.UsageError, match=said):

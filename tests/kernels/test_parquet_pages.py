@@ -144,6 +144,15 @@ def test_strings_are_utf8_exactly_if_python_decodes_them():
                 cursor.read(columns, 0, 0, [row])
 
 
+@pytest.mark.parametrize("following", [b"", b"a", b"\xa9", b"a" * 0xA9])
+def test_a_character_is_not_completed_by_the_next_string_or_its_length(following):
+    values = ["é".encode(), b"a\xc3", following]
+    cursor = opened(Chunk(data_page(byte_arrays(*values), len(values)), len(values), STRING), exact_pool())
+    cursor.advance(cursor.available(0))
+    with pytest.raises(BadValueError):
+        cursor.read(Columns(["string"]), 0, 0, None)
+
+
 def test_pages_without_a_selected_row_are_not_read():
     pages = [data_page(int64s(*[number] * 20_000), 20_000) for number in range(4)]
     reads = []
