@@ -1901,7 +1901,8 @@ class Dataset(Generic[T_co]):
         elif columns is None and (by or form not in ("text", "jsonl")):
             from mrcore.dataflow.selection import no_columns
 
-            if (rows := self._rows(needs_types=True)).plan is self._plan:
+            # Parquet and Arrow would hold numbers of unknown type as text.
+            if (rows := self._rows(needs_types=form in ("csv", "jsonl"))).plan is self._plan:
                 raise no_columns(name, self._plan)
             return rows._sink(name, form, path, how)
         if how.reducers not in (None, 1) and not how.single and _is_python_sort(self._plan):
