@@ -90,7 +90,7 @@ def of_pandas(frame: Any, *, nan_to_null: bool, include_index: bool | None) -> A
 
 def of_rows(call: str, data: Any) -> Any:
     """Returns dicts as an Arrow table."""
-    rows = list(data) if isinstance(data, Iterable) and not isinstance(data, str | bytes | Mapping) else [None]
+    rows: list[Any] = list(data) if isinstance(data, Iterable) and not isinstance(data, str | bytes | Mapping) else [None]
     if not all(isinstance(row, Mapping) for row in rows):
         raise UsageError(
             f"{call}() needs a dict for each row, such as [{{'a': 1}}, {{'a': 2}}]: mr.from_dict() takes columns by "

@@ -176,7 +176,7 @@ def read_csv(
         from mrcore.formats.csv_dialect import CsvOptions
         from mrcore.plan.tables import csv_table
 
-    if type(header) is int:
+    if str(header).isdigit():  # the number of its line, as in pandas
         remedy = f"header=True, skip_lines={header}" if header else "header=True"
         raise UsageError(f"header={header}: write {remedy}, or header=False for files without a header line")
     if not _is_list(nulls) or not (isinstance(header, bool | None) or _is_list(header)):

@@ -89,7 +89,7 @@ def test_nothing_is_left_after_an_error_or_the_end_of_the_program(tmp):
 
     with pytest.raises(mr.UsageError, match=r"cannot read the rows: .*the source is gone"):
         mr.from_arrow(pa.RecordBatchReader.from_batches(pa.schema([("a", pa.int64())]), batches()))
-    subprocess.run([sys.executable, "-c", "import mrcore as mr; rows = mr.from_dict({'a': [1]})"], check=True)
+    subprocess.run([sys.executable, "-P", "-c", "import mrcore as mr; rows = mr.from_dict({'a': [1]})"], check=True)
     assert not os.listdir(tmp)
 
 

@@ -10,6 +10,7 @@ from itertools import pairwise
 import pytest
 
 import mrcore as mr
+from mrcore.plan.physical import partitions
 
 INLINE = mr.Inline()
 
@@ -160,3 +161,12 @@ def test_wrong_calls_say_what_to_do(folder, call, message):
 def test_a_stream_is_refused(folder):
     with pytest.raises(mr.UsageError, match="cannot number a stream"):
         mr.read_csv(folder / "a.csv", follow=True).with_row_index()
+
+
+def test_part_files_of_numbered_groups_do_not_depend_on_the_executor(folder, tmp_path, monkeypatch):
+    monkeypatch.setattr(partitions, "RANGE_BYTES", 10_000)
+    rows, found = sizes(mr.read_csv(folder / "*.csv")).with_row_index(), []
+    for name, executor in ("here", INLINE), ("there", mr.Local(workers=2)):
+        rows.write_csv(tmp_path / name, executor=executor)
+        found.append([part.read_bytes() for part in sorted((tmp_path / name).glob("part-*"))])
+    assert found[0] == found[1] and len(found[0]) > 1

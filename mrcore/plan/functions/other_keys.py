@@ -86,7 +86,7 @@ class RestoredKeys(KeysOfText):
         super().__init__(columns, CARRIED_KEYS.name)
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
-        others = json.loads(row.pop(self.name) or "{}")
+        others: dict[str, Any] = json.loads(row.pop(self.name) or "{}")
         if clash := next((key for key in others if key in row), None):
             raise UsageError(f"with_row_index(): row {row[clash]} has the key {clash!r}: pass another name")
         return row | others

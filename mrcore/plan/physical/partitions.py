@@ -84,7 +84,9 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, slots: int,
             return STREAM_RANGES if is_stream(splits) and not is_index(stage) and stage.line_order is None else 1
         if stage.grouping is not None and total < 2 * slots * RANGE_BYTES and _is_plain_result(graph, index):
             return 1  # the samples of map tasks divide it evenly among the slots, and the driver need not take any
-        return 1 if in_process and stage.cell is None else min(RANGES_MAX, max(1, total // RANGE_BYTES))
+        from mrcore.plan.physical.task_bounds import has_visible_parts
+
+        return 1 if in_process and not has_visible_parts(graph, index) else min(RANGES_MAX, max(1, total // RANGE_BYTES))
     if stage.exchange.by == "range":
         return 1  # the partitions are by hash, and the result is in order: one task merges them all
     if maps is not stage:
