@@ -28,8 +28,9 @@ class Documents(NamedTuple):
 
     def words(self) -> Node:
         """Returns the rows of the keys."""
-        columns = (*[(name, Col(name)) for name in self.by], (WORD.name, tokens_call(Col(self.column), self.keys)))
-        return explode(nodes.Select(self.rows, columns), (WORD.name,), empty_as_null=False, keep_nulls=False)
+        words = WORD.name, tokens_call(Col(self.column), self.keys)
+        listed = nodes.Select(self.rows, (*[(name, Col(name)) for name in self.by], words))
+        return explode(listed, (WORD.name,), empty_as_null=False, keep_nulls=False)
 
 
 def documents_of(plan: Node) -> Documents | None:

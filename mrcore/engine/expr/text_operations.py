@@ -23,9 +23,9 @@ TOKENS = "text.tokens"
 
 def tokens_call(text: Expression, keys: KeyExtraction) -> Call:
     """Returns the expression that lists the keys of a string."""
-    options = keys.tokenizer, keys.lower, keys.n_min, keys.n_max, keys.cross_lines, bool(keys.matches_str)
+    options: tuple[Any, ...] = keys.tokenizer, keys.lower, keys.n_min, keys.n_max, keys.cross_lines
     stop_words = b"\n".join(folded_stop_words(keys)).decode("latin-1")
-    return Call(TOKENS, (text, *map(Lit, options), Lit(stop_words)))
+    return Call(TOKENS, (text, *map(Lit, options), Lit(bool(keys.matches_str)), Lit(stop_words)))
 
 
 def keys_of(*options: Any) -> KeyExtraction:
