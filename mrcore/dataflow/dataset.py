@@ -358,7 +358,7 @@ class Dataset(Generic[T_co]):
     def words(self: Dataset[TextT], **how: Unpack[Tokenizing]) -> Dataset[TextT]: ...
     @overload
     def words(self, column: str | None = None, *, by: Names = (), **how: Unpack[Tokenizing]) -> Dataset[Any]: ...
-    def words(  # type: ignore[misc]
+    def words(
         self, column: str | None = None, *, by: Names = (), tokenizer: str = "whitespace", lower: bool = False,
         stop_words: Words | None = None,
     ) -> Dataset[Any]:  # fmt: skip
@@ -401,7 +401,7 @@ class Dataset(Generic[T_co]):
         self, n: int, n_max: int | None = None, *, column: str | None = None, by: Names = (), cross_lines: bool = False,
         **how: Unpack[Tokenizing],
     ) -> Dataset[Any]: ...  # fmt: skip
-    def ngrams(  # type: ignore[misc]
+    def ngrams(
         self, n: int, n_max: int | None = None, *, column: str | None = None, by: Names = (),
         tokenizer: str = "whitespace", lower: bool = False, stop_words: Words | None = None, cross_lines: bool = False,
     ) -> Dataset[Any]:  # fmt: skip
