@@ -104,28 +104,44 @@ MR_TARGET_AVX2 static inline __m256i both_lanes(const uint8_t *table)
 /* Loads the next 32 bytes. Behind the end of the text, it has bytes that are not ASCII. */
 MR_TARGET_AVX2 static inline __m256i load(mr_string text, size_t at)
 {
-    if (text.size - at >= 32)
+    size_t left = text.size - at;
+    if (left >= 32)
         return _mm256_loadu_si256((const __m256i *)(text.at + at));
-    uint8_t padded[32];
-    memset(padded, 0x80, sizeof padded);
-    mr_bytes_copy(padded, text.at + at, text.size - at);
-    return _mm256_loadu_si256((const __m256i *)padded);
+    if (text.size < 16) {
+        uint8_t padded[32];
+        memset(padded, 0x80, sizeof padded);
+        mr_bytes_copy(padded, text.at + at, left);
+        return _mm256_loadu_si256((const __m256i *)padded);
+    }
+    const __m128i padding = _mm_set1_epi8((char)0x80);
+    const __m128i steps = _mm_setr_epi8(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15);
+    __m128i indices = _mm_add_epi8(steps, _mm_set1_epi8((char)(0x80 - left % 16))); /* negative behind the end */
+    __m128i rest = _mm_shuffle_epi8(_mm_loadu_si128((const __m128i *)(text.at + text.size - 16)), indices);
+    rest = _mm_or_si128(rest, _mm_and_si128(indices, padding));
+    if (left < 16)
+        return _mm256_set_m128i(padding, rest);
+    return _mm256_set_m128i(rest, _mm_loadu_si128((const __m128i *)(text.at + at)));
 }
 
-/* Returns how many bytes come before the first one that is in a set, or is not ASCII. */
-MR_TARGET_AVX2 static inline unsigned before_member(__m256i bytes, const uint8_t *set)
+/* Returns a bit for each byte that is ASCII and in a set. */
+MR_TARGET_AVX2 static inline unsigned members(__m256i bytes, const uint8_t *set)
 {
     const __m256i bits = _mm256_set1_epi64x((int64_t)0x8040201008040201);
     __m256i high = _mm256_and_si256(_mm256_srli_epi16(bytes, 4), _mm256_set1_epi8(7));
     __m256i found = _mm256_and_si256(_mm256_shuffle_epi8(both_lanes(set), bytes), _mm256_shuffle_epi8(bits, high));
-    __m256i others = _mm256_andnot_si256(bytes, _mm256_cmpeq_epi8(found, _mm256_setzero_si256()));
-    return _tzcnt_u32(~(unsigned)_mm256_movemask_epi8(others));
+    return ~(unsigned)_mm256_movemask_epi8(_mm256_cmpeq_epi8(found, _mm256_setzero_si256()));
 }
 
+/* This one also skips most pieces that are too short for a match. */
 MR_TARGET_AVX2 static size_t skip_avx2(const mr_shapes *shapes, mr_string text, size_t at)
 {
-    for (unsigned count = 32; count == 32; at += count)
-        count = before_member(load(text, at), shapes->begins);
+    for (unsigned count = 32; count == 32; at += count) {
+        __m256i bytes = load(text, at);
+        unsigned begins = members(bytes, shapes->begins), ends = members(bytes, shapes->ends);
+        for (unsigned ahead = 1; ahead < shapes->shortest && ahead < 6; ahead++)
+            begins &= ~(ends >> ahead);
+        count = _tzcnt_u32(begins | (unsigned)_mm256_movemask_epi8(bytes));
+    }
     return at;
 }
 
@@ -135,7 +151,7 @@ MR_TARGET_AVX2 static size_t put_ascii_avx2(const mr_shapes *shapes, mr_string t
     __m256i last = _mm256_set1_epi8((char)(out->run && (out->run & 0xFFFF) < 0x80 ? out->run | 0x80 : 0));
     for (unsigned count = 32; count == 32; at += count) {
         __m256i bytes = load(text, at), symbols = _mm256_setzero_si256();
-        count = before_member(bytes, shapes->ends);
+        count = _tzcnt_u32(members(bytes, shapes->ends) | (unsigned)_mm256_movemask_epi8(bytes));
         for (int high = 0; high < 8; high++) { /* a shuffle gives 0 for a negative index */
             symbols = _mm256_xor_si256(symbols, _mm256_shuffle_epi8(both_lanes(shapes->symbols[high]), bytes));
             bytes = _mm256_sub_epi8(bytes, _mm256_set1_epi8(16));
@@ -204,16 +220,15 @@ mr_status mr_shapes_next(const mr_shapes *shapes, mr_string text, mr_shape_curso
         int32_t class = 0;
         if (at == SIZE_MAX)
             break;
-        while (at < text.size) {
+        for (; at < text.size; at += step) {
+            if (!shapes->is_anchored && !shapes->is_prefix && (at = skip(shapes, text, at)) == text.size)
+                break;
             if ((class = class_at(shapes, text, at, &step)) < 0)
                 return MR_CORRUPT;
             if (class & MR_SHAPE_BEGINS)
                 break;
             if (shapes->is_anchored)
                 return MR_NEED_INPUT;
-            at += step;
-            if (at < text.size && !(shapes->bytes[text.at[at]] & (MR_SHAPE_BEGINS | MR_SHAPE_WIDE)))
-                at = skip(shapes, text, at);
         }
         if (at == text.size && shapes->shortest)
             break;

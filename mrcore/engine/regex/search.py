@@ -92,7 +92,7 @@ class Search:
         literals = [one.literal if isinstance(one, Leaf) else "" for one in parts if not isinstance(one, Anchor)]
         runs = ["".join(run) for _, run in itertools.groupby(literals, bool)]
         required = max(runs, key=len, default="")
-        self.is_prefix = runs[:1] == [required]
+        self.is_prefix = bool(required) and runs[0] == required
         self.required = required.encode(errors="surrogatepass")
         self.is_literal = 0 < len(required) == len(parts) and not any(groups)
         self.is_anchored, self.has_context = parts[:1] == [Anchor(r"\A")], bool(pattern.anchors)
