@@ -6,7 +6,7 @@ import math
 from typing import Any
 
 from mrcore.dataflow.arguments import explains_methods
-from mrcore.dataflow.operands import call
+from mrcore.dataflow.operands import Operand, call
 from mrcore.engine.expr.expressions import INT_MAX, Col
 from mrcore.errors import UsageError
 
@@ -27,7 +27,7 @@ _CASTS = {name: operation for operation, names in _TYPES.items() for name in nam
 
 
 @explains_methods
-class NumberMethods:
+class NumberMethods(Operand):
     """A base of :class:`mrcore.dataflow.expressions.Expr`. As an argument, a ``str`` names a column."""
 
     __slots__ = ()

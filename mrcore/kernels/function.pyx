@@ -17,8 +17,9 @@ cdef class Function:
     """An operation with its options, such as a compiled pattern.
 
     Subclasses override ``run``, which has the contract of ``mr_convert`` in ``csrc/mr_convert.h``. To fail with a
-    message, it puts the exception into ``error`` and returns ``MR_CORRUPT``. It may be called for the entries of a
-    dictionary instead of rows, unless ``is_cached`` is cleared, as it must be if a null gives anything but null.
+    message, it puts an ``OverflowError`` into ``error`` and returns ``MR_CORRUPT``; the user sees the expression in
+    front of it. It may be called for the entries of a dictionary instead of rows, unless ``is_cached`` is cleared, as
+    it must be if a null gives anything but null.
     """
 
     def __cinit__(self):

@@ -1,8 +1,6 @@
 """The operations ``str.*`` of expressions (``csrc/mr_str.h``); see :mod:`mrcore.kernels.function`."""
 import itertools
 
-import msgspec
-
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.string cimport memcpy
 
@@ -71,10 +69,13 @@ cdef class _Str(Function):
         return mr_str(&self.options, out, a, b, c, rows, text)
 
     cdef int make_automaton(self, list patterns, bint folds) except -1:
-        """Makes a state for each prefix of the patterns, shortest first, from that of its longest suffix."""
+        """Makes a state for each prefix of the patterns, shortest first, from that of its longest suffix.
+
+        The patterns are bytes. With ``folds`` they are in lower case, and capitals of ASCII match too.
+        """
         cdef uint32_t *moves
         cdef size_t state, suffix, width, move
-        cdef set ends = {one.encode().lower() if folds else one.encode() for one in patterns}
+        cdef set ends = set(patterns)
         cdef list letters = sorted(set(b"".join(ends)))
         cdef list prefixes = sorted({one[:size] for one in ends for size in range(len(one) + 1)}, key=len)
         width = len(letters) + 1
@@ -137,7 +138,7 @@ def bind(name, types, options):
     cdef uint8_t byte
     made.options.operation, made.text = <mr_str_operation>number, b"0" if name == "zfill" else b""
     if name == "contains_any":
-        made.make_automaton(msgspec.json.decode(options[0]), options[1])
+        made.make_automaton(options[0], options[1])
         return made
     for option in options:
         if isinstance(option, int):

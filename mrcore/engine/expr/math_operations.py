@@ -156,7 +156,7 @@ def _typed_hash(call: Call, given: Sequence[Typed]) -> Typed:
 
 def _typed_required(call: Call, given: Sequence[Typed]) -> Typed:
     (made, kind), (value, found) = given
-    return given[0] if made == value or found == "null" else (Call(call.operation, (made, value)), kind)
+    return given[0] if made is value or found == "null" else (Call(call.operation, (made, value)), kind)
 
 
 def _typed_to_bool(call: Call, given: Sequence[Typed]) -> Typed:

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import functools
+from typing import Any
 
 import msgspec
 
 from mrcore.engine.expr.expressions import INT_MAX, Operation
-from mrcore.kernels.str_functions import NAMES, WHITESPACE, change_letters, not_a_bool
+from mrcore.kernels.str_functions import NAMES, WHITESPACE, bind, change_letters, not_a_bool
 from mrcore.kernels.value import read_value
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
+
+    from mrcore.kernels.function import Function
 
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 
@@ -48,7 +51,13 @@ def _contains_any(text: str, patterns: str, folds: bool) -> bool:
 
 @functools.lru_cache(4)
 def _patterns_of(array: str, folds: bool) -> list[bytes]:
+    """Returns the texts of an array of JSON, which is how a literal holds them."""
     return [one.encode().lower() if folds else one.encode() for one in msgspec.json.decode(array)]
+
+
+def _bind_contains_any(call: Any, types: Sequence[str]) -> Function:
+    _, array, folds = call.arguments
+    return bind("contains_any", types, [_patterns_of(array.value, folds.value), folds.value])
 
 
 def _to_bool(text: str) -> bool:
@@ -78,6 +87,6 @@ OPERATIONS = {
     "tail": Operation(_COUNTED, "string", lambda text, n: str.__getitem__(text, slice(-n if n else len(text), None))),
     "len_bytes": Operation(_TEXT, "int", lambda text: len(text.encode(errors="surrogatepass"))),
     "to_integer": Operation(_COUNTED, "int", _to_integer, options=1),
-    "contains_any": Operation((*_TEXT * 2, "bool"), "bool", _contains_any, options=2),  # the texts are an array of JSON
+    "contains_any": Operation((*_TEXT * 2, "bool"), "bool", _contains_any, options=2, bind=_bind_contains_any),
     "to_bool": Operation(_TEXT, "bool", _to_bool, may_fail=True),  # only mrcore.plan.text_numbers puts it into plans
 }
