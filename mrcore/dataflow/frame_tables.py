@@ -90,7 +90,7 @@ def of_pandas(frame: Any, *, nan_to_null: bool, include_index: bool | None) -> A
 
 def of_rows(call: str, data: Any) -> Any:
     """Returns dicts as an Arrow table."""
-    rows: list[Any] = list(data) if isinstance(data, Iterable) and not isinstance(data, str | bytes | Mapping) else [None]
+    rows: list[Any] = list(data) if _is_sequence(data) else [None]
     if not all(isinstance(row, Mapping) for row in rows):
         raise UsageError(
             f"{call}() needs a dict for each row, such as [{{'a': 1}}, {{'a': 2}}]: mr.from_dict() takes columns by "
@@ -106,7 +106,7 @@ def of_columns(call: str, columns: Mapping[Any, Any]) -> Any:
     arrays = {
         name: _array_of(call, name, values, from_pandas=library_of(values) == "pandas")
         for name, values in columns.items()
-        if isinstance(values, Iterable) and not isinstance(values, str | bytes | Mapping)
+        if _is_sequence(values)
     }
     if len(lengths := {len(array): name for name, array in arrays.items()}) > 1:
         found = ", ".join([f"{name!r} has {length:,}" for length, name in lengths.items()])
@@ -117,6 +117,10 @@ def of_columns(call: str, columns: Mapping[Any, Any]) -> Any:
         for name, one in columns.items()
     ]
     return arrow.table(made, [str(name) for name in columns])
+
+
+def _is_sequence(data: object) -> bool:
+    return isinstance(data, Iterable) and not isinstance(data, str | bytes | Mapping)
 
 
 def _array_of(call: str, name: object, values: Any, *, from_pandas: bool) -> Any:

@@ -86,7 +86,8 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, slots: int,
             return 1  # the samples of map tasks divide it evenly among the slots, and the driver need not take any
         from mrcore.plan.physical.task_bounds import has_visible_parts
 
-        return 1 if in_process and not has_visible_parts(graph, index) else min(RANGES_MAX, max(1, total // RANGE_BYTES))
+        is_one = in_process and not has_visible_parts(graph, index)
+        return 1 if is_one else min(RANGES_MAX, max(1, total // RANGE_BYTES))
     if stage.exchange.by == "range":
         return 1  # the partitions are by hash, and the result is in order: one task merges them all
     if maps is not stage:
