@@ -47,6 +47,18 @@ static int is_word(mr_string text, const char *word)
     return text.size == strlen(word) && !memcmp(text.at, word, text.size);
 }
 
+/* Python writes small decimals with an exponent, as 1.0E-7. Their digits are the units of a type with fewer places. */
+static mr_status parse_value(mr_type type, mr_string text, int64_t *value)
+{
+    const uint8_t *mark = mr_type_is_decimal(type) && text.size ? memchr(text.at, 'E', text.size) : NULL;
+    if (!mark)
+        return mr_value_parse(type, text, value);
+    const size_t size = (size_t)(mark - text.at);
+    if (mr_int64_parse(mark + 1, text.size - size - 1, value) || *value > 0 || *value < -(int64_t)mr_type_scale(type))
+        return MR_CORRUPT;
+    return mr_value_parse((mr_type)(type + *value), (mr_string){text.at, size}, value);
+}
+
 int mr_element_convert(mr_element element, mr_type type, int converts, uint8_t **spare, mr_item *item)
 {
     mr_string text = element.text;
@@ -86,7 +98,7 @@ int mr_element_convert(mr_element element, mr_type type, int converts, uint8_t *
         return status == MR_OK;
     }
     const mr_status status =
-        type == MR_TYPE_INT ? mr_int64_parse(text.at, text.size, &whole) : mr_value_parse(type, text, &whole);
+        type == MR_TYPE_INT ? mr_int64_parse(text.at, text.size, &whole) : parse_value(type, text, &whole);
     item->number = (uint64_t)whole;
     return status == MR_OK;
 }

@@ -52,7 +52,8 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
     if copied := [name for name in names if name in is_inner or _has_nulls_inside(rows)]:
         rows = Select(rows, tuple([(name, _lists_in(rows, name)) for name in copied]), keeps=True)
     fields = tuple([one for one in inner if one.name not in schema or one.name in is_inner])
-    return Explode(rows, row_spec.Explode(tuple(made), empty_as_null, keep_nulls), fields)
+    floats = tuple([one.path for one in fields if one.type == "float"])
+    return Explode(rows, row_spec.Explode(tuple(made), empty_as_null, keep_nulls, floats), fields)
 
 
 def _fields(shape: Shape, path: tuple[str, ...]) -> Iterator[Column]:
@@ -61,19 +62,24 @@ def _fields(shape: Shape, path: tuple[str, ...]) -> Iterator[Column]:
         yield from _fields(inner, (*path, key))
 
 
+def has_lists(expression: Expression) -> bool:
+    """Whether an expression has an operation on lists."""
+    return fold(expression, lambda _: False, lambda call, inner: call.operation.startswith("list.") or any(inner))
+
+
 def fit_lists(rows: Node, expression: Expression) -> Expression:
     """Returns an expression whose operations on lists know the types of the elements, and which finds their fields."""
     schema = schema_of(rows)
     used = [name for name in columns_in(expression) if schema and name in schema]
-    has_lists = fold(expression, lambda _: False, lambda call, inner: call.operation.startswith("list.") or any(inner))
-    if schema is None or (not (fields := _read_fields(rows, used)) and not has_lists):
+    fields, needs_shapes = _read_fields(rows, used), has_lists(expression)
+    if schema is None or not (fields or needs_shapes):
         return expression
     from mrcore.plan.list_shapes import shape_of, shape_of_call, shape_of_elements, type_of_shape
 
     def of_leaf(leaf: Col | Lit) -> tuple[Expression, Shape]:
         if not isinstance(leaf, Col) or leaf.name not in used:
             return leaf, "json"
-        return fields.get(leaf.name, leaf), shape_of(rows, leaf.name) if has_lists else "json"
+        return fields.get(leaf.name, leaf), shape_of(rows, leaf.name) if needs_shapes else "json"
 
     def of_call(call: Call, given: list[tuple[Expression, Shape]]) -> tuple[Expression, Shape]:
         arguments, shapes = [one for one, _ in given], [shape for _, shape in given]

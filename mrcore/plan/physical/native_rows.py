@@ -21,7 +21,8 @@ from mrcore.plan.functions.exploded import Exploded
 from mrcore.plan.functions.known_columns import KnownColumns
 from mrcore.plan.functions.other_keys import KeysAsText, RestoredKeys
 from mrcore.plan.functions.row_functions import ColumnOf, Computed, Condition, CsvLine, json_row
-from mrcore.plan.nodes import Hooks
+from mrcore.plan.lists import has_lists
+from mrcore.plan.nodes import Apply, Hooks
 from mrcore.plan.physical.stages import Call, Chain, LeftRows, Lines, Rows, Shuffled, Text
 from mrcore.plan.properties import can_be_left
 
@@ -29,6 +30,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from mrcore.engine.row_spec import Grouping
+    from mrcore.plan.nodes import Node
     from mrcore.plan.physical.stages import Source, Stage
 
 Columns = tuple[Column, ...]
@@ -196,6 +199,18 @@ def leaves_merged(stage: Stage, columns: Columns) -> bool:
     line = Call("map", CsvLine(tuple([column.name for column in columns])))
     after = msgspec.structs.replace(stage.after, calls=(*stage.after.calls, line))
     return merging_of(msgspec.structs.replace(stage, after=after, emit=Lines("rows", columns=columns))) is not None
+
+
+def leaves_lists(grouping: Grouping, plan: Sequence[Node]) -> bool:
+    """Whether groups leave their lists in column files: a step takes lists apart, and JSON has their elements."""
+    codes = [node.code for node in plan if isinstance(node, Apply)]
+    made = [code.expression for code in codes if isinstance(code, Condition)]
+    made += [one for code in codes if isinstance(code, Computed) for _, one in code.columns]
+    if not any(isinstance(code, Exploded) for code in codes) and not any(map(has_lists, made)):
+        return False
+    listed = {one.name: grouping.type_of(one.column) for one in grouping.aggregates if one.definition.returns == "list"}
+    others = [column for column in grouping.results if column.name not in listed]
+    return can_be_left(others) and all(kind in ("string", "int", "float", "bool") for kind in listed.values())
 
 
 def _writing(chain: Chain, columns: Columns, emit: object) -> RowWriting | None:
