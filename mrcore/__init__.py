@@ -91,13 +91,13 @@ if TYPE_CHECKING:
     from mrcore.dataflow.executors import Local as Local
     from mrcore.dataflow.executors import Ray as Ray
     from mrcore.dataflow.expressions import Expr as Expr
-    from mrcore.dataflow.expressions import all_columns as all  # noqa: A004, F401
+    from mrcore.dataflow.expressions import all_columns as _all_columns
     from mrcore.dataflow.expressions import coalesce as coalesce
     from mrcore.dataflow.expressions import col as col
     from mrcore.dataflow.expressions import exclude as exclude
     from mrcore.dataflow.expressions import lit as lit
     from mrcore.dataflow.expressions import n_unique as n_unique
-    from mrcore.dataflow.expressions import row_count as len  # noqa: A004, F401
+    from mrcore.dataflow.expressions import row_count as _row_count
     from mrcore.dataflow.expressions import when as when
     from mrcore.dataflow.frames import DataFrame as DataFrame
     from mrcore.dataflow.frames import from_arrow as from_arrow
@@ -194,6 +194,8 @@ if TYPE_CHECKING:
     from mrcore.windowing.windows import Sessions as Sessions
     from mrcore.windowing.windows import Sliding as Sliding
     from mrcore.windowing.windows import Tumbling as Tumbling
+
+    all, len = _all_columns, _row_count  # noqa: A001
 
 
 class _MovedModuleFinder:
