@@ -157,13 +157,11 @@ class Explode(msgspec.Struct, frozen=True, array_like=True, tag="explode"):
     Attributes:
         columns: that have the lists, with the types of their elements.
         empty_as_null, keep_nulls: a row whose first list is empty, or null, gives a row with nulls; else none.
-        floats: the paths of the elements' fields of this type. Python makes floats of ints there, for keys to be alike.
     """
 
     columns: tuple[Column, ...]
     empty_as_null: bool = False
     keep_nulls: bool = True
-    floats: tuple[tuple[str, ...], ...] = ()
 
     @property
     def names(self) -> tuple[str, ...]:

@@ -52,8 +52,7 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
     if copied := [name for name in names if name in is_inner or _has_nulls_inside(rows)]:
         rows = Select(rows, tuple([(name, _lists_in(rows, name)) for name in copied]), keeps=True)
     fields = tuple([one for one in inner if one.name not in schema or one.name in is_inner])
-    floats = tuple([one.path for one in fields if one.type == "float"])
-    return Explode(rows, row_spec.Explode(tuple(made), empty_as_null, keep_nulls, floats), fields)
+    return Explode(rows, row_spec.Explode(tuple(made), empty_as_null, keep_nulls), fields)
 
 
 def _fields(shape: Shape, path: tuple[str, ...]) -> Iterator[Column]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 from typing import Any
 
 from mrcore.plan.functions.row_functions import value_of_column
@@ -39,15 +38,4 @@ class Exploded:
                 raise OverflowError(f"explode({column.name!r}): {error}") from None
         if not lists[0] and (step.keep_nulls if value_of_column(row, names[0]) is None else step.empty_as_null):
             lists = [[None]] * len(names)
-        made = (row | dict(zip(names, values, strict=True)) for values in zip(*lists, strict=True))
-        return (functools.reduce(_with_float, step.floats, one) for one in made)
-
-
-def _with_float(value: Any, path: tuple[str, ...]) -> Any:
-    """Returns an object in which the value at a path is no int; a copy if it was one."""
-    if not path:
-        return float(value) if type(value) is int and abs(value) <= 1 << 64 else value
-    if type(value) is not dict or (inner := value.get(path[0])) is None:
-        return value
-    made = _with_float(inner, path[1:])
-    return value if made is inner else value | {path[0]: made}
+        return (row | dict(zip(names, values, strict=True)) for values in zip(*lists, strict=True))

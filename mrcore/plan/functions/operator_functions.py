@@ -18,7 +18,7 @@ from mrcore.plan.joins import RIGHT
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Collection, Iterable, Iterator
 
     from mrcore.engine.shuffle.least_keys import LeastKeys
     from mrcore.kernels.codec import ValueCodec
@@ -31,16 +31,23 @@ _INVERTED = bytes(range(255, -1, -1))
 _sort_key = operator.itemgetter(0)
 
 
-def sort_record(by: Ordering, packed: Packed, row: Row) -> tuple[bytes, Any]:
+def _key_value(row: Row, name: str, floats: Collection[str]) -> Any:
+    value = value_of_column(row, name)
+    return float(value) if name in floats and type(value) is int else value
+
+
+def sort_record(by: Ordering, packed: Packed, row: Row, floats: Collection[str] = ()) -> tuple[bytes, Any]:
     """Returns the record of a sort. Its key compares as the row does; null is less than all values."""
     # A null terminates each value, so that a string sorts before the longer ones that start with it.
-    parts = [(key_of([value_of_column(row, name), None]), descends) for name, descends in by]
+    parts = [(key_of([_key_value(row, name, floats), None]), descends) for name, descends in by]
     return b"".join([part.translate(_INVERTED) if descends else part for part, descends in parts]), packed.pack(row)
 
 
-def limited_record(by: Ordering, packed: Packed, least: LeastKeys, row: Row) -> tuple[tuple[bytes, Any], ...]:
+def limited_record(
+    by: Ordering, packed: Packed, least: LeastKeys, row: Row, floats: Collection[str] = ()
+) -> tuple[tuple[bytes, Any], ...]:
     """Yields the record of a sort with a limit, unless this task has already seen enough rows that sort before it."""
-    record = sort_record(by, packed, row)
+    record = sort_record(by, packed, row, floats)
     return (record,) if least.take(record[0]) else ()
 
 
@@ -49,9 +56,11 @@ def sorted_rows(packed: Packed, group: tuple[bytes, Iterable[Any]]) -> Iterable[
     return map(packed.unpack, group[1])
 
 
-def group_record(by: list[str], order: Ordering, packed: Packed, row: Row) -> tuple[bytes, tuple[bytes, Any]]:
+def group_record(
+    by: list[str], order: Ordering, packed: Packed, row: Row, floats: Collection[str] = ()
+) -> tuple[bytes, tuple[bytes, Any]]:
     """Returns the record of a top-N: the group key, and the row's record in a sort by ``order``."""
-    return key_of([value_of_column(row, name) for name in by]), sort_record(order, packed, row)
+    return key_of([_key_value(row, name, floats) for name in by]), sort_record(order, packed, row, floats)
 
 
 class TopN(Several):

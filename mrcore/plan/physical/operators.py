@@ -27,15 +27,16 @@ from mrcore.formats.row_form import Column
 from mrcore.plan.functions import operator_functions as functions
 from mrcore.plan.functions.row_functions import Packed
 from mrcore.plan.joins import SOURCES, renamed
-from mrcore.plan.nodes import Best, FirstOfOrder, Group, Join, KeyRows, MergeRows, Union
+from mrcore.plan.nodes import Best, FirstOfOrder, Group, Join, KeyRows, MergeRows, Order, Union, walk
+from mrcore.plan.properties import schema_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Collection, Iterable, Sequence
 
     from mrcore.engine.row_spec import RowStep
     from mrcore.engine.udf.program import Step
-    from mrcore.plan.nodes import Node, Order
+    from mrcore.plan.nodes import Node
 
 Columns = tuple[Column, ...]
 
@@ -45,7 +46,7 @@ class KeyColumn(msgspec.Struct, frozen=True):
 
     name: str
     descends: bool = False
-    as_float: bool = False  # its ints are compared with floats of the other join input
+    as_float: bool = False  # its ints are compared with floats: its own, or those of the other join input
 
 
 class ShuffleKey(msgspec.Struct, frozen=True):
@@ -79,11 +80,13 @@ class ShuffleKey(msgspec.Struct, frozen=True):
             floats = [index for index, one in enumerate(self.by) if one.as_float]
             return "map", partial(functions.join_record, SOURCES.index(self.role), names, floats, packed)
         order = tuple([(one.name, one.descends) for one in (self.order if self.role == "grouped" else self.by)])
+        mixed = tuple([one.name for one in (*self.by, *self.order) if one.as_float])
+        more = {"floats": mixed} if mixed else {}
         if self.role == "grouped":
-            return "map", partial(functions.group_record, names, order, packed)
+            return "map", partial(functions.group_record, names, order, packed, **more)
         if self.limit is None:
-            return "map", partial(functions.sort_record, order, packed)
-        return "flat_map", partial(functions.limited_record, order, packed, LeastKeys(self.limit))
+            return "map", partial(functions.sort_record, order, packed, **more)
+        return "flat_map", partial(functions.limited_record, order, packed, LeastKeys(self.limit), **more)
 
     def native(self, read: Columns, steps: tuple[RowStep, ...], made: Columns) -> RowPairing | None:
         """Returns the native equivalent, after ``steps`` that turn ``read`` into ``made``; None if there is none."""
@@ -195,17 +198,40 @@ def show_join(join: HashJoin | Lookup) -> str:
     return f"join ({join.how} on {', '.join([a if a == b else f'{a}={b}' for a, b in join.on])})"
 
 
-def plan_operator(node: Join | Order | Best) -> Node:
-    """Returns the physical nodes of a logical join, sort or top-N: its keyed inputs, a shuffle, and the operator."""
+def mixed_keys(plan: Node) -> set[str]:
+    """Returns the names of the keys that are floats inside of JSON objects. Python finds ints among these."""
+    found = set[str]()
+    for node in walk(plan):
+        keys: list[Iterable[str]] = [node.left_on, node.right_on] if isinstance(node, Join) else []
+        if isinstance(node, Order | Best):
+            keys = [dict(node.by) if isinstance(node, Order) else (*node.by, *dict(node.order))]
+        for rows, names in zip(node.inputs, keys, strict=False):
+            inner = schema.inner if (schema := schema_of(rows)) else ()  # those of Parquet and Arrow are optional
+            found |= {one.name for one in inner if one.name in names and one.type == "float" and not one.optional}
+    return found
+
+
+def plan_operator(node: Join | Order | Best, mixed: Collection[str] = ()) -> Node:
+    """Returns the physical nodes of a logical join, sort or top-N: its keyed inputs, a shuffle, and the operator.
+
+    Args:
+        mixed: see :func:`mixed_keys`.
+    """
+
+    def key_of(name: str, descends: bool = False) -> KeyColumn:
+        return KeyColumn(name, descends, name in mixed)
+
     if isinstance(node, Join):
-        join = hash_join_of(node)
+        pairs = zip(node.floats, node.left_on, node.right_on, strict=True)
+        floats = tuple([wanted or a in mixed or b in mixed for wanted, a, b in pairs])
+        join = hash_join_of(msgspec.structs.replace(node, floats=floats))
         return MergeRows(Group(Union((KeyRows(node.right, join.right), KeyRows(node.left, join.left)))), join)
     if isinstance(node, Best):
-        by, order = tuple(map(KeyColumn, node.by)), tuple([KeyColumn(*one) for one in node.order])
+        by, order = tuple(map(key_of, node.by)), tuple([key_of(*one) for one in node.order])
         key = ShuffleKey("grouped", by, node.names, node.columns, order, node.limit)
         return MergeRows(Group(KeyRows(node.input, key), functions.TopN(node.limit), early=True), GroupTopN(key))
     limit = node.limit if isinstance(node, FirstOfOrder) else None
-    key = ShuffleKey("sorted", tuple([KeyColumn(*one) for one in node.by]), node.names, node.columns, limit=limit)
+    key = ShuffleKey("sorted", tuple([key_of(*one) for one in node.by]), node.names, node.columns, limit=limit)
     return MergeRows(Group(KeyRows(node.input, key)), RowSort(key))
 
 
