@@ -9,7 +9,7 @@ from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in, compact, 
 from mrcore.engine.row_spec import TypesOf, columns_used
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import Column, JsonLines
-from mrcore.plan.nodes import Explode, GroupBy, InSessions, InWindows, Select, Table, cached_in_nodes, rebuild
+from mrcore.plan.nodes import Explode, GroupBy, InSessions, InWindows, Select, Table, Where, cached_in_nodes, rebuild
 from mrcore.plan.properties import schema_of
 
 TYPE_CHECKING = False
@@ -132,9 +132,14 @@ def _field(column: Column) -> Expression:
 
 
 def read_fields(plan: Node) -> Node:
-    """Returns the plan with a column for each field of exploded objects that groups read."""
+    """Returns the plan with a column for each field of exploded objects that groups, or steps of other rules, read."""
 
     def change(node: Node) -> Node:
+        if isinstance(node, Where):
+            return Where(node.input, fit_lists(node.input, node.condition))
+        if isinstance(node, Select):
+            made = tuple([(name, fit_lists(node.input, one)) for name, one in node.columns])
+            return Select(node.input, made, node.keeps)
         if not isinstance(node, GroupBy):
             return node
         windows = node.input if isinstance(node.input, InWindows | InSessions) else None  # they stay the last step
@@ -144,4 +149,4 @@ def read_fields(plan: Node) -> Node:
         rows = Select(rows, tuple(fields.items()), keeps=True)
         return node.reading((rows if windows is None else windows.reading((rows,)),))
 
-    return rebuild(plan, change)
+    return rebuild(plan, change) if _exploded(plan) else plan
