@@ -204,7 +204,7 @@ _NULL = _Typed(Lit(None), "null")
 
 def _truth_places(operation: str, arguments: Sequence[_Typed]) -> list[int]:
     """Returns the indices of the arguments that have to be truth values, or may be."""
-    if operation in ("to_int", "math.to_bool", "math.addend"):
+    if operation in ("math.to_bool", "math.addend"):
         return [0]
     takes = () if operation in (IS_IN, *PARSES) else OPERATIONS[operation].takes
     is_beside = any(wanted == "same" and one.type == "bool" for wanted, one in zip(takes, arguments, strict=False))

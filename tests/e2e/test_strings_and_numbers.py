@@ -165,7 +165,7 @@ def test_columns_of_numbers_with_markers_are_added_but_joined_to_text():
 def test_a_column_of_true_and_false_stands_for_truth_values():
     rows, ok = table("ok,word,late\nTrue,a,true\nfalse,true,maybe\n,b,false\n"), col("ok")
     assert values(rows, ~ok) == values(rows, ok == False) == [False, True, None]  # noqa: E712
-    assert values(rows, ok.cast(int)) == [1, 0, None]
+    assert values(rows, ok.cast(bool).cast(int)) == [1, 0, None]
     assert values(rows, mr.when(ok).then(ok).otherwise(ok.fill_null(True))) == [True, False, True]
     assert values(rows, ok + "!") == ["True!", "false!", None]
     with pytest.raises(mr.UsageError, match="not defined for string"):

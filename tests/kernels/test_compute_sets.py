@@ -65,7 +65,7 @@ def in_both(expression, kind, values):
 def test_is_in_gives_what_comparisons_give(kind):
     values, others = [*CASES[kind][0], None], [*CASES[kind][1], None]
     for wanted in [*itertools.combinations(others, 2), others, others[:-1]]:
-        made, spelled = x.is_in(wanted).made, functools.reduce(operator.or_, [x == one for one in wanted]).made
+        made, spelled = x.is_in(wanted).made, functools.reduce(operator.or_, [x == mr.lit(one) for one in wanted]).made
         assert in_both(made, kind, values) == in_both(spelled, kind, values), wanted
         unknown = [function_of(one, dict.get) for one in (made, spelled)]  # as behind map()
         assert [unknown[0]({"x": one}) for one in values] == [unknown[1]({"x": one}) for one in values], wanted
