@@ -137,7 +137,7 @@ def jobs(camera: Camera) -> None:
     (service.data / "revenue.py").write_bytes(REVENUE)
     options = {"by": ["user"], "agg": ["count", "sum:amount"]}
     rows = service.ended(service.submit(ann, verb="aggregate", inputs=["orders.csv"], options=options))["id"]
-    service.python("revenue.py", check=True)
+    service.python("revenue.py").check_returncode()
     local = wait_for(lambda: service.get("jobs?search=users.csv")["jobs"])[0]["id"]
     running, queued = visits(ann, "may"), service.submit(bob, inputs=["may"], name="Words of May")
     wait_for(lambda: any(one["done"] == 13 for one in service.get(f"jobs/{running}")["phases"]))

@@ -18,10 +18,11 @@ const named = (job, query, id, { phase, operators }) =>
   html`<span title=${id}>${link(job, query, nameOf(id, phase))}</span>
   <div class="soft small">${operators || id}</div>`;
 
-/** Only tasks that take longer than others of their stage. */
+/** Only tasks that take longer than others of their stage, and of those with the same cause only the longest. */
 export function SlowTasks({ job }) {
   const answer = useAnswer(pathOf(job, "tasks?sort=-seconds&limit=20"), following(job, 2000));
-  const slow = (answer.data?.tasks ?? []).filter((one) => one.why_slow.length).slice(0, 5);
+  const isNews = (one, at, all) => at === all.findIndex((other) => other.why_slow.at(-1) === one.why_slow.at(-1));
+  const slow = (answer.data?.tasks ?? []).filter((one) => one.why_slow.length).filter(isNews).slice(0, 5);
   const columns = [
     ["Task", (one) => named(job, { tab: "tasks", task: one.task }, one.task, one)],
     ["Worker", (one) => one.worker || "driver"],

@@ -41,10 +41,11 @@ export function StreamPage({ id, me }) {
     ${stream.series.length > 1 && html`<div class="halves thirds">
       <${Recent} title="Rows in per second" series=${stream.series} name="rows_per_s" show=${count} tone="map" />
       <${Recent} title="Rows out per second" series=${stream.series} name="rows_out_per_s" show=${count} tone="reduce" />
-      <${Recent} title="Lag" series=${stream.series} name="lag_bytes" show=${size} tone="twin" /></div>`}
+      ${stream.series.some((one) => one.lag_bytes)
+        && html`<${Recent} title="Lag" series=${stream.series} name="lag_bytes" show=${size} tone="twin" />`}</div>`}
     <div class="halves"><${Operators} stream=${stream} />
       <${Listing} title="Counters" columns=${COUNTERS}
-        rows=${Object.entries(stream.counters).filter(([, value]) => value)} /></div>
+        rows=${Object.entries(stream.counters).filter(([name, value]) => value && name !== "rows_late")} /></div>
     <${Processes} processes=${stream.processes} />
     <${Listing} title="Files" columns=${PARTITIONS} rows=${stream.partitions}
       tools=${html`<span class="soft">
@@ -91,7 +92,7 @@ function Summary({ stream }) {
     Lag: stream.lag_bytes != null && size(stream.lag_bytes),
     Watermark: stream.watermark && eventTime(stream.watermark),
     "Watermark lag": isAlive(stream) && behind != null && duration(behind),
-    "Late rows": stream.watermark && count(stream.late_rows),
+    "Late rows": (stream.watermark || stream.late_rows > 0) && count(stream.late_rows),
     "State size": size(stream.state_bytes),
     "Last checkpoint": checkpoint && html`<${When} at=${checkpoint.at} />`,
   };
