@@ -300,11 +300,14 @@ def check_keys_of(plan: Node, names: Sequence[str]) -> None:
         check_column(name, types, is_key=True)
 
 
+_KEYS = ("", "list of string", "list of int", "list of float", "list of bool")  # Column.arrow of values that JSON has
+
+
 def _refuse_arrow_value(plan: Node, name: str) -> None:
     """Refuses a column of Parquet or Arrow that has lists, maps, times of day or the like."""
     schema = schema_of(plan) or NO_COLUMNS
     column = schema.get(name) if isinstance(name, str) else None
-    if column is not None and column.type == "json" and column.arrow:
+    if column is not None and column.type == "json" and column.arrow not in _KEYS:
         inner = next((f"use a field, such as {one!r}, or " for one in schema if one.startswith(f"{name}.")), "")
         raise UsageError(
             f"column {name!r} is not scalar: {inner}convert it with a function, as in "
