@@ -71,6 +71,7 @@ mr_status mr_explode_next(mr_explode *state, const mr_column *in, size_t rows, m
     while (state->row < rows && count < MR_BATCH && bytes < MR_EXPLODE_BYTES) {
         const size_t row = state->row;
         size_t size = 0, most = MR_BATCH, end = count;
+        int more = 0;
         for (uint32_t c = 0; c < state->columns; c++)
             size += mr_type_is_text(in[c].type) && !is_exploded(state, c) ? in[c].strings[row].size : 0;
         if (size * MR_BATCH > MR_EXPLODE_BYTES - bytes && (MR_EXPLODE_BYTES - bytes) / size < MR_BATCH - count)
@@ -84,9 +85,11 @@ mr_status mr_explode_next(mr_explode *state, const mr_column *in, size_t rows, m
                 return fail(state, MR_NO_LIST, text, i);
             if (take(state, i, text, &out[places[i]], &taken, most, &spare))
                 return MR_CORRUPT;
-            if (i && (taken != end || (state->left[i].at == state->left[i].end) != (state->left->at == state->left->end)))
+            const int has_more = state->left[i].at != state->left[i].end;
+            if (i && (taken != end || has_more != more))
                 return fail(state, MR_OTHER_LENGTH, text, i);
             end = taken;
+            more = has_more;
         }
         if (end == count && (mr_is_null(&in[*places], row) ? state->keep_nulls : state->empty_as_null)) {
             for (uint32_t i = 0; i < state->lists; i++)
@@ -96,7 +99,7 @@ mr_status mr_explode_next(mr_explode *state, const mr_column *in, size_t rows, m
         bytes += size * (end - count);
         while (count < end)
             sources[count++] = (uint16_t)row;
-        state->is_open = state->left->at != state->left->end;
+        state->is_open = more;
         state->row += !state->is_open;
     }
     for (uint32_t c = 0; c < state->columns; c++)

@@ -43,7 +43,8 @@ cdef class Exploder:
         self.made, self.spare = Columns([kinds.get(index, kind) for index, kind in enumerate(types)]), Pages()
         self.places, self.left = numbers_of(list(kinds)), bytearray(len(kinds) * sizeof(mr_elements))
         self.state.columns, self.state.lists = self.made.count, len(kinds)
-        self.state.places, self.state.left = <const uint32_t *><uint8_t *>self.places, <mr_elements *><uint8_t *>self.left
+        self.state.places = <const uint32_t *><uint8_t *>self.places
+        self.state.left = <mr_elements *><uint8_t *>self.left
         self.state.empty_as_null, self.state.keep_nulls = empty_as_null, keep_nulls
 
     cdef int begin(self, Columns columns) except -1:
@@ -72,7 +73,7 @@ cdef class Exploder:
         while True:
             if mr_explode_next(&self.state, columns.column, columns.rows, self.made.column, &self.made.rows):
                 _, name, kind = self.lists[self.state.fault.number]
-                raise OverflowError(f"explode({name!r}): {error_of(&self.state.fault, kind, False)}")
+                raise OverflowError(f"explode({name!r}): {error_of(&self.state.fault, kind, '')}")
             if not self.made.rows:
                 return
             yield self.made

@@ -8,4 +8,4 @@ cdef extern from "mr_elements.h" nogil:
         int64_t number
 
 
-cdef object error_of(const mr_list_fault *fault, str kind, bint converts)
+cdef object error_of(const mr_list_fault *fault, str kind, str of)

@@ -25,12 +25,12 @@ NO_LIST, OTHER_ELEMENT, NO_ELEMENT, OTHER_LENGTH = range(4)  # as in mr_elements
 SHOWN_MAX = 60  # characters of a value in an error
 
 
-def list_error(int fault, str text not None, str kind="", index=0, bint converts=False):
+def list_error(int fault, str text not None, str kind="", index=0, str of=""):
     """Returns the error of a value. It is an OverflowError, as those of all expressions are.
 
     Args:
         kind: the type of the elements.
-        converts: the user has asked for this type.
+        of: the name of the operation.
     """
     text = text if len(text) <= SHOWN_MAX else f"{text[:SHOWN_MAX]}..."
     text = "".join([one if one.isprintable() else ascii(one)[1:-1] for one in text])
@@ -40,20 +40,21 @@ def list_error(int fault, str text not None, str kind="", index=0, bint converts
         return OverflowError(f"index {index} is out of bounds: {text}: pass null_on_oob=True to get null")
     if fault == OTHER_LENGTH:
         return OverflowError(f"lists of different lengths in one row: {text}: explode one column at a time")
-    remedy = "state the type of the list's elements, as with cast(list[float]), or cast(list[object]) for any values"
-    if converts:
-        remedy = "cast to another type, or leave such rows out"
+    remedy = {
+        "cast": "cast to another type, or leave such rows out",
+        "field": "state the field's type where the JSON is read, as in types={'items.price': float}, or 'json' for any",
+    }.get(of, "state the type of the list's elements, as with cast(list[float]), or cast(list[object]) for any values")
     return OverflowError(f"an element that does not fit type {kind}: {text}: {remedy}")
 
 
-cdef object error_of(const mr_list_fault *fault, str kind, bint converts):
+cdef object error_of(const mr_list_fault *fault, str kind, str of):
     text = (<const char *>fault.text.at)[:min(fault.text.size, 1000)].decode(errors="replace")
-    return list_error(fault.kind, text, kind, fault.number, converts)
+    return list_error(fault.kind, text, kind, fault.number, of)
 
 
 cdef class _ListFunction(Function):
     cdef mr_list_call call
-    cdef str kind
+    cdef str name, kind
 
     cdef mr_status run(
         self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
@@ -61,7 +62,7 @@ cdef class _ListFunction(Function):
         cdef mr_status status = mr_list_compute(&self.call, out, a, b, c, rows, text)
         if status == MR_CORRUPT:
             with gil:
-                self.error = error_of(&self.call.fault, self.kind, self.call.converts)
+                self.error = error_of(&self.call.fault, self.kind, self.name)
         return status
 
 
@@ -74,10 +75,10 @@ def bind(str name not None, types, options):
         flags = [False, *flags]
     elif name == "contains" and kind == "json":  # elements of other types than the item's are not equal to it
         kind, flags = types[1], [*flags, True]
-    made.call.converts = name == "cast" or (name == "mean" and kind.startswith("decimal"))
+    made.call.converts = flags[0] if name == "field" else name == "cast" or (name == "mean" and "decimal" in kind)
     if name == "mean" and kind != "bool":
         kind = "float"
     made.call.operation, made.call.type = <mr_list_operation><int>NAMES.index(name), <mr_type>number_of_type(kind)
     made.call.first, made.call.second = [*flags, False, False][:2]
-    made.kind = kind
+    made.name, made.kind = name, kind
     return made

@@ -47,7 +47,8 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
             field = f"{name}.{next(iter(shape), 'key')}"
             raise UsageError(f"explode() needs lists, but column {name!r} has objects: name a field, as in {field!r}")
         made.append(Column(name, type_of_shape(shape_of_elements(shape))))
-        inner += list(_fields(shape_of_elements(shape), (name,)))[:FIELDS_MAX]
+        found = list(_fields(shape_of_elements(shape), (name,)))[:FIELDS_MAX]
+        inner += {one.name: one for one in (*found, *_stated_fields(name, schema.inner))}.values()
     is_inner = {column.name for column in schema.inner}
     if copied := [name for name in names if name in is_inner or _has_nulls_inside(rows)]:
         rows = Select(rows, tuple([(name, _lists_in(rows, name)) for name in copied]), keeps=True)
@@ -57,8 +58,18 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
 
 def _fields(shape: Shape, path: tuple[str, ...]) -> Iterator[Column]:
     for key, inner in shape.items() if isinstance(shape, dict) else ():
-        yield Column(".".join((*path, key)), inner if isinstance(inner, str) else "json", path=(*path, key))
+        kind = inner if isinstance(inner, str) else "json"
+        yield Column(".".join((*path, key)), kind, guessed=True, path=(*path, key))
         yield from _fields(inner, (*path, key))
+
+
+def _stated_fields(name: str, inner: Iterable[Column]) -> Iterator[Column]:
+    """Yields the fields of a column's elements whose types the user has told the reader."""
+    for one in inner:
+        if not one.guessed and one.name.startswith(f"{name}."):
+            if one.type not in ("string", "int", "float", "bool", "json"):
+                raise UsageError(f"type {one.type} of {one.name!r} in a list: read it as str, and cast() it")
+            yield Column(one.name, one.type, path=(name, *one.name[len(name) + 1 :].split(".")))
 
 
 def has_lists(expression: Expression) -> bool:
@@ -125,7 +136,7 @@ def _read_fields(rows: Node, names: Iterable[str]) -> dict[str, Expression]:
 
 def _field(column: Column) -> Expression:
     def inside(value: Expression, key: str, kind: str = "json") -> Expression:
-        return Call("list.field", (value, Lit(key), Lit(kind)))
+        return Call("list.field", (value, Lit(key), Lit(not column.guessed), Lit(kind)))
 
     outer: Expression = Col(column.path[0])
     return inside(functools.reduce(inside, column.path[1:-1], outer), column.path[-1], column.type)

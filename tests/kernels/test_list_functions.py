@@ -76,7 +76,8 @@ def test_elements_of_any_type() -> None:
     rows = [{"v": rng.choices(values, k=rng.randrange(4))} for _ in range(200)]
     made = [v.len(), v.last(), v.reverse(), v.tail(2), *map(v.contains, (1, 1.0, True, "1", None, TOP))]
     first = of_elements(v.first(), "json")
-    fields = [Call("list.field", (first, Lit(key), Lit(kind))) for key, kind in [("a", "string"), ("é", "float")]]
+    keys = [("a", "string"), ("é", "float")]
+    fields = [Call("list.field", (first, Lit(key), Lit(False), Lit(kind))) for key, kind in keys]
     for expression in (*[of_elements(one, "json") for one in made], *fields):
         check(expression, types, rows)
 
@@ -114,7 +115,7 @@ def test_damaged_text_is_an_error_or_gives_some_value() -> None:
         program_of(of_elements(method(mr, "list", call), kind), {"v": "json"})
         for call in ("len()", "sort()", "tail(2)", "last()") for kind in ("string", "float", "binary")
     ]  # fmt: skip
-    programs.append(program_of(Call("list.field", (Col("v"), Lit("a"), Lit("string"))), {"v": "json"}))
+    programs.append(program_of(Call("list.field", (Col("v"), Lit("a"), Lit(True), Lit("string"))), {"v": "json"}))
     faults, one_row = 0, Columns(())
     one_row.rows = 1
     for _ in range(400):

@@ -63,7 +63,7 @@ class ListMethods(Namespace):
         return self._of_elements("get", _whole("get", index), bool(null_on_oob))
 
     def __getitem__(self, index: int | str | Expr) -> Expr:
-        if isinstance(index, slice):
+        if type(index).__name__ == "slice":
             raise UsageError("list[a:b] is not supported: write list.slice(offset, length), list.head() or list.tail()")
         return self.get(index)
 

@@ -115,8 +115,8 @@ def _split_get(text: str, by: str, index: int, inclusive: bool, null_on_oob: boo
     return _get(_split(text, by, inclusive), index, null_on_oob, kind)
 
 
-def _field(value: Any, key: str, kind: str) -> Any:
-    return element(value.get(key), kind) if isinstance(value, dict) else None
+def _field(value: Any, key: str, converts: bool, kind: str) -> Any:
+    return element(value.get(key), kind, converts=converts, of="field") if isinstance(value, dict) else None
 
 
 def _key(value: Any) -> tuple[bool, Any]:
@@ -172,7 +172,7 @@ def _slice(values: Any, offset: int, length: int, kind: str) -> list[Any]:
 
 
 def _cast(values: Any, kind: str) -> list[Any]:
-    return [element(value, kind, converts=True) for value in checked(values)]
+    return [element(value, kind, converts=True, of="cast") for value in checked(values)]
 
 
 def _sort(values: Any, descending: bool, nulls_last: bool, kind: str) -> list[Any]:
@@ -200,7 +200,7 @@ OPERATIONS = {
     "split_len": _operation("string string", "int", lambda *given: len(_split(*given)), 1),
     "split_get": _operation("string string int", "string", _split_get, 2, may_fail=True),
     "split_any": _operation("string string int", "string", _split_get, 2),  # with null_on_oob, so it cannot fail
-    "field": _operation("json string", "any", _field),
+    "field": _operation("json string", "any", _field, 1),
     "len": _operation("json", "int", lambda values, _: len(checked(values))),
     "get": _operation("json int", "any", _get, 1),
     "contains": _operation("json any", "bool", _contains, 1, takes_nulls=True),

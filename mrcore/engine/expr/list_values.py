@@ -37,11 +37,12 @@ def checked(values: Any) -> list[Any] | tuple[Any, ...]:
     return values
 
 
-def element(value: Any, kind: str, *, converts: bool = False) -> Any:
+def element(value: Any, kind: str, *, converts: bool = False, of: str = "") -> Any:
     """Returns an element as a value of a type.
 
     Args:
         converts: a string may have a number, and an int may become a string.
+        of: the operation that takes it, which decides what an error advises.
 
     Raises:
         OverflowError: it does not fit.
@@ -61,7 +62,7 @@ def element(value: Any, kind: str, *, converts: bool = False) -> Any:
         return datetime.datetime.combine(value.date(), value.time())
     if kind.startswith("decimal") and found is Decimal:
         return value
-    raise list_error(OTHER_ELEMENT, shown(value), kind, converts=converts)
+    raise list_error(OTHER_ELEMENT, shown(value), kind, of=of)
 
 
 def elements(values: Any, kind: str) -> list[Any]:

@@ -17,6 +17,7 @@ a common input. A broadcast hash join has no shuffle; see :meth:`HashJoin.broadc
 from __future__ import annotations
 
 from functools import partial
+from typing import Any
 
 import msgspec
 
@@ -81,7 +82,7 @@ class ShuffleKey(msgspec.Struct, frozen=True):
             return "map", partial(functions.join_record, SOURCES.index(self.role), names, floats, packed)
         order = tuple([(one.name, one.descends) for one in (self.order if self.role == "grouped" else self.by)])
         mixed = tuple([one.name for one in (*self.by, *self.order) if one.as_float])
-        more = {"floats": mixed} if mixed else {}
+        more: dict[str, Any] = {"floats": mixed} if mixed else {}
         if self.role == "grouped":
             return "map", partial(functions.group_record, names, order, packed, **more)
         if self.limit is None:
