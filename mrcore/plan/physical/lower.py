@@ -145,6 +145,7 @@ class _Lowering:
         self.ends: list[int] = []
         self.verify = False
         found = walk(plan)
+        self._nodes = found
         self._consumers = Counter(one.digest for node in found for one in node.inputs)
         self._ordered = in_order(found)
         self._timed = below_clocks(found)
@@ -270,6 +271,11 @@ class _Lowering:
         if isinstance(node, nodes.Apply | nodes.Batches):
             if stage.native and _leaves_keys(node):
                 return self._close_as_rows(stage, columns_of(node) or (), ordered=ordered)
+            if stage.native and stage.grouping is not None and not can_be_left(stage.grouping.results):
+                from mrcore.plan.physical.native_rows import leaves_lists
+
+                if leaves_lists(stage.grouping, self._nodes):
+                    stage = self._close_as_rows(stage, stage.grouping.results, ordered=ordered)
             if stage.native:  # it stays native, because the function gets a stage of its own
                 stage = self._finish(stage, ordered=ordered)
             kind = node.kind if isinstance(node, nodes.Apply) else "batches"
