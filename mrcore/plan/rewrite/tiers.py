@@ -53,6 +53,11 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
     Args:
         native: if False, native code only finds the words, n-grams and lines of files.
     """
+    mixed = set[str]()
+    if any(isinstance(node, Join | Order | Best) for node in walk(plan)):
+        from mrcore.plan.physical.operators import mixed_keys
+
+        mixed = mixed_keys(plan)
 
     def change(node: Node) -> Node:
         if isinstance(node, Join) and native and node.held:
@@ -60,7 +65,7 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
         if isinstance(node, Join | Order | Best):
             from mrcore.plan.physical.operators import plan_operator
 
-            return plan_operator(node)
+            return plan_operator(node, mixed)
         if isinstance(node, Clocked | InWindows | InSessions | LateForDays | LateForSessions):
             from mrcore.plan.rewrite.python_windows import window_step
 
