@@ -42,18 +42,31 @@ def search(pattern: str, data: bytes, bounds: bytes, *, has_groups: bool) -> Ans
         pattern: whose groups all have names.
         bounds: the start and the end of each text in ``data``, as ascending int64.
     """
-    arrow, count = import_pyarrow("RE2", with_compute=True), len(bounds) // 8 - 1
-    valid = b"\x55" * (count // 8 + 1)  # the gaps between the texts are nulls
-    texts = arrow.Array.from_buffers(arrow.large_string(), count, [*map(arrow.py_buffer, (valid, bounds, data))])
-    function = arrow.compute.extract_regex_span if has_groups else arrow.compute.match_substring_regex
-    try:
-        found = function(texts, pattern)
-    except arrow.ArrowInvalid:
+    found = _call("extract_regex_span" if has_groups else "match_substring_regex", data, bounds, pattern)
+    if found is None:
         return None
     if not has_groups:
         return _buffer(found, 1), []
     groups = [found.field(index) for index in range(found.type.num_fields)]
     return _buffer(found, 0), [(_buffer(group, 0), _buffer(group.values, 1)) for group in groups]
+
+
+def mark_matches(
+    pattern: str, data: bytes, bounds: bytes, mark: str
+) -> tuple[memoryview | None, memoryview | None] | None:  # fmt: skip
+    """Returns the bounds and the data of the same texts with a mark on both sides of each match; see :func:`search`."""
+    found = _call("replace_substring_regex", data, bounds, pattern, rf"{mark}\0{mark}")
+    return None if found is None else (_buffer(found, 1), _buffer(found, 2))
+
+
+def _call(function: str, data: bytes, bounds: bytes, *options: str) -> Any:
+    arrow, count = import_pyarrow("RE2", with_compute=True), len(bounds) // 8 - 1
+    valid = b"\x55" * (count // 8 + 1)  # the gaps between the texts are nulls
+    texts = arrow.Array.from_buffers(arrow.large_string(), count, [*map(arrow.py_buffer, (valid, bounds, data))])
+    try:
+        return getattr(arrow.compute, function)(texts, *options)
+    except arrow.ArrowInvalid:
+        return None
 
 
 def _buffer(array: Any, index: int) -> memoryview | None:

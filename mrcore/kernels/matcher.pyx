@@ -28,7 +28,10 @@ cdef extern from "mr_shapes.h" nogil:
     size_t mr_shapes_find(const mr_shapes *, mr_string, size_t)
 
 BEGINS, ENDS, RUNS = MR_SHAPE_BEGINS, MR_SHAPE_ENDS, MR_SHAPE_RUNS
+MARK = "\x80"  # which is no symbol, and no symbol has its first byte
 
+cdef uint8_t MARK_LEAD = 0xC2
+cdef size_t MARK_BYTES = 2
 cdef size_t NONE = <size_t>-1
 cdef size_t TEXT_MAX = 1 << 30
 cdef size_t SLOTS_LEAST = 64
@@ -48,9 +51,8 @@ cdef struct Visit:  # a piece that has matches, or may have
 cdef struct Question:  # a new shape
     uint32_t entry
     uint32_t start  # of its copy that the library gets
-    uint32_t at  # where the search goes on
+    uint32_t at, stop  # where the search goes on, and where it ends
     uint32_t end  # of the last match, or ABSENT
-    uint32_t matches
 
 
 cdef int32_t classify(void *state, uint32_t point) noexcept:
@@ -210,7 +212,7 @@ cdef class Matcher:
                 return table[slot]
             slot = (slot + 1) & (self.slots - 1)
         offset = self.known.used
-        (<Question *>room_for(self.pending, sizeof(Question)))[0] = Question(offset, 0, 0, ABSENT, 0)
+        (<Question *>room_for(self.pending, sizeof(Question)))[0] = Question(offset, 0, 0, size, ABSENT)
         self.pending.used += sizeof(Question)
         entry = <Entry *>room_for(self.known, bytes_of(size))
         entry[0] = Entry(hash, size, ABSENT, 0)
@@ -273,56 +275,56 @@ cdef class Matcher:
         return 0
 
     cdef int resolve(self) except -1:
-        """Has a library find the matches in the new shapes: the first of each, then the second, and so on."""
+        """Has a library find the matches in the new shapes."""
         cdef Question *questions = <Question *>self.pending.bytes
-        cdef size_t count = self.pending.used // sizeof(Question), index, left, longest = 0, first
-        cdef Scratch copies = Scratch(), answers = Scratch(), log = Scratch()
-        cdef Question *question
+        cdef size_t count = self.pending.used // sizeof(Question), index, longest = 0, first
+        cdef size_t width = 1 + self.groups
+        cdef Scratch copies = Scratch(), log = Scratch()
         cdef Entry *entry
-        cdef Span *spans
-        cdef bint ends_line = False, is_resumed = False, wants_re
-        cdef size_t width = 1 + self.groups  # Spans of an answer. The first has the entry, or ABSENT without a match
+        cdef const Span *logged
+        cdef bint ends_line = False
+        cdef bint may_mark = self.limit == NONE and (self.groups == 1 or not self.shapes.has_context)
         for index in range(count):
             entry = entry_at(self, questions[index].entry)
-            questions[index].start, longest = copies.used, max(longest, <size_t>entry.size)
+            questions[index].start, longest, entry.matches = copies.used, max(longest, <size_t>entry.size), 0
             ends_line |= entry.size and shape_of(entry)[entry.size - 1] == c"\n"
             copies.put(shape_of(entry), entry.size)
         data = PyBytes_FromStringAndSize(<const char *>copies.bytes, copies.used)
-        spans = <Span *>room_for(answers, count * width * sizeof(Span))
-        while count:
-            wants_re = self.search.wants_re(count, longest, ends_line)
-            if wants_re or not ask_re2(self, data, questions, count, spans, is_resumed and self.shapes.has_context):
-                ask_re(self, data, questions, count, spans)
-            left, is_resumed = 0, True
-            for index in range(count):
-                question, entry = &questions[index], entry_at(self, questions[index].entry)
-                if spans[index * width].start != ABSENT and goes_on(self, question, spans + index * width, log):
-                    questions[left] = question[0]
-                    left += 1
-                else:
-                    entry.matches, entry.spans = question.matches, self.known_spans.used // sizeof(Span)
-                    self.known_spans.reserve(question.matches * self.groups * sizeof(Span))
-                    self.known_spans.used += question.matches * self.groups * sizeof(Span)
-            count = left
-        spans = <Span *>log.bytes
+        if self.search.wants_re(count, longest, ends_line):
+            ask_re(self, data, questions, count, log)
+        elif not (may_mark and ask_re2_for_all(self, data, questions, count, log)):
+            ask_re(self, data, questions, ask_re2_in_rounds(self, data, questions, count, log), log)
+        logged = <const Span *>log.bytes
         for index in range(log.used // sizeof(Span) // width):
-            first = entry_at(self, spans[index * width].start).spans + spans[index * width].end * self.groups
-            memcpy(<Span *>self.known_spans.bytes + first, spans + index * width + 1, self.groups * sizeof(Span))
+            entry = entry_at(self, logged.start)
+            if not logged.end:
+                entry.spans = self.known_spans.used // sizeof(Span)
+                self.known_spans.reserve(entry.matches * self.groups * sizeof(Span))
+                self.known_spans.used += entry.matches * self.groups * sizeof(Span)
+            first = entry.spans + logged.end * self.groups
+            memcpy(<Span *>self.known_spans.bytes + first, logged + 1, self.groups * sizeof(Span))
+            logged += width
         self.pending.used = 0
         return 0
 
 
+cdef inline int log_match(Matcher self, const Question *question, Span *answer, Scratch log) except -1:
+    """An answer has room for the entry and the number of the match, and then a span for each group."""
+    cdef Entry *entry = entry_at(self, question.entry)
+    answer[0] = Span(question.entry, entry.matches)
+    entry.matches += 1
+    return log.put(<const uint8_t *>answer, (1 + self.groups) * sizeof(Span))
+
+
 cdef int goes_on(Matcher self, Question *question, Span *answer, Scratch log) except -1:
-    """Logs a match with its entry and its number, and returns whether to search for another one.
+    """Logs a match, and returns whether to search for another one.
 
     As in Polars, an empty match directly behind another match does not count.
     """
     cdef const Entry *entry = entry_at(self, question.entry)
     if self.limit == 1 or answer[1].end != question.end:
-        answer[0] = Span(question.entry, question.matches)
-        log.put(<const uint8_t *>answer, (1 + self.groups) * sizeof(Span))
-        question.matches += 1
-    if question.matches == self.limit:
+        log_match(self, question, answer, log)
+    if entry.matches == self.limit:
         return False
     question.at = question.end = answer[1].end
     if answer[1].start == answer[1].end:
@@ -332,35 +334,92 @@ cdef int goes_on(Matcher self, Question *question, Span *answer, Scratch log) ex
     return question.at + self.shapes.shortest <= entry.size
 
 
-cdef int ask_re(Matcher self, bytes data, const Question *questions, size_t count, Span *answers) except -1:
+cdef int ask_re(Matcher self, bytes data, Question *questions, size_t count, Scratch log) except -1:
+    cdef Scratch room = Scratch()
+    cdef Span *answer = <Span *>room_for(room, (1 + self.groups) * sizeof(Span))
     cdef size_t index, group
     for index in range(count):
-        shape = data[questions[index].start : questions[index].start + entry_at(self, questions[index].entry).size]
-        found = self.search.by_re(shape, questions[index].at)
-        answers[0].start = ABSENT if found is None else 0
-        for group in range(0 if found is None else self.groups):
-            answers[1 + group] = Span(<uint32_t><int64_t>found[2 * group], <uint32_t><int64_t>found[2 * group + 1])
-        answers += 1 + self.groups
+        text = data[questions[index].start : questions[index].start + questions[index].stop].decode()
+        while (found := self.search.by_re(text, questions[index].at)) is not None:
+            for group in range(self.groups):
+                answer[1 + group] = Span(<uint32_t><int64_t>found[2 * group], <uint32_t><int64_t>found[2 * group + 1])
+            if not goes_on(self, &questions[index], answer, log):
+                break
     return 0
+
+
+cdef bytes bounds_of(const uint8_t *data, const Question *questions, size_t count, bint with_context):
+    """Returns the start and the end of what is left of each shape, as int64."""
+    cdef bytes made = PyBytes_FromStringAndSize(NULL, 2 * count * sizeof(int64_t))
+    cdef int64_t *bounds = <int64_t *><char *>made
+    cdef size_t index, at
+    for index in range(count):
+        at = questions[index].start + questions[index].at - with_context
+        while with_context and data[at] & 0xC0 == 0x80:
+            at -= 1
+        bounds[2 * index] = at
+        bounds[2 * index + 1] = questions[index].start + questions[index].stop
+    return made
+
+
+cdef int ask_re2_for_all(Matcher self, bytes data, const Question *questions, size_t count, Scratch log) except -1:
+    """Has RE2 mark all matches, and then find the groups inside each. Returns False if it refuses the pattern."""
+    cdef const uint8_t[::1] offsets, text
+    cdef const int64_t *bounds
+    cdef Scratch found = Scratch(), room = Scratch()
+    cdef Question match
+    cdef Span *answers
+    cdef size_t index, at, marks, width = 1 + self.groups
+    marked = self.search.mark_by_re2(data, bounds_of(data, questions, count, False))
+    if marked is None:
+        return False
+    offsets, text = marked
+    bounds = <const int64_t *>&offsets[0]
+    for index in range(count):
+        match, marks = questions[index], 0
+        for at in range(bounds[2 * index], bounds[2 * index + 1]):
+            if text[at] == MARK_LEAD:
+                match.at, match.stop = match.stop, at - bounds[2 * index] - MARK_BYTES * marks
+                marks += 1
+                found.put(<const uint8_t *>&match, 0 if marks % 2 else sizeof(Question))
+    questions, count = <const Question *>found.bytes, found.used // sizeof(Question)
+    answers = <Span *>room_for(room, count * width * sizeof(Span))
+    if count and self.groups > 1 and not ask_re2(self, data, questions, count, answers, False):
+        return False
+    for index in range(count):
+        answers[index * width + 1] = Span(questions[index].at, questions[index].stop)
+        log_match(self, &questions[index], answers + index * width, log)
+    return True
+
+
+cdef size_t ask_re2_in_rounds(Matcher self, bytes data, Question *questions, size_t count, Scratch log) except? 0:
+    """Asks for the first match of each shape, then the second, and so on. Returns how many RE2 has left."""
+    cdef size_t index, left, width = 1 + self.groups
+    cdef Scratch room = Scratch()
+    cdef Span *answers = <Span *>room_for(room, count * width * sizeof(Span))
+    cdef Span *answer
+    cdef bint with_context = False
+    while count and ask_re2(self, data, questions, count, answers, with_context):
+        left, with_context = 0, self.shapes.has_context
+        for index in range(count):
+            answer = answers + index * width
+            if answer.start != ABSENT and goes_on(self, &questions[index], answer, log):
+                questions[left] = questions[index]
+                left += 1
+        count = left
+    return count
 
 
 cdef int ask_re2(
     Matcher self, bytes data, const Question *questions, size_t count, Span *answers, bint with_context
 ) except -1:
-    """Returns False if RE2 refuses the pattern."""
-    cdef bytearray room = bytearray(2 * count * sizeof(int64_t))
-    cdef int64_t *bounds = <int64_t *><char *>room
-    cdef const uint8_t *text = data
+    """Sets the answers; one without a match begins with ``ABSENT``. Returns False if RE2 refuses the pattern."""
+    cdef bytes room = bounds_of(data, questions, count, with_context)
+    cdef const int64_t *bounds = <const int64_t *><const char *>room
     cdef const uint8_t[::1] valid, values
     cdef const int64_t *spans
     cdef size_t index, group, at, width = 1 + self.groups
-    for index in range(count):
-        at = questions[index].start + questions[index].at - with_context
-        while with_context and text[at] & 0xC0 == 0x80:
-            at -= 1
-        bounds[2 * index] = at
-        bounds[2 * index + 1] = questions[index].start + entry_at(self, questions[index].entry).size
-    answer = self.search.by_re2(data, bytes(room), with_context)
+    answer = self.search.by_re2(data, room, with_context)
     if answer is None:
         return False
     valid, groups = answer

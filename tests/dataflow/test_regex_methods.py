@@ -134,6 +134,7 @@ def test_a_missing_group_is_null_with_a_warning() -> None:
     ("find", [r"\x{110000}"], "no character"), ("find", ["a\\"], "escape"), ("find", ["(?<a>a)(?<a>b)"], "two groups"),
     ("contains", [mr.col("p")], "literal=True"), ("count_matches", [1], "constant str"), ("replace", ["a", None], "''"),
     ("extract", ["(a)(?<n>b)", "n"], "such as 2"), ("extract_groups", ["a"], "no group"),
+    ("replace", ["a", "\ud800"], "surrogate"),
 ])  # fmt: skip
 def test_mistakes_are_explained(method: str, arguments: list[Any], message: str) -> None:
     with pytest.raises(mr.UsageError, match=message):

@@ -110,6 +110,11 @@ def test_a_pattern_beyond_the_limits_of_re2() -> None:
     assert matcher_of("(?:ab){1500}", [0]).spans(b"b" + b"ab" * 1600) == [[slice(1, 3001)]]
 
 
+def test_all_matches_of_a_pattern_beyond_the_limits_of_re2() -> None:
+    for groups in ([0], [0, 1]):
+        assert len(matcher_of("(ab){1500}", groups, -1).spans(b"ab" * 3100)) == 2
+
+
 def test_bytes_that_are_no_characters_stay_inside_the_text() -> None:
     rng, matcher = random.Random(2), matcher_of(r"\b\W+|é.", [0], -1)
     for _ in range(300):

@@ -86,5 +86,6 @@ def test_a_stream_that_began_in_python_goes_on(
     if has_windows:
         check_like_batch(tmp_path, make)
     else:
-        last = {row["k"]: row["n"] for row in sorted(map(json.loads, rows_in(tmp_path / "out")), key=lambda row: row["n"])}
+        changes = sorted(map(json.loads, rows_in(tmp_path / "out")), key=lambda row: row["n"])
+        last = {row["k"]: row["n"] for row in changes}
         assert sum(last.values()) == (90 if name.endswith("jsonl") else 77)

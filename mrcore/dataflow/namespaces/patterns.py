@@ -123,6 +123,8 @@ class PatternMethods(Namespace):
                 f"str.{method}(): the value must be a constant str, not {type(value).__name__}: write '' to remove the "
                 "match, or replace_all(..., literal=True) for the text of a column"
             )
+        if value != value.encode(errors="ignore").decode():
+            raise UsageError(f"str.{method}(): the value has a lone surrogate, which no string can have: remove it")
         return self._call("regex.replace", checked, value.replace("$", "$$") if literal else value, limit)
 
     def _search(self, method: str, pattern: object, *, literal: bool, strict: bool) -> Expr:

@@ -26,7 +26,7 @@ from mrcore.engine.regex.syntax import (
 )
 from mrcore.errors import UsageError
 from mrcore.formats import arrow_regex
-from mrcore.kernels.matcher import BEGINS, ENDS, RUNS, Matcher
+from mrcore.kernels.matcher import BEGINS, ENDS, MARK, RUNS, Matcher
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -226,11 +226,15 @@ class Search:
         written = self.written(for_re=False, is_resumed=is_resumed)
         return arrow_regex.search(written, data, bounds, has_groups=bool(self.groups))
 
-    def by_re(self, data: bytes, start: int) -> list[int] | None:
-        """Returns the start and end of each group in the first match from an offset on; -1 if it has no part in it."""
-        text = data.decode()
-        is_plain = len(text) == len(data)
-        found = re.compile(self.written(for_re=True)).search(text, start if is_plain else len(data[:start].decode()))
+    def mark_by_re2(self, data: bytes, bounds: bytes) -> tuple[memoryview | None, memoryview | None] | None:
+        """See :func:`mrcore.formats.arrow_regex.mark_matches`."""
+        return arrow_regex.mark_matches(self.written(for_re=False), data, bounds, MARK)
+
+    def by_re(self, text: str, start: int) -> list[int] | None:
+        """Returns the start and end of each group in the first match from a byte on; -1 if it has no part in it."""
+        is_plain = text.isascii()
+        start = start if is_plain else len(text.encode()[:start].decode())
+        found = re.compile(self.written(for_re=True)).search(text, start)
         if found is None:
             return None
         places = [place for group in range(len(self.groups)) for place in found.span(group + 1)]
