@@ -93,6 +93,8 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/examples/README.md": {},
     "docs/reference/expressions.md": {},
     "docs/guides/cookbook.md": {},
+    "docs/guides/logs.md": {},
+    "docs/guides/regex.md": {},
     "docs/guides/windows.md": {" time ─": How(NOT, "a picture")},
     "docs/guides/streams.md": {},
     "docs/guides/views.md": {},
