@@ -79,7 +79,7 @@ class PatternMethods(Namespace):
         """What a group has matched in the first match, or null. Group 0 is the whole match."""
         names = polars_pattern(checked_pattern("extract", pattern)).names
         if type(group_index) is not int or group_index < 0:
-            number = names.index(group_index) if group_index and group_index in names else 1
+            number = names.index(str(group_index)) if str(group_index) in filter(None, names) else 1
             raise UsageError(f"str.extract(): group_index must be a number, such as {number}, not {group_index!r}")
         if group_index < len(names):
             return self._call("regex.extract", pattern, group_index)

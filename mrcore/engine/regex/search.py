@@ -150,16 +150,16 @@ class Search:
     def classify(self, point: int) -> tuple[int, int]:
         """Returns the symbol of a code point, and its flags; see ``csrc/mr_shapes.h``."""
         character = chr(point)
-        sets = frozenset([number for number, test in enumerate(self._pattern.sets) if test(character)])
+        leaves = frozenset([number for number, test in enumerate(self._pattern.sets) if test(character)])
         is_word = self._has_words and bool(self._pattern.is_word(character))
         is_line_end = self._has_lines and character == "\n"
-        if (sets, is_word, is_line_end) not in self._classes:
+        if (key := (leaves, is_word, is_line_end)) not in self._classes:
             symbol = point if is_line_end else self._new_symbol(is_word=is_word)
-            self._classes[sets, is_word, is_line_end] = symbol, self._flags(sets, is_line_end=is_line_end)
+            self._classes[key] = symbol, self._flags(leaves, is_line_end=is_line_end)
             self._written.clear()
-            for number in sets:
+            for number in sorted(leaves):
                 self._members[number].append(symbol)
-        return self._classes[sets, is_word, is_line_end]
+        return self._classes[key]
 
     def _new_symbol(self, *, is_word: bool) -> int:
         """ASCII characters come first, and there are enough symbols in ASCII for all of them."""
@@ -172,17 +172,17 @@ class Search:
             raise UsageError("a regular expression tells too many characters apart: use is_in() or a join instead")
         return wide
 
-    def _flags(self, sets: frozenset[int], *, is_line_end: bool) -> int:
+    def _flags(self, leaves: frozenset[int], *, is_line_end: bool) -> int:
         # The length of a run is irrelevant if only * and + take its characters, and none of them stops inside it.
         runs = not (
             is_line_end or r"\B" in self._pattern.anchors or (not self.shortest and self.limit != 1)
-            or sets & self._counted or sets & self._lazy & self._edges.last
-            or any(sets & before and sets & after for before, after in self._next)
+            or leaves & self._counted or leaves & self._lazy & self._edges.last
+            or any(leaves & before and leaves & after for before, after in self._next)
         )  # fmt: skip
         if not self.shortest:  # it matches anywhere
             return BEGINS | RUNS * runs
-        ends = not sets and not (is_line_end and "$" in self._pattern.anchors)  # which must see if more text follows
-        return BEGINS * bool(sets & self._edges.first) | ENDS * ends | RUNS * runs
+        ends = not leaves and not (is_line_end and "$" in self._pattern.anchors)  # which must see if more text follows
+        return BEGINS * bool(leaves & self._edges.first) | ENDS * ends | RUNS * runs
 
     def written(self, *, for_re: bool, is_resumed: bool = False) -> str:
         """Returns the pattern for the symbols so far. A resumed search skips one symbol, which is only context."""

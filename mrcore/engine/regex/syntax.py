@@ -310,7 +310,8 @@ class _PolarsParser(_Parser):
         is_negated = bool(self.take(r"\^"))
         self.skip_blanks()
         leading = self.take(r"-+|\]")
-        parts = [("", [leading[0][0].__eq__] if leading else list[Test]())]  # each with the operator before it
+        parts: list[tuple[str, list[Test]]]  # each with the operator before it
+        parts = [("", [leading[0][0].__eq__] if leading else [])]
         while self.skip_blanks() or not self.take(r"\]"):  # type: ignore[func-returns-value]
             if self.at == len(self.text):
                 raise Invalid("a [ without a ]")

@@ -47,7 +47,7 @@ def _table_of(node: Node) -> Node | None:
     code, decoding = node.code, options_of(scan.paths).decoding
     if decoding and not decoding.startswith("utf-8:"):
         return None
-    if isinstance(code, TextRow) and node.kind == "map" and len(code.columns) == 1:
+    if isinstance(code, TextRow) and node.kind == "map" and code.columns and len(code.columns) == 1:
         is_binary = code.columns[0].type == "binary"
         return _read(scan, TextLines(decoding=decoding, is_binary=is_binary), code.columns)
     if not isinstance(code, Extracted) or not code.is_native or code.columns is None:
