@@ -76,7 +76,7 @@ def by_mrcore(path: str, pattern: str, by: tuple[str, ...], cores: int) -> list[
 
 
 def by_duckdb(path: str, pattern: str, by: tuple[str, ...], cores: int) -> list[tuple[object, ...]]:
-    """DuckDB gets a pattern that captures only the wanted groups, which is faster."""
+    """DuckDB gets a pattern that captures only the wanted groups, and no struct for a single one: both are faster."""
     import re
 
     import duckdb
@@ -84,12 +84,12 @@ def by_duckdb(path: str, pattern: str, by: tuple[str, ...], cores: int) -> list[
     names = [name for name in re.compile(pattern).groupindex if name in ("time", *by)]
     pattern = re.sub(r"\(\?P<(\w+)>", lambda found: "(" if found[1] in names else "(?:", pattern)
     keys = "".join([f"part.{name}, " for name in by])
-    stamp = f"make_timestamp(epoch_us(try_strptime(part.time, '{FORMAT}')))"
+    stamp = f"make_timestamp(epoch_us(try_strptime({'part.time' if by else 'part'}, '{FORMAT}')))"
     return duckdb.connect(config={"threads": cores}).execute(f"""
         SELECT * FROM (
             SELECT {keys} date_trunc('minute', {stamp}) AS m, count(*)
             FROM (
-                SELECT regexp_extract(line, '{pattern}', {names}) AS part
+                SELECT regexp_extract(line, '{pattern}', {names if by else 1}) AS part
                 FROM read_csv(?, columns={{'line': 'VARCHAR'}}, delim='\x01', quote='', header=false, auto_detect=false)
             ) GROUP BY ALL
         ) WHERE m IS NOT NULL""", [path]).fetchall()  # fmt: skip
