@@ -6,6 +6,7 @@ import contextlib
 import sys
 from typing import TypeVar
 
+from mrcore.errors import BadRecordError
 from mrcore.runtime import driver
 from mrcore.runtime.handle import JobHandle
 from mrcore.runtime.program_memory import PROGRAM_MEMORY
@@ -50,7 +51,13 @@ def _handle(job: Job, result_of: Callable[[JobResults], R], out: TextIO | None) 
 
     def work(control: JobControl) -> R:
         with _shown(graph, control, out), PROGRAM_MEMORY.lend(options.memory, control.check) as memory:
-            return result_of(driver.run_ends(graph, options._replace(memory=memory), sinks, control))
+            try:
+                return result_of(driver.run_ends(graph, options._replace(memory=memory), sinks, control))
+            except BadRecordError as error:
+                from mrcore.plan.reader_flags import note_arguments
+
+                note_arguments(error)
+                raise
 
     return JobHandle(work)
 
