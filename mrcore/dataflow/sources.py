@@ -10,7 +10,7 @@ import os
 from collections.abc import Mapping
 from typing import Any, Literal, TypeVar, overload
 
-from mrcore.dataflow.arguments import Path, explains_calls, paths_of
+from mrcore.dataflow.arguments import Path, explains_calls, paths_of, warn
 from mrcore.errors import MrcoreError, UsageError, short_tracebacks
 from mrcore.executors.job_modules import COLUMNAR, ROWS
 from mrcore.executors.local.early import start_for_native, start_for_objects
@@ -37,6 +37,8 @@ def _reader(function: ReaderT) -> ReaderT:
 
     @functools.wraps(function)
     def read(*arguments: Any, **keywords: Any) -> Any:
+        if keywords.get("header", True) is None:
+            warn("header=None takes the first line for a header, unlike in pandas: write header=False if there is none")
         try:
             with rewritten_notes(_as_arguments):
                 if len(arguments) == 1 and own.issuperset(keywords) and keywords.get("encoding") != "utf8-lossy":

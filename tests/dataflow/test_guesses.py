@@ -102,9 +102,9 @@ def test_no_wrong_argument_ends_in_an_error_of_python(rows, kind, tmp_path):
 
 @pytest.mark.parametrize(("guess", "said"), [
     ("c('v') != None", "is_not_null()"), ("c('v') == None", "is_null()"), ("mr.coalesce('v', 'column')", "mr.col('v')"),
-    ("rows.with_columns(w='v')", "mr.col('v')"),
+    ("rows.with_columns(w='v')", "mr.col('v')"), ("mr.read_csv(rows.plan.paths, header=None)", "header=False"),
 ])  # fmt: skip
-def test_what_means_something_else_in_polars_gets_a_warning_at_the_users_line(rows, guess, said):
+def test_what_means_something_else_elsewhere_gets_a_warning_at_the_users_line(rows, guess, said):
     with pytest.warns(UserWarning, match=re.escape(said)) as caught:
         eval(compile(guess, "mine.py", "eval"))
     assert [one.filename for one in caught] == ["mine.py"]
