@@ -162,7 +162,8 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             memory = max(MERGE_LEAST, memory - memory // SELECTION_SHARE)
         reader = GroupReader(
             keys, states, layout.results, apart=bool(layout.series), text_max=list_max,
-            names=target.form == "typed lines" or target.table is not None, selection=selection,
+            names=target.form == "typed lines" or target.table is not None or target.columns is not None,
+            selection=selection,
         )  # fmt: skip
         merging = stack.enter_context(open_merge(spec, env, memory, kind, states))
         merge, blocks = _sorted_groups(merging, states, folded=target.form == "records")
