@@ -16,6 +16,7 @@ from list_cases import CALLS, SPLITS, method, rows_with_lists, rows_with_texts
 
 import mrcore as mr
 from mrcore import col
+from mrcore.dataflow.operands import call
 from mrcore.formats.json_text import json_of
 
 HERE = mr.Inline()
@@ -65,14 +66,14 @@ def in_both_tiers(rows: mr.Dataset[Any], steps: Any, folder: Path, *, native: bo
 @pytest.mark.parametrize("kind", CALLS)
 def test_methods_give_what_polars_gives(tmp_path: Path, kind: str, form: str) -> None:
     pl, given = pytest.importorskip("polars"), rows_with_lists(kind, 120)
-    ours, theirs = [{call: method(library, "list", call) for call in CALLS[kind]} for library in (mr, pl)]
+    ours, theirs = [{name: method(library, "list", name) for name in CALLS[kind]} for library in (mr, pl)]
     expected, rows = pl.DataFrame(given).select(**theirs), stored(tmp_path, given, form)
     found = rows.select(**ours).to_polars(HERE)
     assert found.schema == expected.cast({pl.UInt32: pl.Int64}).schema
-    for call in CALLS[kind]:
-        is_rounded = call == "mean()" or (call, kind) == ("sum()", "float")  # Polars adds in another order
-        values = expected[call].to_list()
-        assert found[call].to_list() == (pytest.approx(values) if is_rounded else values), call
+    for name in CALLS[kind]:
+        is_rounded = name == "mean()" or (name, kind) == ("sum()", "float")  # Polars adds in another order
+        values = expected[name].to_list()
+        assert found[name].to_list() == (pytest.approx(values) if is_rounded else values), name
     assert in_both_tiers(rows, lambda one: one.select(**ours), tmp_path, native=kind != "float") == found.to_dicts()
 
 
@@ -81,7 +82,7 @@ def test_splits_give_what_polars_gives(tmp_path: Path, form: str) -> None:
     pl = pytest.importorskip("polars")
     given = pl.DataFrame(rows_with_texts(120))
     getattr(given, f"write_{form}")(tmp_path / f"in.{form}")
-    ours, theirs = [{call: method(library, "str", call) for call in SPLITS} for library in (mr, pl)]
+    ours, theirs = [{name: method(library, "str", name) for name in SPLITS} for library in (mr, pl)]
     rows = getattr(mr, f"read_{form}")(tmp_path / f"in.{form}")
     assert in_both_tiers(rows, lambda one: one.select(**ours), tmp_path) == given.select(**theirs).to_dicts()
 
@@ -195,6 +196,14 @@ def test_collected_floats_keep_nan(tmp_path: Path) -> None:
     rows = written(tmp_path, [{"k": 1, "v": value} for value in (0.5, math.nan, -math.inf)])
     found = rows.group_by("k").agg(v=mr.collect("v")).explode("v").collect(HERE)
     assert [repr(row["v"]) for row in found] == ["0.5", "nan", "-inf"]
+
+
+def test_nulls_are_put_back_into_collected_lists(tmp_path: Path) -> None:
+    rows = written(tmp_path, [{"k": 1, "v": value} for value in (2, None, 3)])
+    both = rows.select("k", v=mr.coalesce(col("v"), 0), f=col("v").is_null().cast(int))
+    groups = both.group_by("k").agg(v=mr.collect("v"), f=mr.collect("f"))
+    lists = groups.select(v=call("list.with_nulls", col("v"), col("f")))
+    assert lists.explode("v").select(w=col("v") + 1).collect(HERE) == [{"w": 3}, {"w": None}, {"w": 4}]
 
 
 def test_text_of_arrow_lists_is_that_of_python() -> None:

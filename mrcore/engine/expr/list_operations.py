@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.expr.expressions import Expression
 
-KEEP_ELEMENTS = tuple([f"list.{name}" for name in ("slice", "reverse", "sort", "unique", "decoded")])
+KEEP_ELEMENTS = tuple([f"list.{name}" for name in ("slice", "reverse", "sort", "unique", "decoded", "with_nulls")])
 """The operations that make a list of elements of their argument."""
 
 GIVE_ELEMENT = ("list.get", "list.min", "list.max")
@@ -171,6 +171,11 @@ def _slice(values: Any, offset: int, length: int, kind: str) -> list[Any]:
     return elements(values[max(0, offset) : None if length < 0 else max(0, offset + length)], kind)
 
 
+def _with_nulls(values: list[Any], flags: list[int]) -> list[Any]:
+    """Returns a list with a null at each place whose flag is set: ``mr.collect`` alone leaves nulls out."""
+    return [None if flag else value for value, flag in zip(values, flags, strict=True)]
+
+
 def _cast(values: Any, kind: str) -> list[Any]:
     return [element(value, kind, converts=True, of="cast") for value in checked(values)]
 
@@ -215,6 +220,7 @@ OPERATIONS = {
     "sort": _operation("json", "json", _sort, 2),
     "unique": _operation("json", "json", _unique),
     "n_unique": _operation("json", "int", lambda values, kind: len(_unique(values, kind))),
+    "with_nulls": Operation(("json", "json"), "json", _with_nulls, native=False),
     # Only Python replaces what nulls= of a reader names inside of lists, so native code must not get such a list.
     "decoded": _operation("json", "json", lambda values, _: values, native=False, may_fail=False),
 }

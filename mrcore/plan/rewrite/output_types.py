@@ -248,7 +248,7 @@ def _renamed(known: dict[str, Any], made: Iterable[tuple[str, object]], *, keeps
 def _selected(node: Select, rows: _Rows) -> _Rows:
     origins, stored = [_renamed(known, node.columns, keeps=node.keeps) for known in (rows.origins, rows.stored)]
     for name, one in node.columns:
-        if isinstance(one, Call) and (column := (schema_of(node) or {}).get(name)) and column.type == "json":
+        if isinstance(one, Call) and (schema := schema_of(node)) and (column := schema[name]).type == "json":
             origins[name] = (_Origin(column),) if column.arrow else _of_lists(one, rows.origins)
     if not stored:
         return _Rows(node, origins, {})
@@ -349,5 +349,5 @@ def _type_of(origin: _Origin, shapes: dict[bytes, dict[str, Any]]) -> Any:
     else:
         found = None if column.type == "json" and not has_own_type(column) else output_type(column)
     for _ in range(origin.depth):
-        found = found.field(0).type if hasattr(found, "value_field") else None
+        found = found.field(0).type if found is not None and hasattr(found, "value_field") else None
     return arrow.list_(changed(found)) if origin.is_list and origin.table is None and found is not None else found
