@@ -28,6 +28,7 @@ from mrcore.engine.spec import (
 from mrcore.engine.text import map_task, reduce_task  # noqa: F401
 from mrcore.errors import BudgetError
 from mrcore.findings import Findings
+from mrcore.kernels.memory import TASK_MEMORY
 from mrcore.storage.files import write_error
 from mrcore.storage.remote_files import is_object
 
@@ -75,7 +76,7 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, keys=NO_KEYS)
     if env.disk is not None:
         env.disk.begin()
-    env.left_out = SkipLog()
+    env.left_out, token = SkipLog(), TASK_MEMORY.set(spec.memory)
     try:
         with Findings() as findings:
             if spec.upload or any(is_object(span.copy) for span in spec.spans):
@@ -91,6 +92,8 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         if error.errno in (errno.ENOSPC, errno.EDQUOT):  # of a library that writes, such as pyarrow
             raise write_error(env.output, error) from error
         raise
+    finally:
+        TASK_MEMORY.reset(token)
 
 
 def _runner_of(spec: TaskSpec) -> Callable[[TaskSpec, TaskEnv], TaskResult]:

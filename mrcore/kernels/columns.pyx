@@ -3,6 +3,7 @@
 :class:`LineWriter` writes batches as text (``csrc/mr_lines.h``).
 """
 from cpython.buffer cimport PyBUF_READ
+from cpython.bytearray cimport PyByteArray_FromStringAndSize
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from cpython.memoryview cimport PyMemoryView_FromMemory
 from libc.string cimport memcpy
@@ -328,7 +329,7 @@ cdef class LineWriter:
             if self.filled:
                 yield from self.finish()
             elif want > <size_t>len(self.out):
-                self.out = bytearray(want)
+                self.out = PyByteArray_FromStringAndSize(NULL, want)  # the worst case, of which little is touched
 
     def finish(self):
         """Yields what is left."""

@@ -9,6 +9,7 @@ from mrcore.kernels.function cimport Function
 from mrcore.kernels.memory cimport Pages, numbers_of
 from mrcore.kernels.value cimport number_of_type
 
+from mrcore.kernels.memory import check_room
 from mrcore.kernels.value import DECIMALS, TYPES
 
 cdef enum:
@@ -275,7 +276,7 @@ cdef class Computer:
 
     cdef int grow(self) except -1:
         """Makes more room for text than a batch has needed."""
-        self.made.reserve(max(2 * self.computer.text.used, TEXT_BYTES))
+        self.made.reserve(min(max(2 * self.computer.text.used, TEXT_BYTES), check_room(self.computer.text.used)))
         self.computer.text.at, self.computer.text.room = <uint8_t *>self.made.address, self.made.size
         return 0
 
@@ -300,6 +301,7 @@ cdef class Computer:
         Raises:
             OverflowError: an int left its range. The argument is the number of the step. If it is a text that
                 is no number, that is a second argument, and so is the message of a ``Function``.
+            NoRoom: see :mod:`mrcore.kernels.memory`.
         """
         cdef size_t index
         if columns.count != self.read:
@@ -326,6 +328,7 @@ cdef class Computer:
         cdef size_t index, start, stop, failed = 0
         cdef _c.mr_status status = _c.MR_NEED_ROOM
         cdef mr_string text
+        self.computer.text.used = 0  # the last batch may have found no room
         while status == _c.MR_NEED_ROOM:
             if self.computer.text.used > self.computer.text.room:
                 self.grow()

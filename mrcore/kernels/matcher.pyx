@@ -11,6 +11,8 @@ from mrcore.kernels._c cimport int64_t, mr_status, uint64_t
 from mrcore.kernels.cpu cimport dispatch
 from mrcore.kernels.memory cimport room_for
 
+from mrcore.kernels.memory import BATCH_ROOM, check_room
+
 
 cdef extern from "mr_shapes.h" nogil:
     enum:
@@ -38,6 +40,7 @@ cdef size_t SLOTS_LEAST = 64
 cdef size_t WAITING_BYTES = 1 << 20  # of places and visits, after which the waiting rows are finished
 cdef size_t CACHE_BYTES = 2 << 20  # of a matcher
 cdef size_t ALL_CACHES_BYTES = 8 << 20  # of a process
+cdef size_t ROOM_LEAST = BATCH_ROOM
 cdef size_t all_cached = 0
 
 cdef struct Entry:  # the bytes of its shape follow
@@ -62,6 +65,12 @@ cdef int32_t classify(void *state, uint32_t point) noexcept:
     except BaseException as error:
         (<Matcher>state).error = error
         return -1
+
+
+cdef inline int check(size_t size) except -1:
+    if size > ROOM_LEAST:
+        check_room(size)
+    return 0
 
 
 cdef inline Entry *entry_at(Matcher self, size_t offset) noexcept:
@@ -169,6 +178,7 @@ cdef class Matcher:
                 break
             (<Span *>room_for(self.found, sizeof(Span)))[0] = Span(at, at + self.shapes.required.size)
             self.found.used += self.groups * sizeof(Span)
+            check(self.found.used)
             self.counts[row] += 1
             at += self.shapes.required.size
         return 0
@@ -196,6 +206,7 @@ cdef class Matcher:
             self.visits.used += sizeof(Visit)
             self.places.used += (size + 1) * sizeof(uint32_t)
             if self.places.used + self.visits.used > WAITING_BYTES:
+                check(self.places.used)
                 self.finish()
                 certain = self.counts[row]
         return 0
@@ -259,6 +270,7 @@ cdef class Matcher:
             count = min(<size_t>entry.matches, self.limit - self.counts[visit[index].row])
             self.counts[visit[index].row] += count
             count *= self.groups
+            check(self.found.used + count * sizeof(Span))
             found = <Span *>room_for(self.found, count * sizeof(Span))
             self.found.used += count * sizeof(Span)
             places = <const uint32_t *>self.places.bytes + visit[index].places
@@ -313,6 +325,7 @@ cdef inline int log_match(Matcher self, const Question *question, Span *answer, 
     cdef Entry *entry = entry_at(self, question.entry)
     answer[0] = Span(question.entry, entry.matches)
     entry.matches += 1
+    check(2 * log.used)  # the cache gets a copy
     return log.put(<const uint8_t *>answer, (1 + self.groups) * sizeof(Span))
 
 
@@ -375,6 +388,8 @@ cdef int ask_re2_for_all(Matcher self, bytes data, const Question *questions, si
         return False
     offsets, text = marked
     bounds = <const int64_t *>&offsets[0]
+    marks = (bounds[2 * count - 1] - len(data)) // MARK_BYTES
+    check(marks // 2 * (sizeof(Question) + 4 * width * sizeof(Span)))
     for index in range(count):
         match, marks = questions[index], 0
         for at in range(bounds[2 * index], bounds[2 * index + 1]):

@@ -1,8 +1,9 @@
 """The memory that kernels work in: pages, which are kept and reused from task to task, and byte buffers that grow.
 
 Touching a new page costs far more than using it: the page fault and the zeroing take several microseconds under a
-hypervisor. So a :class:`Pages` never shrinks by itself; its owner clears and reuses it. Only the other kernels use
-this module.
+hypervisor. So a :class:`Pages` never shrinks by itself; its owner clears and reuses it.
+
+What expressions make of a batch grows with its text. Their caller limits that with :data:`ROOM`.
 """
 from cpython.mem cimport PyMem_Free, PyMem_Realloc
 from libc.string cimport memcpy
@@ -10,12 +11,33 @@ from libc.string cimport memcpy
 from mrcore.kernels cimport _c
 from mrcore.kernels._c cimport uint8_t, uint32_t
 
+import sys
+from contextvars import ContextVar
+
+from mrcore.errors import BudgetError
+
+BATCH_ROOM = 4 << 20  # bytes for several rows, and the least for one
+ROOM = ContextVar("room", default=sys.maxsize)  # bytes for the text, the matches or the words of a batch
+TASK_MEMORY = ContextVar("task_memory", default=sys.maxsize)  # of the task, or the stream's worker, in this thread
+
 cdef enum:
     HUGE_PAGE = 2 << 20  # on x86-64, and on arm64 with 4 KiB pages
 
 # The system's limit for data applies to the whole process, so these counts are for the whole process, too.
 cdef size_t mapped = 0  # bytes of all Pages
 cdef size_t others_max = 0  # bytes that everything else may have; 0: this module sets no limit
+
+
+class NoRoom(BudgetError):
+    """A batch needs more than :data:`ROOM`. Fewer rows may fit."""
+
+
+def check_room(size):
+    """Returns :data:`ROOM`, or raises :class:`NoRoom` if ``size`` is more."""
+    room = ROOM.get()
+    if size > room:
+        raise NoRoom(f"{size:,} bytes or more")
+    return room
 
 
 def mapped_bytes():

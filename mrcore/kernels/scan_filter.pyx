@@ -17,6 +17,7 @@ from mrcore.kernels.lookup cimport KeyFilter
 from mrcore.kernels.memory cimport Pages
 from mrcore.kernels.parquet_pages cimport ColumnCursor
 
+from mrcore.kernels.memory import BATCH_ROOM, ROOM, NoRoom
 from mrcore.kernels.parquet_pages import BadValueError
 
 cdef enum:
@@ -126,8 +127,9 @@ cdef class Condition:
             self.keys.test(columns, rows, passes)
         else:
             try:
-                self.computer.compute(columns, rows)
-                return self.computer.result(0).numbers
+                if self.test_all(columns, rows):
+                    return self.computer.result(0).numbers
+                self.test_each(columns, rows, passes)
             except OverflowError:  # the statistics were wrong; the later test reports the row
                 if not self.is_optional:
                     raise
@@ -135,6 +137,34 @@ cdef class Condition:
         for row in range(rows):
             self.truths[row] = passes[row]
         return self.truths
+
+    cdef int test_all(self, const mr_column *columns, size_t rows) except -1:
+        """Has the computer test rows. Returns False if they make too much text."""
+        token = ROOM.set(BATCH_ROOM)
+        try:
+            self.computer.compute(columns, rows)
+        except NoRoom:
+            return False
+        finally:
+            ROOM.reset(token)
+        return True
+
+    cdef int test_each(self, const mr_column *columns, size_t rows, uint8_t *passes) except -1:
+        cdef bytearray room = bytearray((self.values.count + 1) * sizeof(mr_column))
+        cdef mr_column *one = <mr_column *><uint8_t *>room
+        cdef size_t row, index
+        for row in range(rows):
+            for index in range(self.values.count):
+                one[index].type = columns[index].type
+                one[index].nulls = columns[index].nulls and columns[index].null[row]
+                one[index].null = columns[index].null + row if columns[index].null != NULL else NULL
+                if _c.mr_type_is_text(one[index].type):
+                    one[index].strings = columns[index].strings + row
+                else:
+                    one[index].numbers = columns[index].numbers + row
+            self.computer.compute(one, 1)
+            passes[row] = self.computer.result(0).numbers[0]
+        return 0
 
     cdef int test_entries(self, const mr_dictionary *dictionary) except -1:
         """Sets ``passes`` for each entry of a dictionary, and for a null."""

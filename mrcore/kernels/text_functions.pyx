@@ -16,6 +16,7 @@ import re
 import warnings
 
 from mrcore.errors import UsageError
+from mrcore.kernels.memory import check_room
 from mrcore.kernels.tokenize import TOKENIZERS
 
 CUT_CHARACTER = "a word has only a part of a character: remove (?a) and escapes of bytes from the tokenizer"
@@ -23,6 +24,7 @@ CUT_CHARACTER = "a word has only a part of a character: remove (?a) and escapes 
 
 cdef extern from "mr_lines.h" nogil:
     uint8_t *mr_lines_put_json(uint8_t *out, _c.mr_type type, mr_string text)
+    size_t mr_lines_json_size(_c.mr_type type, mr_string text)
 
 cdef enum:
     UNICODE = 0
@@ -92,6 +94,7 @@ cdef class Tokens(Function):
                 return status
             with gil:
                 try:
+                    check_room(self.room[stage])
                     self.enlarge(stage, max(2 * self.room[stage], text.size + ROOM_MIN))
                 except BaseException as error:
                     self.error = error
@@ -144,6 +147,8 @@ cdef mr_status put_list(mr_string lines, mr_arena *text, mr_string *made) noexce
     cdef const uint8_t *end = lines.at + lines.size
     cdef uint8_t *at
     cdef mr_string token
+    if text.room - text.used < most:  # an LF counts two bytes here, and takes three as quotes and a comma
+        most = mr_lines_json_size(_c.MR_TYPE_STRING, lines) + lines.size
     if text.room - text.used < most:
         text.used += most
         return _c.MR_NEED_ROOM

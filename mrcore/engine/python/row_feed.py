@@ -14,6 +14,7 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Select, Where, columns_after
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.formats.row_form import Column, JsonLines
+from mrcore.kernels.memory import NoRoom
 from mrcore.kernels.pairs import ElementFeed
 
 TYPE_CHECKING = False
@@ -114,5 +115,5 @@ class RowFeed:
             made, many = self._program.run(columns), max(1, VALUES_MAX // len(self._names))
             lists = (made.dicts(self._names, first, first + many) for first in range(0, made.rows, many))
             return list(lists) if "json" in made.types else lists  # no row is fed before all are decoded
-        except (OverflowError, msgspec.DecodeError):  # they have the better error
+        except (OverflowError, msgspec.DecodeError, NoRoom):  # they have the better error, and take one row at a time
             return None

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import collections
 import importlib
+import sys
 from typing import Any, NamedTuple
 
 from mrcore.engine.expr.conversions import may_fail_on, report_failures
@@ -30,17 +31,21 @@ from mrcore.engine.expr.expressions import (
     out_of_range,
 )
 from mrcore.engine.row_spec import RowStep, Select, Where
+from mrcore.errors import BudgetError
+from mrcore.findings import Findings
+from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.compute import Computer
+from mrcore.kernels.memory import BATCH_ROOM, ROOM, TASK_MEMORY, NoRoom
 from mrcore.kernels.value import TYPES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterator, Mapping
 
     from mrcore.formats.row_form import Column
-    from mrcore.kernels.columns import Columns
     from mrcore.kernels.function import Function
 
+ROW_SHARE = 2  # what is computed for one row may take half of the memory
 CONSTANTS_KEPT = 64  # each takes a register for good; further ones are written anew for each batch
 DAYS_MAX = 719_162  # from 0001-01-01 to 1970-01-01: no date within as many days of 1970 is out of range
 _CHECKED = ("add", "subtract", "multiply", "floor", "absolute", "round", "days_after")
@@ -55,6 +60,7 @@ class RowProgram:
 
     Attributes:
         may_fail: whether :meth:`run` raises for some values.
+        may_split: whether :meth:`run_in_parts` makes several batches of some.
     """
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool = False) -> None:
@@ -62,19 +68,61 @@ class RowProgram:
         self._faults, self.may_fail = [step.expression for step in made.steps], made.may_fail()
         program, watched = [(made.operation_of(step), *step[1:-1]) for step in made.steps], made.watched
         self.computer = Computer(made.types, len(columns), made.constants, program, made.results, made.sets, watched)
+        self._has_calls = any("." in step.operation for step in made.steps)
+        texts = [made.types[one] for step in made.steps for one in (step.a, step.out)]
+        self.may_split, self._rows_max = not {"string", "json", "binary"}.isdisjoint(texts), BATCH
 
-    def run(self, columns: Columns) -> Columns:
+    def run_in_parts(self, columns: Columns) -> Columns | Iterator[Columns]:
+        """Like :meth:`run`, but in several batches if the rows make much text. An ``OverflowError`` precedes them all.
+
+        Raises:
+            BudgetError: one row needs too much memory.
+        """
+        self._rows_max = min(BATCH, self._rows_max + self._rows_max // 8 + 1)
+        if columns.rows <= self._rows_max and (made := self._run_part(columns)) is not None:
+            return made
+        if self.may_fail:
+            with Findings():  # nobody is told twice of values that become null
+                collections.deque(self._parts(columns), 0)
+        return self._parts(columns)
+
+    def _parts(self, columns: Columns) -> Iterator[Columns]:
+        part, start = Columns(columns.types), 0
+        while start < columns.rows:
+            part.copy_rows(columns, start, stop := min(columns.rows, start + self._rows_max))
+            if (made := self._run_part(part)) is not None:
+                yield made
+                start = stop
+
+    def _run_part(self, part: Columns) -> Columns | None:
+        """Returns None if fewer rows must be taken."""
+        try:
+            return self.run(part, BATCH_ROOM if part.rows > 1 else 0 if self._has_calls else sys.maxsize)
+        except NoRoom as error:
+            if part.rows > 1:
+                self._rows_max = part.rows // 2
+                return None
+            raise BudgetError(
+                f"the text, matches or words of one row take {error}: a task has {TASK_MEMORY.get():,} bytes of "
+                f"memory, and they may take 1/{ROW_SHARE} of it: raise the memory, or use fewer workers"
+            ) from None
+
+    def run(self, columns: Columns, room: int = 0) -> Columns:
         """Returns the new columns of a batch, which are valid until the next one.
 
         Raises:
             OverflowError: an int or a date left its range, or a text is no number; the text names the expression.
+            NoRoom: its text or matches take more than ``room`` bytes; by default, than their share of the task's.
         """
+        token = ROOM.set(room or max(BATCH_ROOM, TASK_MEMORY.get() // ROW_SHARE))
         try:
             made = self.computer.run(columns)
         except OverflowError as error:
             call: Any = self._faults[error.args[0]]
             describe = not_a_number if call.operation in PARSES else out_of_range
             raise OverflowError(describe(call, *error.args[1:])) from None
+        finally:
+            ROOM.reset(token)
         if self.computer.failures:  # date(x) and timestamp(x) fail on the same values, which count once
             found = {kind_of_failures(self._faults[one[0]]): one for one in reversed(self.computer.failures)}
             for kind, (_, count, first) in found.items():

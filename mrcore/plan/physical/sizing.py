@@ -293,7 +293,7 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     memory = available // 2 if options.memory is None else options.memory
     held = INPUT_BYTES * sum(len(splits.inputs) for splits in sizing.splits.values())
     held += max(_read_bytes(graph, index, sizing) for index in range(len(graph.stages)))  # the driver reads files, too
-    steps, all_splits = _steps_bytes(graph), _all_of(sizing.splits)
+    (steps, wanted), all_splits = _steps_bytes(graph), _all_of(sizing.splits)
     parts = config.reducers(sum(splits.text_bytes for splits in sizing.splits.values()))
     least = steps + max(_least(graph, index, sizing, all_splits, parts) for index in range(len(graph.stages)))
     if any(source.copy for source in all_splits.inputs):
@@ -322,7 +322,7 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
             raise window_error(packings[largest], largest, f"{config.show_size(memory)} is too little: {hint}")
         raise BudgetError(f"not enough memory for this job: {config.show_size(memory)}: {hint}")
     ceiling = max(2 * config.GIB, available // max(1, workers)) + share + config.GIB // 2
-    share -= steps
+    share -= steps + min(wanted, (share - least) // 2)
     sizing = sizing._replace(workers=workers, memory=memory, share=share, memory_least=memory_least, ceiling=ceiling)
     if not is_native:
         return sizing
@@ -330,14 +330,15 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     return sizing._replace(tmp_estimate=sum(estimates))
 
 
-def _steps_bytes(graph: StageGraph) -> int:
-    """Returns the bytes that each task holds for long chains and large expressions; 0 if they are few."""
+def _steps_bytes(graph: StageGraph) -> tuple[int, int]:
+    """Returns the bytes that each task needs for large expressions and for patterns, and how many more it may hold."""
     if not any(isinstance(read, Rows) for read in graph.inputs):
-        return 0
-    from mrcore.plan.physical.step_memory import bytes_of_steps
+        return 0, 0
+    from mrcore.plan.physical.step_memory import bytes_of_patterns, bytes_of_steps
 
     most = max(map(bytes_of_steps, graph.stages))
-    return most if most > config.MIB else 0
+    needed, wanted = max(map(bytes_of_patterns, graph.stages))
+    return needed + (most if most > config.MIB else 0), wanted - needed
 
 
 def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits, parts: int) -> int:

@@ -9,26 +9,20 @@ from mrcore.plan.physical.stages import LeftRows, Rows
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.plan.physical.stages import Stage
+    from mrcore.plan.physical.stages import Source, Stage
 
 COLUMN_BYTES = 17 << 10  # of a batch
 COLUMNS_FREE = 1000  # that a task may read before their batch counts
 CALL_BYTES, VALUE_BYTES = 2 << 10, 200  # objects for an operation and for a value of a set, in both tiers
 TEXT_COPIES = 8  # of a set, in messages, specs and programs
+PATTERN_BYTES = 24 << 20  # of a process: RE2 with pyarrow, and the caches of all matchers
 
 
 def bytes_of_steps(stage: Stage) -> int:
     """Returns about how many bytes a task holds for computed columns, very wide rows and the values of ``is_in``."""
     most = 0
     for source in stage.sources:
-        steps = getattr(source.read, "steps", ())
-        named = [pair for step in steps if isinstance(step, Select) for pair in step.columns]
-        conditions = [step.condition for step in steps if isinstance(step, Where)]
-        if codes := [call.code for call in (*source.chain.calls, *stage.after.calls)]:
-            from mrcore.plan.functions.row_functions import Computed, Condition
-
-            named += [pair for code in codes if isinstance(code, Computed) for pair in code.columns]
-            conditions += [code.expression for code in codes if isinstance(code, Condition)]
+        named, conditions = _expressions(stage, source)
         made: list[Expression] = [one for _, one in named if not isinstance(one, Col)]
         columns = min(len(made), len(dict(named)))
         if isinstance(source.read, Rows | LeftRows) and len(source.read.columns) > COLUMNS_FREE:
@@ -37,6 +31,37 @@ def bytes_of_steps(stage: Stage) -> int:
             columns += max(0, len(columns_read(source)[0]) - COLUMNS_FREE)
         most = max(most, COLUMN_BYTES * columns + sum(map(_bytes_of, (*made, *conditions))))
     return most
+
+
+def bytes_of_patterns(stage: Stage) -> tuple[int, int]:
+    """Returns the bytes that a task needs for regular expressions, and those that it gets if the budget has them.
+
+    ``extract()`` does not need any, because release 0.9.0 ran it under the smallest budgets.
+    """
+    operations = set[str]()
+    for source in stage.sources:
+        named, left = _expressions(stage, source)
+        left += [one for _, one in named]
+        while left:
+            if isinstance(call := left.pop(), Call):
+                operations.add(call.operation.partition(".")[0])
+                left += call.arguments
+        if getattr(getattr(source.read, "form", None), "pattern", ""):
+            operations.add("extract")
+    return PATTERN_BYTES * ("regex" in operations), PATTERN_BYTES * bool(operations & {"regex", "extract"})
+
+
+def _expressions(stage: Stage, source: Source) -> tuple[list[tuple[str, Expression]], list[Expression]]:
+    """Returns the columns that are computed, with their names, and the conditions."""
+    steps = getattr(source.read, "steps", ())
+    named = [pair for step in steps if isinstance(step, Select) for pair in step.columns]
+    conditions = [step.condition for step in steps if isinstance(step, Where)]
+    if codes := [call.code for call in (*source.chain.calls, *stage.after.calls)]:
+        from mrcore.plan.functions.row_functions import Computed, Condition
+
+        named += [pair for code in codes if isinstance(code, Computed) for pair in code.columns]
+        conditions += [code.expression for code in codes if isinstance(code, Condition)]
+    return named, conditions
 
 
 def _bytes_of(expression: Expression) -> int:

@@ -60,6 +60,7 @@ class WindowedRows(ByEventTime):
                 near = None if self._near is None else self._near.take(made)
                 if near != ():  # nearly all batches end here if the key is a number
                     self._take_rest(made, near, partition, first)
+                first += made.rows
         except OverflowError as error:
             raise MrcoreError(str(error)) from error
         except MemoryError as error:
@@ -76,6 +77,7 @@ class WindowedRows(ByEventTime):
         else:
             for made in self._timed.run(batch):
                 self._group(made if self._numbers is None else self._numbers.run(made, partition, first))
+                first += made.rows
         if self._state.is_full:
             self._state.spill(self._paths)
 

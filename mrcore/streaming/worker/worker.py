@@ -24,6 +24,7 @@ from mrcore.connectors.files.identity import Position
 from mrcore.engine.expr.failing_rows import FailingRows
 from mrcore.errors import MrcoreError
 from mrcore.findings import Findings
+from mrcore.kernels.memory import TASK_MEMORY
 from mrcore.storage.epoch_records import Output, PartitionCut, Skips
 from mrcore.streaming.epochs.events import (
     Assign,
@@ -199,6 +200,7 @@ class StreamWorker:
         lineage_of: Callable[[str], Growing], watch: Stopwatch | None = None,
     ) -> None:  # fmt: skip
         self._watch = watch or Stopwatch()
+        TASK_MEMORY.set(settings.memory)
         self._output, self._settings, self._exchange, self._lineage_of = program.output, settings, exchange, lineage_of
         self._make_operator = functools.partial(operator_of, program, functions, folder=settings.state)
         self._operator = self._make_operator(settings.memory // 2)  # which takes rows
