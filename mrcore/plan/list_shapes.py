@@ -197,14 +197,10 @@ def _of_json_files(table: Node) -> Shape:
     return _of_values(rows)
 
 
-def _type_of_class(found: type) -> str:
-    return _TYPES.get(found, "json")
-
-
 def _of_values(values: Sequence[Any], depth: int = 0) -> Shape:
     """Returns the shape of some objects. Lists and dicts count before other values, which are faults among them."""
-    classes = set(map(type, values)) - {type(None)}
-    if not classes.isdisjoint((list, tuple)) and depth < DEPTH_MAX and (not depth or dict not in classes):
+    classes = [one for one in dict.fromkeys(map(type, values)) if one is not type(None)]
+    if (list in classes or tuple in classes) and depth < DEPTH_MAX and (not depth or dict not in classes):
         lists = [one for one in values if type(one) in (list, tuple)]
         return [_of_values(list(itertools.chain.from_iterable(lists)), depth + 1)]
     if dict in classes and depth < DEPTH_MAX:
@@ -216,4 +212,4 @@ def _of_values(values: Sequence[Any], depth: int = 0) -> Shape:
     largest = 1 << 53 if float in classes else INT_MAX  # beyond which the type does not have all ints
     if int in classes and any(type(one) is int and not -largest - 1 <= one <= largest for one in values):
         return "json"
-    return _common(sorted(map(_type_of_class, classes)) or ["json"])
+    return _common([_TYPES.get(one, "json") for one in classes] or ["json"])

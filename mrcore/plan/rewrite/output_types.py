@@ -268,11 +268,11 @@ def _of_lists(call: Call, origins: _Origins) -> tuple[_Origin, ...]:
     return fold(call, lambda leaf: origins.get(leaf.name, ()) if isinstance(leaf, Col) else (), of_call)
 
 
-def _of_elements(lists: tuple[_Origin, ...], kind: str) -> tuple[_Origin, ...]:
+def _of_elements(outer: tuple[_Origin, ...], kind: str) -> tuple[_Origin, ...]:
     """Returns the origins of the elements of lists. JSON says nothing more of those that have a plain type."""
-    if kind != "json" and any(one.table is not None for one in lists):
+    if kind != "json" and any(one.table is not None for one in outer):
         return ()
-    return tuple([one._replace(is_list=False) if one.is_list else one._replace(depth=one.depth + 1) for one in lists])
+    return tuple([one._replace(is_list=False) if one.is_list else one._replace(depth=one.depth + 1) for one in outer])
 
 
 def _joined(node: Join, left: _Rows, right: _Rows) -> _Rows:
