@@ -37,6 +37,7 @@ if TYPE_CHECKING:
 STEPS_MAX = 1 << 20  # that backtracking may take on a text in the worst case, for ``re`` to get it instead of RE2
 FEW = 16  # texts that ``re`` matches in the time that a call of pyarrow takes
 FEW_IN_ALL = 20_000  # and in the time that its import takes
+SHORT = 1000  # symbols of a text in which ``re`` may search for several matches
 _WIDE_WORDS, _WIDE_OTHERS = range(0x4E00, 0xA000), range(0xE000, 0xF900)  # symbols after ASCII; \w of re has the first
 _IN_PYTHON = {r"\z": r"\Z", r"\B": r"(?!\b)"}
 
@@ -214,6 +215,8 @@ class Search:
         if (ends_line and "$" in self._pattern.anchors) or (self._has_wide and self._has_words):
             return True
         self._asked += count
+        if self.limit != 1 and longest > SHORT:  # each match would take a call of ``re``
+            return not arrow_regex.is_installed()
         are_few = count <= FEW or (self._asked <= FEW_IN_ALL and not arrow_regex.is_loaded())
         return (are_few and self._is_cheap(longest)) or not arrow_regex.is_installed()
 
