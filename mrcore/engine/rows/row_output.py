@@ -61,7 +61,7 @@ class RowTaker:
             read, steps = (*read, Column("", "json")), (*steps, Select(tuple(kept)))
         self._pipeline = pipeline_of(read, steps, source.sides, tables, env)
         self._has_tables = any(isinstance(step, Lookup) and step.how != FILTER for step in steps)
-        self._is_tried = self._pipeline.explodes and bool(source.skips) and not self._has_tables
+        self._is_tried = self._pipeline.fails_late and bool(source.skips) and not self._has_tables
         self._take, self._ctx, self._results = take, ctx, [column.name for column in columns_after(read, steps)]
         self._carried = read.index(CARRIED_KEYS) if CARRIED_KEYS in read else None
         self.rows = 0

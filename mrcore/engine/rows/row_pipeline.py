@@ -30,7 +30,7 @@ from mrcore.kernels.seen import SeenIds
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Sequence
     from typing import TypeAlias
 
     from mrcore.engine.environment import TaskEnv
@@ -125,8 +125,14 @@ class RowPipeline:
 
     @property
     def explodes(self) -> bool:
-        """Whether a step takes lists apart. Then :meth:`run` may raise after it has yielded some rows of a batch."""
+        """Whether a step takes lists apart."""
         return any(isinstance(step, Explode) for step in self._plan[1])
+
+    @property
+    def fails_late(self) -> bool:
+        """Whether :meth:`run` may raise after it has yielded some rows of a batch."""
+        programs = [stage for stage in self._stages if isinstance(stage, RowProgram)]
+        return self.explodes or any(a.may_split and b.may_fail for a, b in itertools.combinations(programs, 2))
 
     def fails_on(self, columns: Columns) -> bool:
         """Whether :meth:`run` raises for a batch. No step may depend on earlier rows."""
@@ -185,13 +191,18 @@ class RowPipeline:
             OverflowError: an int left its range; the text names the expression.
         """
         if type(columns) is self._filtered and not first:
-            columns, first = self._rest.run(columns), 1
+            parts = self._rest.run_in_parts(columns)
+            if not isinstance(parts, Columns):
+                for part in parts:
+                    yield from self.run(part, 1)
+                return
+            columns, first = parts, 1
         if first == len(self._stages):
             yield columns
             return
         for stage in self._stages[first:]:  # stages that give one batch need no stack of iterators
             at, first = first, first + 1
-            made = run_clock(stage, columns, *self._times[at]) if type(stage) is windows.Clock else stage.run(columns)
+            made = self._run_stage(stage, at, columns)
             if not isinstance(made, Columns):
                 break
             columns = made
@@ -206,9 +217,13 @@ class RowPipeline:
             elif at == len(self._stages):
                 yield batch
             else:
-                stage = self._stages[at]
-                made = run_clock(stage, batch, *self._times[at]) if type(stage) is windows.Clock else stage.run(batch)
+                made = self._run_stage(self._stages[at], at, batch)
                 left.append(iter((made,) if isinstance(made, Columns) else made))
+
+    def _run_stage(self, stage: RowProgram | _Stage, at: int, batch: Columns) -> Columns | Iterable[Columns]:
+        if isinstance(stage, RowProgram):
+            return stage.run_in_parts(batch)
+        return run_clock(stage, batch, *self._times[at]) if type(stage) is windows.Clock else stage.run(batch)
 
 
 def horizons_of(step: Clock, path: bytes | str | None) -> tuple[int, tuple[tuple[int, int], ...]]:

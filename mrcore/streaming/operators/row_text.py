@@ -74,10 +74,11 @@ class ResultSteps:
 
 def _made_of(batch: Columns, pipeline: RowPipeline) -> Iterable[Columns] | None:
     """Returns the new rows of a batch; None if a step fails on it."""
-    if pipeline.explodes:
+    if pipeline.fails_late:
         return None if pipeline.fails_on(batch) else pipeline.run(batch)
     try:
-        return list(pipeline.run(batch))
+        made = pipeline.run(batch)
+        return itertools.chain(list(itertools.islice(made, 1)), made)
     except OverflowError:
         return None
 
