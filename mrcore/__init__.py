@@ -44,7 +44,10 @@ _HOMES = {
         ("read_json", "read_ndjson", "scan_csv", "scan_ipc", "scan_ndjson", "scan_parquet"), "mrcore.dataflow.sources"
     ),
     **dict.fromkeys(("duration", "from_epoch"), "mrcore.dataflow.time_functions"),
-    **dict.fromkeys(("concat_str", "max_horizontal", "min_horizontal", "sum_horizontal"), "mrcore.dataflow.horizontal"),
+    **dict.fromkeys(
+        ("all_horizontal", "any_horizontal", "concat_str", "max_horizontal", "min_horizontal", "sum_horizontal"),
+        "mrcore.dataflow.horizontal",
+    ),
     **dict.fromkeys(("Sessions", "Sliding", "Tumbling"), "mrcore.windowing.windows"),
     "Aggregate": "mrcore.engine.aggregates.function_aggregates",
     **dict.fromkeys(("Count", "First", "Last", "Max", "Mean", "Min", "Sum"), "mrcore.engine.aggregates"),
@@ -74,8 +77,18 @@ _UNLISTED = {  # not in __all__, so that `import *` leaves Python's own names al
     "all": ("mrcore.dataflow.expressions", "all_columns"), "len": ("mrcore.dataflow.expressions", "row_count"),
     **{name: ("mrcore.dataflow.time_functions", name) for name in ("date", "datetime")},
 }  # fmt: skip
-Int64, Float64, String, Utf8, Boolean = "int", "float", "string", "string", "bool"  # the types, as Polars names them
-Date, Datetime, Binary = "date", "timestamp", "binary"
+
+
+class DataType(str):
+    """The name of a type, which ``col()`` can tell from that of a column. Expressions have numbers of 64 bits."""
+
+    __slots__ = ()
+
+
+Int8 = Int16 = Int32 = Int64 = UInt8 = UInt16 = UInt32 = UInt64 = DataType("int")
+Float32 = Float64 = DataType("float")
+String = Utf8 = Categorical = DataType("string")
+Boolean, Date, Datetime, Binary = map(DataType, ("bool", "date", "timestamp", "binary"))
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -105,6 +118,8 @@ if TYPE_CHECKING:
     from mrcore.dataflow.frames import from_dicts as from_dicts
     from mrcore.dataflow.frames import from_pandas as from_pandas
     from mrcore.dataflow.frames import from_polars as from_polars
+    from mrcore.dataflow.horizontal import all_horizontal as all_horizontal
+    from mrcore.dataflow.horizontal import any_horizontal as any_horizontal
     from mrcore.dataflow.horizontal import concat_str as concat_str
     from mrcore.dataflow.horizontal import max_horizontal as max_horizontal
     from mrcore.dataflow.horizontal import min_horizontal as min_horizontal

@@ -9,8 +9,19 @@ from typing import Any
 import msgspec
 
 from mrcore.dataflow.expressions import Expr, when
-from mrcore.dataflow.placeholders import Aggregated, misplaced, placeholders_in, with_leaves
-from mrcore.dataflow.row_methods import in_input_order, join_equal, new_name, restored
+from mrcore.dataflow.operands import call
+from mrcore.dataflow.placeholders import (
+    Aggregated,
+    Filtered,
+    Ordered,
+    Reshaped,
+    aggregated,
+    misplaced,
+    placeholders_in,
+    with_all_leaves,
+    with_leaves,
+)
+from mrcore.dataflow.row_methods import apart_from_nulls, column, in_input_order, join_equal, new_name, restored
 from mrcore.dataflow.selection import column_names, expressions_of, is_bool
 from mrcore.engine.aggregates.registry import AGGREGATES
 from mrcore.engine.expr.expression_types import type_of
@@ -37,34 +48,64 @@ def aggregates_in(expression: Any) -> list[Aggregated]:
 
 
 def aggregate(
-    rows: Rows, keys: Sequence[str], results: Mapping[str, Any], group: Callable[[Rows, dict[str, Any]], Rows]
-) -> Rows:
+    rows: Rows, keys: Sequence[str], results: Mapping[str, Any], group: Callable[[Rows, dict[str, Any]], Rows], *,
+    is_whole: bool = True,
+) -> Rows:  # fmt: skip
     """Returns a row for each group, with its keys and a column for each result.
 
     Args:
         results: expressions of aggregates and keys.
         group: groups rows, given objects such as ``mr.sum("v")`` by name.
+        is_whole: the keys alone make the groups, without windows.
     """
-    parts = _Parts(rows, [*keys, *results])
+    results = {name: _listed(one) if keys and is_whole else one for name, one in results.items()}
     for name, result in results.items():
         if callable(result) or not (placeholders_in(result) or columns_in(result)):
             given = result if callable(result) else result.object if isinstance(result, Lit) else Expr(result)
             raise UsageError(f"{name}={given!r} is not a column aggregate, such as mr.len() or mr.col('v').sum()")
         if loose := [one for one in columns_in(result) if one not in keys or not aggregates_in(result)]:
-            raise UsageError(
-                f"{name}: column {loose[0]!r} needs an aggregate, as in mr.col({loose[0]!r}).sum(); "
-                f"mr.collect({loose[0]!r}) lists its non-null values"
-            )
+            raise UsageError(f"{name}: column {loose[0]!r} needs an aggregate, as in mr.col({loose[0]!r}).sum()")
         for one in [one for one in placeholders_in(result) if not isinstance(one, Aggregated)]:
             raise misplaced(one)
-        if any(one.keys for one in aggregates_in(result)):
-            raise UsageError(f"{name}: over() cannot be used in agg(): compute it with with_columns() first")
+        for one in [one for one in aggregates_in(result) if one.keys or isinstance(one, Ordered)]:
+            raise UsageError(f"{name}: {one.name} has a value for each row: use it in with_columns(), or aggregate it")
+    rows, results = _with_inner(rows, keys, results, is_whole=is_whole)
+    parts = _Parts(rows, [*keys, *results])
     made = {name: parts.result_of(name, result) for name, result in results.items()}
     groups = group(rows.with_columns(**parts.inputs) if parts.inputs else rows, parts.aggregates)
     if list(parts.aggregates) == list(made) and all(one == Col(name) for name, one in made.items()):
         return groups
     shown = [one.name for one in columns_of(groups.plan) or () if one.name not in parts.aggregates] or keys
     return groups.select(*[Expr(Col(name)) for name in shown], **{name: Expr(one) for name, one in made.items()})
+
+
+def _listed(result: Any) -> Any:
+    """Returns a result of ``agg()``. One that has a value for each row stands for the list of these."""
+    is_of_rows = isinstance(result, Filtered) or (not placeholders_in(result) and columns_in(result))
+    return aggregated("implode", result) if is_of_rows else result
+
+
+def _with_inner(
+    rows: Rows, keys: Sequence[str], results: Mapping[str, Any], *, is_whole: bool
+) -> tuple[Rows, dict[str, Any]]:
+    """Makes columns of the arguments of aggregates that have aggregates themselves, as ``v.diff().mean()`` has."""
+    columns = dict[str, Expr]()
+
+    def argument(inner: Expression) -> Expression:
+        if not aggregates_in(inner):
+            return inner
+        if not is_whole:
+            raise UsageError(f"{aggregates_in(inner)[0].name} is inside an aggregate, which windows do not support")
+        columns[name := new_name(rows, f"inner {len(columns) + 1}")] = Expr(inner).over(keys) if keys else Expr(inner)
+        return Col(name)
+
+    def change(leaf: Col | Lit) -> Expression:
+        if not isinstance(leaf, Aggregated):
+            return leaf
+        return msgspec.structs.replace(leaf, arguments=tuple(map(argument, leaf.arguments)))
+
+    made = {name: with_leaves(one, change) for name, one in results.items()}
+    return rows.with_columns(**columns) if columns else rows, made
 
 
 def before_keys(
@@ -90,13 +131,20 @@ def before_keys(
         if not isinstance(leaf, Aggregated):
             return leaf
         read = functools.partial(inside, is_object=leaf.method == "of")
-        return msgspec.structs.replace(leaf, arguments=tuple([with_leaves(one, read) for one in leaf.arguments]))
+        return msgspec.structs.replace(leaf, arguments=tuple([with_all_leaves(one, read) for one in leaf.arguments]))
 
     return copies, {name: one if callable(one) else with_leaves(one, change) for name, one in results.items()}
 
 
 def select_aggregated(rows: Rows, columns: Mapping[str, Any], *, keeps: bool) -> Rows:
     """Implements ``select()`` and ``with_columns()`` for expressions with aggregates."""
+    (name, only), *others = columns.items()
+    if not keeps and not others and isinstance(only, Reshaped):
+        found: Rows = getattr(rows.select(**{name: Expr(only.arguments[0])}), only.method)(**dict(only.option))
+        return found
+    if not keeps and not others and isinstance(only, Filtered):
+        both = rows.select(value=Expr(only.arguments[0]), kept=Expr(only.arguments[1]))
+        return both.filter(column("kept")).select(column("value").alias(name))
     for one in [one for each in columns.values() for one in placeholders_in(each) if not isinstance(one, Aggregated)]:
         raise misplaced(one)
     if not keeps and all(map(_is_of_all_rows, columns.values())):
@@ -119,7 +167,8 @@ def where_aggregated(rows: Rows, condition: Expr) -> Rows:
 
 def _is_of_all_rows(expression: Any) -> bool:
     """Whether an expression has the same value for all rows."""
-    return not (callable(expression) or columns_in(expression) or any(one.keys for one in aggregates_in(expression)))
+    is_of_row = any(one.keys or isinstance(one, Ordered) for one in aggregates_in(expression))
+    return not (callable(expression) or columns_in(expression) or is_of_row)
 
 
 def _beside_rows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict[str, Any], list[str]]:
@@ -134,11 +183,16 @@ def _beside_rows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict
     before = column_names(found[0].method, rows.plan)
     names = {one: new_name(rows, f"aggregate {at}", *expressions) for at, one in enumerate(found, 1)}
 
-    def joined(left: Rows) -> Rows:
-        for keys in dict.fromkeys([one.keys for one in found]):
+    def joined(numbered: Rows, number: str) -> Rows:
+        left, whole = numbered, [one for one in found if not isinstance(one, Ordered)]
+        for ordered in [one for one in found if isinstance(one, Ordered)]:
+            from mrcore.dataflow.ordered_functions import computed
+
+            left = left.join(computed(numbered, number, ordered, names[ordered]), number)
+        for keys in dict.fromkeys([one.keys for one in whole]):
             results = {
                 names[one]: Expr(Aggregated(one.name, one.method, one.arguments, one.option))
-                for one in found if one.keys == keys
+                for one in whole if one.keys == keys
             }  # fmt: skip
             left = join_equal(left, rows.group_by(*keys).agg(**results) if keys else rows.agg(**results), keys)
         return left
@@ -175,13 +229,13 @@ class _Parts:
         """Returns what Polars computes, of aggregates that ignore nulls."""
         if found.method == "of":
             return self._given(found)
-        if inner := [one for argument in found.arguments for one in aggregates_in(argument)]:
-            raise UsageError(f"{found.name} has an aggregate inside: compute {inner[0].name} with with_columns() first")
         method, values = found.method, Expr(found.arguments[0])
         is_null = values.is_null()
         for condition in map(Expr, found.arguments[1:]):
             values, is_null = when(condition).then(values), when(condition).then(is_null)
         kind = self._type_of(values)
+        if method == "implode" and kind is None:
+            raise UsageError(f"{found.name} needs a column of a known type: write mr.collect(), which leaves out nulls")
         if method in ("sum", "mean", "median", "quantile", "std", "var") and is_bool(self._plan, values.made):
             values = (values & True).cast(int)
         match method:
@@ -193,6 +247,11 @@ class _Parts:
                 return -self._of("min", -values)
             case "first" | "last":
                 return when(self._of(method, is_null.cast(int)) == 0).then(self._of(method, values))
+            case "implode":
+                flags, filled = apart_from_nulls(Expr(found.arguments[0]), kind or "")
+                for condition in map(Expr, found.arguments[1:]):
+                    flags, filled = when(condition).then(flags), when(condition).then(filled)
+                return call("list.with_nulls", self._of("collect", filled), self._of("collect", flags))
             case "null_count":
                 return self._of("sum", is_null.cast(int)).fill_null(0)
             case "n_unique" | "approx_n_unique":

@@ -137,6 +137,7 @@ def types_of(types: Mapping[str, str | type] | None) -> dict[str, str]:
 _TYPES: dict[Any, Any] = {
     int: "int", float: "float", str: "string", "str": "string", bool: "bool", datetime.date: "date",
     datetime.datetime: "timestamp", bytes: "binary",
+    **{name: name for name in ("int", "float", "string", "bool", "date", "timestamp", "binary")},  # of DataType
 }  # fmt: skip
 
 

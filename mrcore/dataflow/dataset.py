@@ -163,6 +163,15 @@ class Dataset(Generic[T_co]):
     if not TYPE_CHECKING:
 
         def __getattr__(self, name):
+            if not name.startswith("_"):
+                from mrcore.dataflow.shorthands import shorthand
+
+                if (found := shorthand(self, name)) is not None:
+                    return found
+                if name in (schema_of(self._plan) or ()):
+                    from mrcore.dataflow.guesses import UnknownNameError
+
+                    raise UnknownNameError(f"a column is no attribute of a dataset: write mr.col({name!r})")
             raise missing_name(self, "a dataset", name)
 
         def __bool__(self):
@@ -172,16 +181,15 @@ class Dataset(Generic[T_co]):
             _refuse("a dataset is lazy, so it has no len(): size() runs a job that counts its elements")
 
         def __iter__(self):
-            _refuse("a dataset is lazy, so it is not iterable: collect() runs a job and returns its elements as a list")
-
-        def __getitem__(self, key):
-            _refuse(
-                "a dataset is lazy, so it has no items: select('a'), filter(mr.col('a') > 1) and slice(0, 10) keep a "
-                "part, and field('a').collect() lists the values of a column"
-            )
+            _refuse("a dataset is lazy, so it is not iterable: collect() returns a list, and to_pandas() a data frame")
 
         def __setitem__(self, key, value):
             _refuse("a dataset never changes: write dataset = dataset.with_columns(name=mr.col('a') + 1)")
+
+    def __getitem__(self, key: Any) -> Any:
+        from mrcore.dataflow.series import item_of
+
+        return item_of(self._rows(), key)
 
     @property
     def columns(self) -> list[str]:
@@ -320,7 +328,7 @@ class Dataset(Generic[T_co]):
         """Returns ``function(self, *arguments, **keywords)``, so that your own steps fit into a chain."""
         return function_of("pipe", function)(self, *arguments, **keywords)  # type: ignore[no-any-return]
 
-    def sample(self, fraction: float, seed: int = 0) -> Dataset[T_co]:
+    def sample(self, fraction: float | None = None, seed: int = 0, *, n: int | None = None) -> Dataset[T_co]:
         """Keeps each element independently with probability ``fraction`` (Bernoulli sampling), preserving their order.
 
         >>> mr.read_parquet("events/").sample(0.001).to_pandas()
@@ -330,16 +338,25 @@ class Dataset(Generic[T_co]):
         or all dropped.
 
         Args:
-            fraction: from 0 to 1.
+            fraction: from 0 to 1. A larger int is ``n``.
             seed: a different seed gives a different sample.
+            n: instead, keep this many rows, in random order. They pass through an intermediate file.
 
         Raises:
             UsageError: ``fraction`` is out of range, or ``seed`` is not an integer.
         """
-        if type(fraction) not in (int, float) or not 0 <= fraction <= 1:
-            raise UsageError(f"sample() needs a fraction from 0 to 1, such as 0.01, got {fraction!r}")
         if type(seed) is not int:
             raise UsageError(f"the seed of sample() must be an integer, got {seed!r}")
+        if n is None and type(fraction) is int and fraction > 1:
+            fraction, n = None, fraction
+        if fraction is None and n is not None:
+            from mrcore.dataflow.row_methods import sampled
+
+            return sampled(self._rows(), whole_number(n, 0, "n of sample()"), seed % (1 << 63))
+        if fraction is None or n is not None or type(fraction) not in (int, float) or not 0 <= fraction <= 1:
+            raise UsageError(f"sample() needs a fraction from 0 to 1, such as 0.01, or else n, got {fraction!r}")
+        if type(fraction) is int and fraction:
+            warn("sample(1) keeps all elements: write sample(n=1) for one row, or sample(1.0) for all")
         return self._transform(nodes.Sample, float(fraction), seed)
 
     def union(self, *others: Dataset[T_co]) -> Dataset[T_co]:
@@ -773,6 +790,10 @@ class Dataset(Generic[T_co]):
         if not isinstance(condition, Expr):
             return self.filter(function_of("where", condition))
         rows = self._rows()
+        if condition._rows is not None or condition._texts:
+            from mrcore.dataflow.selection import check_origin
+
+            check_origin(rows.plan, condition)
         if placeholders_in(condition.unresolved):
             from mrcore.dataflow.aggregation import where_aggregated
 
@@ -886,6 +907,34 @@ class Dataset(Generic[T_co]):
     def bottom_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]:
         """The opposite of :meth:`top_k`. Nulls come last in both."""
         return self._rows().sort(by=by, descending=reverse, nulls_last=True).limit(k)
+
+    def pivot(
+        self, on: str, *, index: Names | None = None, values: Names | None = None, aggregate_function: str | None = None
+    ) -> Dataset[dict[str, Any]]:
+        """Makes a column of each value of ``on``, and a row of each ``index``. It runs a job to find those values.
+
+        Args:
+            index, values: by default, the columns that are not named otherwise.
+            aggregate_function: such as ``sum``, ``mean``, ``first`` or ``len``, if a cell may have several values.
+        """
+        from mrcore.dataflow.reshaping import pivoted
+
+        return pivoted(self._rows(), on, index, values, aggregate_function)
+
+    def unpivot(
+        self, on: Names | None = None, *, index: Names | None = None, variable_name: str = "variable",
+        value_name: str = "value",
+    ) -> Dataset[dict[str, Any]]:  # fmt: skip
+        """Makes a row of each row and each column ``on``: ``index``, the column's name, and its value."""
+        from mrcore.dataflow.reshaping import unpivoted
+
+        return unpivoted(self._rows(), on, index, (variable_name, value_name))
+
+    def unnest(self, *columns: str | Iterable[str]) -> Dataset[dict[str, Any]]:
+        """Replaces columns of objects with their fields."""
+        from mrcore.dataflow.reshaping import unnested
+
+        return unnested(self._rows(), columns)
 
     def null_count(self) -> Dataset[dict[str, Any]]:
         """Returns one row with the number of nulls in each column."""
@@ -1031,6 +1080,12 @@ class Dataset(Generic[T_co]):
         if not groups._keyed(columns, computed)._by:
             raise UsageError("group_by() needs at least one column: agg() of a dataset aggregates all rows")
         return groups
+
+    def group_by_dynamic(self, index_column: str, *, every: str | Timedelta, group_by: Any = ()) -> Grouped[Any]:
+        """Groups rows by ``group_by`` and by their time, truncated to ``every``. For streams, see :meth:`window`."""
+        from mrcore.dataflow.expressions import col
+
+        return self.group_by(group_by, col(index_column).dt.truncate(every))
 
     def agg(self, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
         """Aggregates all rows into one. For empty input, counts are 0 and sums are null, as in SQL.

@@ -21,7 +21,7 @@ STEPS = frozenset({
     "agg", "cast", "changes", "count", "distinct", "drop", "drop_nulls", "explode", "extract", "field", "fill_null",
     "filter", "first", "flat_map", "group_by", "key_by", "last", "late", "lazy", "len", "lines", "map", "map_batches",
     "max", "mean", "median", "min", "n_unique", "named", "ngrams", "reduce_by_key", "rename", "select", "sum", "unique",
-    "where", "window", "with_columns", "with_time", "words",
+    "unnest", "where", "window", "with_columns", "with_time", "words",
 })  # fmt: skip
 """The methods that streams have between their reader and their end."""
 ENDS = frozenset({"submit", "write_csv", "write_files", "write_ipc", "write_jsonl", "write_parquet", "write_tsv"})

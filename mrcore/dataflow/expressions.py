@@ -12,17 +12,20 @@ from typing import Any, NoReturn
 import msgspec
 
 from mrcore.dataflow.arguments import explains_calls, explains_methods, missing_name, warn, whole_number
-from mrcore.dataflow.numbers import NumberMethods
+from mrcore.dataflow.numbers import NumberMethods, cast_operation
 from mrcore.dataflow.operands import Operand, call
 from mrcore.dataflow.placeholders import (
     EACH,
     Aggregated,
     Columns,
     Filtered,
+    Ordered,
+    Reshaped,
     aggregated,
     is_pattern,
     misplaced,
     placeholders_in,
+    with_all_leaves,
     with_leaves,
 )
 from mrcore.engine.expr.expressions import (
@@ -43,15 +46,17 @@ from mrcore.formats.time_formats import checked_format
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Mapping, Sequence
 
+    from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.namespaces.lists import ListMethods
     from mrcore.dataflow.namespaces.strings import StringMethods
     from mrcore.dataflow.namespaces.times import TimeMethods
 
-    _Cases = tuple["_Cases", "Expr", "Expr"] | None  # the cases before the last one, its condition, and its value
+    _Cases = tuple["_Cases", "Expr", Any] | None  # the cases before the last one, its condition, and its value
 
 VALUES_MAX, VALUES_BYTES_MAX = 1_000_000, 32 << 20  # of is_in(); each task gets them all
+ROWS_BACK_MAX = 10_000  # of shift() and rolling_*(), which a task holds
 _DIGITS = "a decimal literal has at most 18 digits and no exponent: to compare with a wider one, pass it as a str"
 
 
@@ -64,11 +69,13 @@ class Expr(NumberMethods, Operand):
     :meth:`sum` aggregate it. Its column is named after its leftmost one, unless it has an :meth:`alias`.
     """
 
-    __slots__ = ()
+    __slots__ = ("_texts",)
+    _rows: Dataset[Any] | None = None  # of a Series
     __hash__ = None  # type: ignore[assignment]  # because == makes an expression
 
     def __init__(self, made: Expression, name: str | None = None) -> None:
         self._calls = made
+        self._texts: tuple[str, ...] = ()  # that then() and otherwise() got, which Polars would take for columns
         while name is None and isinstance(made, Call):
             made = made.arguments[0]
         self._name = name if name is not None else made.name if isinstance(made, Col) else "literal"
@@ -198,7 +205,7 @@ class Expr(NumberMethods, Operand):
         """Names the column that the expression makes."""
         if not isinstance(name, str):
             raise UsageError(f"alias({name!r}): a column name must be a str")
-        return Expr(self._calls, name)
+        return self._like(self._calls, name)
 
     @property
     def name(self) -> NameMethods:
@@ -231,11 +238,11 @@ class Expr(NumberMethods, Operand):
         return ~self
 
     def fill_null(self, value: Any = None, strategy: str | None = None) -> Expr:
-        """Replaces null with a value; or by a strategy: ``zero``, ``one``, or the ``min``, ``max`` or ``mean``."""
-        if strategy in ("forward", "backward"):
-            raise UsageError(f"fill_null(strategy={strategy!r}): mrcore has no fill from other rows: pass a value")
+        """Replaces null with a value, or by a strategy: forward, backward, zero, one, min, max or mean."""
+        if strategy in ("forward", "backward") and value is None:
+            return self.forward_fill() if strategy == "forward" else self.backward_fill()
         if (value is None) == (strategy is None) or strategy not in (None, "zero", "one", "min", "max", "mean"):
-            raise UsageError("fill_null() needs a value, or the strategy 'zero', 'one', 'min', 'max' or 'mean'")
+            raise UsageError("fill_null() needs a value, or a strategy such as 'forward', 'zero' or 'mean'")
         if strategy is not None:
             value = int(strategy == "one") if strategy in ("zero", "one") else self._aggregate(strategy)
         return call("choose", self.is_not_null(), self, value)
@@ -247,6 +254,8 @@ class Expr(NumberMethods, Operand):
             UsageError: there are more than 1,000,000, or they take more than 32 MiB.
         """
         remedy = "read them as rows, and use join(those, on=..., how='semi')"
+        if isinstance(values, Expr) and values._rows is not None:
+            values = values._rows.select(values).unique()[values._name].to_list()
         if isinstance(values, Expr) or hasattr(values, "plan") or not hasattr(values, "__iter__"):
             raise UsageError(f"is_in() needs a list of values: for those of a column, {remedy}")
         taken = list(itertools.islice(values, VALUES_MAX + 1))
@@ -258,7 +267,7 @@ class Expr(NumberMethods, Operand):
         made = set_of([one if type(one) is str else _entry_of(one) for one in taken])
         if len(str(made.value)) > VALUES_BYTES_MAX:
             raise UsageError(f"the values of is_in() take more than {VALUES_BYTES_MAX >> 20} MiB: {remedy}")
-        return Expr(Call(IS_IN, (self._calls, made)), self._name)
+        return self._like(Call(IS_IN, (self._calls, made)), self._name)
 
     def between(self, least: Any, most: Any) -> Expr:
         """Whether the value is between ``least`` and ``most``, inclusive."""
@@ -448,6 +457,10 @@ class Expr(NumberMethods, Operand):
         """The last value in input order."""
         return (self.drop_nulls() if ignore_nulls else self)._aggregate("last")
 
+    def implode(self) -> Expr:
+        """The list of all values, with nulls. In ``agg()``, an expression without an aggregate stands for this."""
+        return self._aggregate("implode")
+
     def any(self) -> Expr:
         """Whether any value is true."""
         return self._aggregate("any")
@@ -460,10 +473,12 @@ class Expr(NumberMethods, Operand):
         """Restricts the values of the aggregate that follows, as in ``col("v").filter(col("v") > 0).mean()``."""
         values, *earlier = self._calls.arguments if isinstance(self._calls, Filtered) else (self.unresolved,)
         condition = functools.reduce(operator.and_, map(Expr, earlier), expression_of(condition))
-        return Expr(Filtered(f"{show(values)}.filter()", (values, condition.unresolved)), self._name)
+        return self._like(Filtered(f"{show(values)}.filter()", "filter", (values, condition.unresolved)), self._name)
 
     def drop_nulls(self) -> Expr:
         """Leaves nulls out of the aggregate that follows."""
+        if isinstance(self._calls, Reshaped):
+            return self._reshaped("drop_nulls")
         values = self._calls.arguments[0] if isinstance(self._calls, Filtered) else self._calls
         return self.filter(Expr(values).is_not_null())
 
@@ -478,7 +493,101 @@ class Expr(NumberMethods, Operand):
             is_open = isinstance(leaf, Aggregated) and not leaf.keys
             return msgspec.structs.replace(leaf, keys=keys) if is_open else leaf
 
-        return Expr(with_leaves(self._calls, change), self._name)
+        return self._like(with_all_leaves(self._calls, change), self._name)
+
+    def is_duplicated(self) -> Expr:
+        """Whether another row has the same value in this column."""
+        return (row_count().over(self) > 1).alias(self._name)
+
+    # ---- in the order of rows --------------------------------------------------------------------
+
+    def shift(self, n: int = 1) -> Expr:
+        """The value ``n`` rows earlier, or later if ``n`` is negative; null if there is no such row."""
+        count = _rows_back(abs(n) if type(n) is int else n, 0, "shift")
+        return self._ordered("shift", count, is_reversed=n < 0)
+
+    def diff(self, n: int = 1) -> Expr:
+        """The value minus that ``n`` rows earlier."""
+        return self - self.shift(n)
+
+    def forward_fill(self) -> Expr:
+        """The last value so far that is not null."""
+        return self._ordered("forward_fill")
+
+    def backward_fill(self) -> Expr:
+        """The next value that is not null."""
+        return self._ordered("forward_fill", is_reversed=True)
+
+    def cum_sum(self, *, reverse: bool = False) -> Expr:
+        """The sum of the values so far; null for a null."""
+        return self._ordered("cum_sum", is_reversed=reverse)
+
+    def cum_min(self, *, reverse: bool = False) -> Expr:
+        """The smallest value so far; null for a null."""
+        return self._ordered("cum_min", is_reversed=reverse)
+
+    def cum_max(self, *, reverse: bool = False) -> Expr:
+        """The largest value so far; null for a null."""
+        return self._ordered("cum_max", is_reversed=reverse)
+
+    def cum_count(self, *, reverse: bool = False) -> Expr:
+        """The number of non-null values so far."""
+        return self._ordered("cum_count", is_reversed=reverse)
+
+    def rolling_sum(self, window_size: int, *, min_samples: int | None = None) -> Expr:
+        """The sum of the last ``window_size`` rows; null unless all, or ``min_samples``, have a value."""
+        return self._rolling("sum", window_size, min_samples)
+
+    def rolling_mean(self, window_size: int, *, min_samples: int | None = None) -> Expr:
+        """Their mean; see :meth:`rolling_sum`."""
+        return self._rolling("mean", window_size, min_samples)
+
+    def rolling_min(self, window_size: int, *, min_samples: int | None = None) -> Expr:
+        """Their smallest value; see :meth:`rolling_sum`."""
+        return self._rolling("min", window_size, min_samples)
+
+    def rolling_max(self, window_size: int, *, min_samples: int | None = None) -> Expr:
+        """Their largest value; see :meth:`rolling_sum`."""
+        return self._rolling("max", window_size, min_samples)
+
+    def rank(self, method: str = "average", *, descending: bool = False) -> Expr:
+        """The rank from 1. Ties get their ``average``, ``min`` or ``max``; or it is ``dense`` or ``ordinal``."""
+        if method not in ("average", "min", "max", "dense", "ordinal"):
+            raise UsageError(f"rank({method!r}): use 'average', 'min', 'max', 'dense' or 'ordinal'")
+        return self._ordered("rank", method, is_reversed=descending)
+
+    def _rolling(self, name: str, size: int, least: int | None) -> Expr:
+        size = _rows_back(size, 1, f"rolling_{name}")
+        least = size if least is None else whole_number(least, 1, "min_samples")
+        return self._ordered(f"rolling_{name}", (size, least))
+
+    def _ordered(self, method: str, setting: Any = None, *, is_reversed: bool = False) -> Expr:
+        made = Ordered(f"{show(self._calls)}.{method}()", method, (self.unresolved,), (setting, bool(is_reversed)))
+        return self._like(made, self._name)
+
+    # ---- as the only column of select() ----------------------------------------------------------
+
+    def unique(self, *, maintain_order: bool = False) -> Expr:
+        """The distinct values."""
+        return self._reshaped("unique", maintain_order=maintain_order)
+
+    def sort(self, *, descending: bool = False, nulls_last: bool = False) -> Expr:
+        """The values in order."""
+        return self._reshaped("sort", by="*", descending=descending, nulls_last=nulls_last)
+
+    def head(self, n: int = 10) -> Expr:
+        """The first ``n`` values."""
+        return self._reshaped("head", n=n)
+
+    def _reshaped(self, method: str, **keywords: Any) -> Expr:
+        made = Reshaped(f"{show(self._calls)}.{method}()", method, (self.unresolved,), tuple(keywords.items()))
+        return self._like(made, self._name)
+
+    def _like(self, made: Expression, name: str, parts: Sequence[Expr] = ()) -> Expr:
+        """Returns an expression that is derived from this one, and from others."""
+        found = Expr(made, name)
+        found._texts = next((one._texts for one in (self, *parts) if one._texts), ())
+        return found
 
     def _call(self, operation: str, arguments: tuple[Any, ...]) -> Expr:
         if any(isinstance(one, datetime.timedelta) for one in arguments):
@@ -486,7 +595,8 @@ class Expr(NumberMethods, Operand):
 
             return with_timedelta(operation, arguments)
         given = [Expr(one) if isinstance(one, Call | Col) else expression_of(one) for one in arguments]
-        return Expr(Call(operation, tuple([one._calls for one in given])), given[0]._name)
+        like = next((one for one in given if one._rows is not None), self)
+        return like._like(Call(operation, tuple([one._calls for one in given])), given[0]._name, given)
 
     def _aggregate(self, method: str, option: Any = None) -> Expr:
         return Expr(aggregated(method, self._calls, option), self._name)
@@ -537,16 +647,21 @@ class NameMethods:
             raise missing_name(self, ".name", name)
 
 
+_TYPES = {
+    "to_int": "int", "to_float": "float", "to_text": "string", "to_binary": "binary", "math.to_bool": "bool",
+    "to_date": "date", "to_timestamp": "timestamp",
+}  # fmt: skip
 _QUANTILES = {"nearest": "quantile_nearest", "linear": "quantile_cont"}
 
 
 @explains_calls()
-def col(name: str | Iterable[str], *more_names: str) -> Expr:
+def col(name: Any, *more_names: Any) -> Expr:
     """Returns the value of a column. In JSON, ``user.name`` names a value inside an object.
 
-    Several names, ``"*"``, or a regular expression such as ``"^price_.*$"`` repeat the expression for each column.
+    Several names, ``"*"``, a regular expression such as ``"^price_.*$"``, or a type such as ``mr.Int64`` repeat the
+    expression for each column.
     """
-    if isinstance(name, str) and not more_names and not is_pattern(name):
+    if isinstance(name, str) and not _is_type(name) and not more_names and not is_pattern(name):
         return Expr(Col(name))
     names = _names("col", (name, *more_names))
     return Expr(Columns(", ".join(names), names), EACH)
@@ -574,10 +689,24 @@ def n_unique(*columns: str) -> Expr:
     return col(*columns).n_unique()
 
 
+def _rows_back(count: Any, least: int, method: str) -> int:
+    if (found := whole_number(count, least, f"the number of rows of {method}()")) > ROWS_BACK_MAX:
+        raise UsageError(f"{method}() takes at most {ROWS_BACK_MAX:,} rows: for more, join on with_row_index()")
+    return found
+
+
+def _is_type(given: Any) -> bool:
+    """Whether an argument is a type of Python, of Polars or of mrcore."""
+    kind = type(given)
+    return isinstance(given, type) or kind.__name__ == "DataType" or kind.__module__.startswith("polars.datatypes")
+
+
 def _names(method: str, given: Iterable[Any]) -> tuple[str, ...]:
     """Returns the names among arguments, which may be lists and plain columns."""
     found = [each for one in given for each in (one if isinstance(one, list | tuple | set) else [one])]
     found = [one._calls.name if isinstance(one, Expr) and type(one._calls) is Col else one for one in found]
+    if method in ("col", "exclude"):
+        found = [f"{EACH}{_TYPES[cast_operation(one)]}" if _is_type(one) else one for one in found]
     if not found or not all(isinstance(one, str) for one in found):
         raise UsageError(f"{method}({', '.join(map(repr, given))}): a column name must be a str")
     return tuple(found)
@@ -595,7 +724,7 @@ def lit(value: bool | int | float | str | bytes | datetime.date | Decimal | None
 def _literal(value: Any) -> Lit:
     if isinstance(value, datetime.datetime) and value.tzinfo is not None:
         value = value.astimezone(datetime.UTC).replace(tzinfo=None)
-    if type(value).__name__ == "UUID":
+    if type(value).__name__ in ("UUID", "DataType"):
         return Lit(str(value))
     if isinstance(value, bytes | datetime.date | Decimal) or type(value) is float:
         found = literal_of(value)
@@ -644,7 +773,7 @@ class When:
 
     def then(self, value: Any) -> Then:
         """Sets the value for rows where the condition is true."""
-        return Then((self._cases, self._condition, expression_of(value)))
+        return Then((self._cases, self._condition, value if type(value) is str else expression_of(value)))
 
     if not TYPE_CHECKING:
 
@@ -664,10 +793,10 @@ class Then(Expr):
     if not TYPE_CHECKING:
 
         def __getattr__(self, name):
-            if name not in Operand.__slots__:
+            if name not in (*Operand.__slots__, *Expr.__slots__):
                 return super().__getattr__(name)
             made = self.otherwise(None)  # only on use, so that a long chain takes linear time
-            self._calls, self._name = made._calls, made._name
+            self._calls, self._name, self._texts = made._calls, made._name, made._texts
             return getattr(self, name)
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -679,10 +808,12 @@ class Then(Expr):
 
     def otherwise(self, value: Any) -> Expr:
         """Sets the value for all other rows, and returns the expression."""
-        made, cases = expression_of(value), self._cases
+        made, cases, values = expression_of(value), self._cases, [value]
         while cases:
             cases, condition, then = cases
-            made = call("choose", condition, then, made).alias(then._name)
+            made = call("choose", condition, then, made).alias(expression_of(then)._name)
+            values.append(then)
+        made._texts += tuple([one for one in values if type(one) is str])
         return made
 
 
@@ -698,7 +829,8 @@ def all_of(method: str, conditions: Iterable[Any], constraints: Mapping[str, Any
     """Returns the conjunction of conditions, and of ``column == value`` for each constraint."""
     found = [each for one in conditions for each in (one if isinstance(one, list | tuple) else [one])]
     for text in [one for one in found if isinstance(one, str)]:
-        raise UsageError(f"{method}() needs an expression, such as mr.col('n') > 1, got {text!r}")
+        remedy = ": a value goes to then()" * (method == "when")
+        raise UsageError(f"{method}() needs an expression, such as mr.col('n') > 1, got {text!r}{remedy}")
     found += [Expr(Col(name)) == value for name, value in constraints.items()]
     return functools.reduce(operator.and_, map(expression_of, [one for one in found if one is not True] or [True]))
 

@@ -13,7 +13,7 @@ from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
 from mrcore.kernels.value import DECIMALS
 from mrcore.plan.nodes import GroupBy
-from mrcore.plan.properties import fields_of, schema_of
+from mrcore.plan.properties import columns_of, fields_of, schema_of
 from mrcore.plan.text_numbers import NO_COLUMNS, PARSED, fit_aggregates, fit_order, tell_of_keys, why_text
 
 TYPE_CHECKING = False
@@ -112,7 +112,7 @@ class Grouped(Generic[DatasetT]):
         rows, keys = self._make(self._unkeyed[0]), self._unkeyed[1]
         copies, results = before_keys(rows, results, self._replaced)
         rows = rows.with_columns(**keys, **copies) if copies else self._make(self._plan)
-        return aggregate(rows, self._by, results, group)
+        return aggregate(rows, self._by, results, group, is_whole=type(self) in (Grouped, OrderedGroups))
 
     def _grouped(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
         """Returns the groups with a column for each of some objects such as ``mr.sum("v")``."""
@@ -164,7 +164,12 @@ class Grouped(Generic[DatasetT]):
 
     def _of_each(self, method: str) -> Dataset[dict[str, Any]]:
         from mrcore.dataflow.expressions import col
+        from mrcore.dataflow.summary import is_number
 
+        others = [one for one in columns_of(self._plan) or () if one.name not in self._by and one.type != "bool"]
+        if method in ("sum", "mean", "median") and (texts := [one.name for one in others if not is_number(one)]):
+            remedy = f"write agg(mr.col(mr.Int64, mr.Float64).{method}())"
+            raise UsageError(f"{method}() needs numbers, and column {texts[0]!r} has none: {remedy}")
         return self.agg(getattr(col("*"), method)())
 
     def head(self, n: int = 5) -> Dataset[dict[str, Any]]:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import msgspec
+
 from mrcore.engine.expr.expressions import Call, Col, Lit, compact, fold, show
 from mrcore.errors import UsageError
 
@@ -25,33 +27,47 @@ class Columns(Placeholder, frozen=True):
     """Each of several columns, such as ``col("a", "b")``.
 
     Attributes:
-        wanted, unwanted: names, ``*`` for all, and regular expressions between ``^`` and ``$``.
+        wanted, unwanted: names, ``*`` for all, regular expressions between ``^`` and ``$``, and types after a NUL.
     """
 
     wanted: tuple[str, ...]
     unwanted: tuple[str, ...] = ()
 
 
-class Aggregated(Placeholder, frozen=True):
-    """An aggregate, such as ``col("v").sum()``.
-
-    Attributes:
-        method: the name of a method of :class:`mrcore.Expr`; or ``of`` for an object such as ``mr.sum("v")``.
-        arguments: what it aggregates, and then the condition of ``filter()``, if there is one.
-        option: the method's other arguments, or the object.
-        keys: the columns of ``over()``.
-    """
+class Applied(Placeholder, frozen=True):
+    """A method that is applied to some expressions, and takes other arguments as its ``option``."""
 
     method: str
     arguments: tuple[Any, ...]
     option: Any = None
+
+
+class Aggregated(Applied, frozen=True):
+    """An aggregate, such as ``col("v").sum()``. The condition of ``filter()`` is its second argument.
+
+    The method of an object such as ``mr.sum("v")`` is ``of``, and the object is its option.
+
+    Attributes:
+        keys: the columns of ``over()``.
+    """
+
     keys: tuple[str, ...] = ()
 
 
-class Filtered(Placeholder, frozen=True):
-    """``col("v").filter(condition)``, which only an aggregate takes."""
+class Ordered(Aggregated, frozen=True):
+    """A function such as ``col("v").shift()``. Its option is a setting, and whether it goes backwards."""
 
-    arguments: tuple[Any, ...]
+
+class Filtered(Applied, frozen=True):
+    """``col("v").filter(condition)``, which is an aggregate's argument or the only column of ``select()``."""
+
+
+class Reshaped(Applied, frozen=True):
+    """The only column of ``select()``, followed by a method of the dataset with keywords: ``col("v").unique()``."""
+
+
+class Across(Applied, frozen=True):
+    """A function of :class:`Columns` together, such as ``mr.sum_horizontal(mr.all())``, which is the option."""
 
 
 def aggregated(method: str, values: Expression, option: Any = None) -> Aggregated:
@@ -63,8 +79,8 @@ def aggregated(method: str, values: Expression, option: Any = None) -> Aggregate
 def misplaced(found: Placeholder) -> UsageError:
     """Returns the error for a placeholder where the value of one row is needed."""
     remedy = "use it in agg(), select(), with_columns() or filter()"
-    if isinstance(found, Filtered):
-        remedy = "aggregate it, as with sum(); or call filter() or drop_nulls() on the dataset"
+    if isinstance(found, Filtered | Reshaped):
+        remedy = f"make it the only column of select(), or call {found.method}() on the dataset"
     return UsageError(f"{found.name} is not a value of one row: {remedy}")
 
 
@@ -78,6 +94,18 @@ def placeholders_in(expression: Any) -> list[Placeholder]:
         elif type(one) is Call:
             left += reversed(one.arguments)
     return found
+
+
+def with_all_leaves(expression: Expression, change: Callable[[Col | Lit], Expression]) -> Expression:
+    """Returns an expression with other leaves, also inside its placeholders, from the innermost outwards."""
+
+    def nested(leaf: Col | Lit) -> Expression:
+        if isinstance(leaf, Applied):
+            inside = tuple([with_all_leaves(one, change) for one in leaf.arguments])
+            leaf = msgspec.structs.replace(leaf, arguments=inside)
+        return change(leaf)
+
+    return with_leaves(expression, nested)
 
 
 def with_leaves(expression: Expression, change: Callable[[Col | Lit], Expression]) -> Expression:

@@ -170,7 +170,8 @@ def _read_csv(
     columns = [column for column in table.columns if not column.in_path]
     names = [f"column_{at}" if numbers_columns else column.name for at, column in enumerate(columns)]
     found = ["string"] * len(names) if not infer_schema else _dates_in(table, columns) if try_parse_dates else []
-    types = {name: kind for name, kind in zip(names, found, strict=False) if kind} | types_translated(given.get("types") or {})
+    types = {name: kind for name, kind in zip(names, found, strict=False) if kind}
+    types |= types_translated(given.get("types") or {})
     return read(table.paths, **{**given, "types": types, **({"header": names} if numbers_columns else {})})
 
 

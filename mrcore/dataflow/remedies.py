@@ -6,21 +6,18 @@ A key lists names. In a remedy, ``NAME`` stands for the one that was asked for, 
 from __future__ import annotations
 
 _NONE = "mrcore has nothing like it: reduce the rows first, and continue with to_polars() or to_pandas()"
-_NO_NEIGHBOURS = (
-    "mrcore has no expression that reads neighbouring rows: use with_row_index() and a join, window() for spans of "
-    "time, or continue with to_polars()"
-)
 _BY_FUNCTION = "compute it with a function, as in with_columns(x=f) after: def f(row) -> str: ..."
 _COUNTS = "write group_by('column').len().sort('len', descending=True)"
 
 _DATASET = {
-    "height shape n_rows num_rows empty is_empty": "a dataset is lazy: size() counts its rows, and columns lists these",
-    "width": "write len(dataset.columns)",
+    "shape n_rows num_rows empty": "a dataset is lazy: size() runs a job that counts its rows, and columns lists those",
+    "quantile first last shift diff rank": "write select(mr.col('column').NAME()), or mr.all() for each column",
+    "cumsum": "write with_columns(mr.col('column').cum_sum())",
+    "ffill bfill": "write with_columns(mr.all().forward_fill()), or backward_fill()",
+    "pivot_table crosstab": "write pivot('kind', index='key', values='v', aggregate_function='sum')",
+    "melt": "write unpivot(['a', 'b'], index='id')",
     "columns schema dtypes": "its columns are unknown: ask before map(), or declare them with named()",
-    "collect_schema print_schema info": "use schema, or describe()",
-    "sum mean min max median std var quantile n_unique first last": (
-        "write select(mr.col('column').NAME()), or mr.all() for each column; head(1) keeps the first row"
-    ),
+    "print_schema info": "use schema, or describe()",
     "nunique": "write select(mr.all().n_unique())",
     "len": "write size(), or select(mr.len())",
     "value_counts count_by_value": f"{_COUNTS}; for words, count()",
@@ -44,42 +41,34 @@ _DATASET = {
     "merge": "write join(other, on='column', how='left')",
     "cross_join": "write join(other, how='cross')",
     "join_asof join_where": "mrcore joins only on equal keys: join on a coarser key, and filter the result",
-    "vstack extend append concat union_all union_by_name": "write mr.concat([this, other])",
+    "extend append concat union_all union_by_name": "write mr.concat([this, other])",
     "hstack": "call with_row_index() on both, and join them on 'index'",
     "subtract except_all intersect intersection": "write join(other, on='column', how='anti'), or how='semi'",
     "aggregate": "write agg(mr.col('column').sum()), or group_by('key').agg(...)",
-    "group_by_dynamic resample rolling": (
+    "resample rolling": (
         "write group_by(mr.col('ts').dt.truncate('1h')), or with_time('ts').window(mr.Sliding('1h', '10m'))"
     ),
     "apply map_rows map_elements applymap transform": f"use map(f) or map_batches(f), or {_BY_FUNCTION}",
     "map_partitions map_in_pandas map_in_arrow": "use map_batches()",
     "map_values": "write map(lambda pair: (pair[0], f(pair[1])))",
     "reduce fold": "write key_by(lambda _: 0).reduce_by_key(f); for rows, agg()",
-    "to_dict to_list tolist iter_rows iterrows itertuples foreach rows": "collect() returns a list of dicts",
-    "item": "write collect()[0]['column']",
-    "get_column to_series keys values": "write field('column').collect()",
+    "to_dict to_list tolist iter_rows iterrows itertuples foreach": "collect() returns a list of dicts",
+    "keys values": "write dataset['column'].to_list()",
     "to_numpy": "write to_polars().to_numpy()",
     "glimpse display": "write show()",
     "fetch": "write take(10)",
-    "to_csv sink_csv": "write write_csv(path)",
-    "to_parquet sink_parquet": "write write_parquet(path)",
-    "to_json write_json write_ndjson sink_ndjson": "write write_jsonl(path), which has an object on each line",
-    "to_feather sink_ipc": "write write_ipc(path)",
+    "to_csv": "write write_csv(path)",
+    "to_parquet": "write write_parquet(path)",
+    "to_json write_json": "write write_jsonl(path), which has an object on each line",
+    "to_feather": "write write_ipc(path)",
     "write save_as_text_file": "use write_csv(), write_parquet(), write_jsonl() or write_text()",
     "to_excel write_excel write_database to_sql write_delta": "write to_polars().write_excel(...), and the like",
     "persist": "write cache()",
     "repartition coalesce": "mrcore chooses the partitions: pass reducers=N or single=True to a write method",
     "clone copy rechunk rdd": "a dataset never changes, so leave it out",
-    "reverse": "write with_row_index().sort('index', descending=True).drop('index')",
-    "unnest": "a dot names a field: write select('user.name', 'user.id')",
-    "melt unpivot": "write mr.concat([rows.select('id', variable=mr.lit(c), value=mr.col(c)) for c in ('a', 'b')])",
-    "pivot pivot_table crosstab": (
-        "write group_by('key').agg(a=mr.col('v').filter(mr.col('kind') == 'a').sum(), ...), or pivot after to_polars()"
-    ),
     "corr": "write agg(r=mr.corr('a', 'b'))",
     "plot hist": "write to_pandas().NAME",
-    "shift diff cumsum cum_sum rank interpolate ffill bfill": _NO_NEIGHBOURS,
-    "transpose T to_dummies upsample": _NONE,
+    "interpolate transpose T to_dummies upsample": _NONE,
     "*": "a column is mr.col('name'); help(mr.Dataset) lists the methods",
 }
 
@@ -88,26 +77,26 @@ _EXPRESSION = {
     "isna isnull": "write is_null()",
     "notna notnull": "write is_not_null()",
     "fillna": "write fill_null(value)",
-    "forward_fill backward_fill ffill bfill interpolate": "mrcore has no fill from other rows: use fill_null(value)",
     "astype": "write cast(float)",
     "nunique count_distinct": "write n_unique()",
     "avg": "write mean()",
     "rename": "write alias('name')",
     "eq ne lt le gt ge and_ or_ xor add sub mul truediv floordiv mod neg": "use an operator, such as ==, & or +",
     "eq_missing ne_missing eq_null_safe": "write (a == b).fill_null(a.is_null() & b.is_null())",
-    "asc desc sort sort_by reverse": "sort the rows: write dataset.sort('column', descending=True)",
-    "unique": "write dataset.select('column').unique(); n_unique() counts them",
+    "asc desc sort_by reverse": "sort the rows: write dataset.sort('column', descending=True)",
     "value_counts unique_counts mode": f"on the dataset, {_COUNTS}",
-    "is_duplicated is_unique is_first_distinct": "write mr.len().over('column') > 1, or dataset.unique('column')",
+    "is_unique is_first_distinct": "write ~mr.col('column').is_duplicated(), or dataset.unique('column')",
     "top_k bottom_k arg_max arg_min max_by min_by": (
         "write dataset.top_k(3, by='column'), or group_by('key').top(3, 'column') for each group"
     ),
-    "head tail limit slice sample gather": "take rows from the dataset, as with dataset.head(5)",
+    "tail limit slice sample gather": "take rows from the dataset, as with dataset.head(5)",
     "explode": "write dataset.explode('column')",
-    "implode": "write mr.collect('column'), which leaves out nulls",
-    "rank": "write dataset.sort('column').with_row_index('rank', offset=1)",
-    "shift diff pct_change cum_sum cumsum cum_count cum_max cum_min cum_prod rolling rolling_mean rolling_sum "
-    "rolling_max rolling_min rolling_std ewm_mean": _NO_NEIGHBOURS,
+    "ffill bfill": "write forward_fill() or backward_fill()",
+    "cumsum cummax cummin": "write cum_sum(), cum_max() or cum_min()",
+    "pct_change": "write v.diff() / v.shift()",
+    "rolling": "write rolling_mean(3), or use window() for spans of time",
+    "interpolate cum_prod rolling_std ewm_mean": _NONE,
+    "tolist": "write dataset['column'].to_list()",
     "map_elements map_batches apply map": _BY_FUNCTION,
     "replace_strict map_dict": "write replace({old: new}), or mr.when(...).then(...).otherwise(...)",
     "cut qcut": "write (mr.col('column') // 10 * 10), or mr.when(...).then(...).otherwise(...)",
@@ -146,12 +135,10 @@ _MODULE = {
     "format concat_ws": "write mr.concat_str('a', 'b', separator='-'), or add strings with +",
     "struct concat_list element": f"mrcore has no such expression: {_BY_FUNCTION}",
     "udf": _BY_FUNCTION,
-    "selectors nth": "select columns by name or by pattern, as in mr.col('^price_.*$'); dataset.schema has their types",
-    "Int8 Int16 Int32 UInt8 UInt16 UInt32 UInt64": "expressions have 64-bit integers: write mr.Int64",
-    "Float32": "expressions have 64-bit floats: write mr.Float64",
-    "Categorical Enum": "mrcore encodes repeated strings by itself: write mr.String",
+    "selectors nth": "select columns by name or by pattern, as in mr.col('^price_.*$'), or by type: mr.col(mr.Int64)",
+    "Enum": "mrcore encodes repeated strings by itself: write mr.String",
     "Window row_number": "write mr.col('v').sum().over('key'), or group_by('key').top(3, 'v')",
-    "*": "help(mr) lists its names",
+    "*": "see help(mr) for its names",
 }
 
 _OTHER_METHOD = {"*": _EXPRESSION["*"]}
@@ -165,12 +152,13 @@ NAMES = {
         "avg": "write mean()",
         "nunique": "write n_unique()",
         "aggregate": "write agg(mr.col('column').sum())",
-        "std var quantile all": "write agg(mr.col('column').NAME()); mr.collect('column') lists the values",
+        "std var quantile": "write agg(mr.col('column').NAME())",
+        "all": "write agg(mr.all())",
         "tail nlargest": "write top(3, 'column')",
         "having filter": "write agg(...).filter(...)",
         "transform": "write dataset.with_columns(mr.col('v').sum().over('key'))",
         "apply map_groups": "write dataset.key_by(lambda row: row['key']).group_by_key().map(f)",
-        "pivot": _DATASET["pivot pivot_table crosstab"],
+        "pivot": _DATASET["pivot_table crosstab"],
         "*": "call agg(mr.col('column').sum()) or len() first, which return a dataset",
     },
     "when()": {"*": "continue with then(value)"},
@@ -214,7 +202,8 @@ ARGUMENTS = {
     "rename.columns": "write rename({'old': 'new'})",
     "drop.columns drop.labels": "write drop('a', 'b')",
     "drop_nulls.how drop_nulls.thresh": "a row with any null is dropped: write other conditions with filter()",
-    "sample.n": "sample() takes a fraction: write sample(0.01).head(n)",
+    "group_by_dynamic.period group_by_dynamic.offset": "write with_time('ts').window(mr.Sliding('1h', '10m'))",
+    "shift.fill_value": "continue with fill_null(value)",
     "sample.frac": "write fraction=",
     "sample.random_state": "write seed=",
     "sample.shuffle sample.with_replacement": "a sample has each row at most once, in input order: leave it out",

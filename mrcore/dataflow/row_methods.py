@@ -38,6 +38,12 @@ def null_of(like: Column) -> Expr:
     return Expr(Lit(None, like.type))
 
 
+def apart_from_nulls(values: Expr, kind: str) -> tuple[Expr, Expr]:
+    """Returns two expressions without nulls that together tell the same as values of a type."""
+    zero = Expr(Lit("", kind)) if kind == "json" else _ZEROS.get(kind, 0)
+    return values.is_null().cast(int), values.fill_null(zero)
+
+
 def new_name(rows: Rows, name: str, *taken: str) -> str:
     """Returns the name of a temporary column."""
     return unused_name(name, (*(schema_of(rows.plan) or ()), *taken))
@@ -110,10 +116,10 @@ def numbered(rows: Rows) -> tuple[Rows, str]:
     return rows.with_row_index(name), name
 
 
-def in_input_order(rows: Rows, change: Callable[[Rows], Rows]) -> Rows:
-    """Applies steps that keep all columns but not the order of rows, and restores that."""
+def in_input_order(rows: Rows, change: Callable[[Rows, str], Rows]) -> Rows:
+    """Applies steps that keep all columns but not the order of rows, and restores that. They get :func:`numbered`."""
     rows, number = numbered(rows)
-    return change(rows).sort_by(number).drop(column(number))
+    return change(rows, number).sort_by(number).drop(column(number))
 
 
 def unique_rows(rows: Rows, subset: Any, keep: str, *, maintain_order: bool) -> Rows:
@@ -153,8 +159,7 @@ def join_equal(left: Rows, right: Rows, keys: Sequence[str], how: str = "left") 
     schema, names = schema_of(right.plan) or NO_COLUMNS, column_names("join", right.plan)
     parts = [] if keys else [lit(1)]
     for key in keys:
-        zero = Lit("", "json") if schema[key].type == "json" else lit(_ZEROS.get(schema[key].type, 0)).made
-        parts += [column(key).is_null().cast(int), column(key).fill_null(Expr(zero))]
+        parts += apart_from_nulls(column(key), schema[key].type)
     on = {new_name(left, f"join key {at}", *names): part for at, part in enumerate(parts, 1)}
     right = right.select(*[column(name) for name in names if name not in keys], **on)
     return left.with_columns(**on).join(right, [*on], how).drop([column(name) for name in on])
@@ -187,6 +192,13 @@ def sliced(rows: Rows, offset: int, length: int | None) -> Rows:
     if length is not None and length < -offset:
         rows = sliced(rows, -offset - length, None)
     return rows.sort_by(number).drop(column(number))
+
+
+def sampled(rows: Rows, count: int, seed: int) -> Rows:
+    """Returns so many rows in random order: those whose positions have the smallest hashes."""
+    column_names("sample", rows.plan)
+    rows, number = numbered(rows)
+    return rows.with_columns(column(number).hash(seed)).sort_by(number).limit(count).drop(column(number))
 
 
 def concatenated(parts: list[Rows], how: str) -> Rows:

@@ -6,11 +6,9 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-import msgspec
-
 from mrcore.dataflow.arguments import warn
 from mrcore.dataflow.expressions import Expr, col, expression_of, is_aggregate
-from mrcore.dataflow.placeholders import EACH, Aggregated, Columns, Filtered, is_pattern, placeholders_in, with_leaves
+from mrcore.dataflow.placeholders import EACH, Across, Applied, Columns, is_pattern, placeholders_in, with_all_leaves
 from mrcore.engine.expr.expression_types import type_of
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.row_spec import HIDDEN, TypesOf
@@ -76,8 +74,8 @@ def named_columns(
     schema, given = schema_of(rows) or NO_COLUMNS, list[Expr]()
     for one in flattened(unnamed):
         if not isinstance(one, str | Expr) and not is_aggregate(one):
-            keywords = ", ".join([f"{name}=..." for name in one]) if isinstance(one, Mapping) else "name=..."
-            remedy = f"pass anything else by the name of its column, as in {method}({keywords})"
+            name = next(iter(one), "v") if isinstance(one, Mapping) else "v"
+            remedy = f"write agg(mr.col({name!r}).mean())" if method == "agg" else f"write {method}({name}=...)"
             raise UsageError(f"{method}() needs column names or expressions, got {one!r}: {remedy}")
         given.append(col(one) if isinstance(one, str) else expression_of(one))
     made = [pair for one in given for pair in _expanded(method, rows, one, keys)]
@@ -133,38 +131,58 @@ def plain_names(method: str, arguments: Sequence[Any]) -> tuple[str, ...]:
     return tuple([key.name if isinstance(key, Col) else str(key) for key in keys])
 
 
+def check_origin(rows: Node, given: Expr) -> None:
+    """Refuses ``dataset["name"]`` of other rows, and warns of a text that Polars would take for a column."""
+    if given._rows is not None and maker_of(given._rows.plan) != maker_of(rows):
+        raise UsageError(f"{given.output_name!r} is a column of another dataset: write mr.col({given.output_name!r})")
+    for text in [one for one in given._texts if one in (schema_of(rows) or NO_COLUMNS)][:1]:
+        warn(f"{text!r} is that text, not the column: write mr.col({text!r}), or mr.lit({text!r}) for the text")
+
+
 def _expanded(method: str, rows: Node, given: Expr, keys: Collection[str]) -> list[tuple[str, Expression]]:
     """Returns an expression once for each column that it stands for."""
-    expression, name = given.unresolved, given.output_name
-    selectors = _selectors_in(expression)
-    if not selectors:
+    check_origin(rows, given)
+    expression, name, first = given.unresolved, given.output_name, list[str]()
+    if not placeholders_in(expression):
         return [(name, expression)]
+
+    def combined(leaf: Col | Lit) -> Expression:
+        if not isinstance(leaf, Across):
+            return leaf
+        parts = [pair for one in leaf.arguments for pair in _expanded(method, rows, Expr(one, EACH), keys)]
+        if not parts:
+            raise UsageError(f"{leaf.name} needs at least one column")
+        first.append(parts[0][0])
+        return leaf.option(*[Expr(one) for _, one in parts]).unresolved  # type: ignore[no-any-return]
+
+    selectors = selectors_in(expression := with_all_leaves(expression, combined))
     if len(set(selectors)) > 1:
         raise UsageError(f"{given!r} has different sets of columns: write one expression for each column")
+    if not selectors:
+        return [(name.replace(EACH, first[0]) if first else name, expression)]
     return [
         (name.replace(EACH, one), _for_column(expression, one)) for one in _matching(method, rows, selectors[0], keys)
     ]
 
 
-def _selectors_in(expression: Expression) -> list[Columns]:
+def selectors_in(expression: Expression) -> list[Columns]:
+    """Returns the placeholders of several columns in an expression, also those inside others."""
     found = []
     for one in placeholders_in(expression):
-        inside = one.arguments if isinstance(one, Aggregated | Filtered) else ()
-        found += [one] if isinstance(one, Columns) else [each for part in inside for each in _selectors_in(part)]
+        inside = one.arguments if isinstance(one, Applied) else ()
+        found += [one] if isinstance(one, Columns) else [each for part in inside for each in selectors_in(part)]
     return found
 
 
 def _for_column(expression: Expression, name: str) -> Expression:
-    def change(leaf: Col | Lit) -> Expression:
-        if isinstance(leaf, Aggregated | Filtered):
-            return msgspec.structs.replace(leaf, arguments=tuple([_for_column(one, name) for one in leaf.arguments]))
-        return Col(name) if isinstance(leaf, Columns) else leaf
-
-    return with_leaves(expression, change)
+    return with_all_leaves(expression, lambda leaf: Col(name) if isinstance(leaf, Columns) else leaf)
 
 
 def _matching(method: str, rows: Node, selector: Columns, keys: Collection[str]) -> list[str]:
     def names_of(pattern: str) -> list[str]:
+        if pattern.startswith(EACH):
+            typed = {one.name for one in columns_of(rows) or () if (one.numbers or one.type) == pattern[1:]}
+            return [name for name in names_of("*") if name in typed]
         if not is_pattern(pattern) or pattern in (schema_of(rows) or {}):
             return [pattern]
         try:
@@ -174,4 +192,5 @@ def _matching(method: str, rows: Node, selector: Columns, keys: Collection[str])
         return [name for name in column_names(method, rows) if matches(name) and name not in keys]
 
     unwanted = {name for pattern in selector.unwanted for name in names_of(pattern)}
-    return [name for pattern in selector.wanted for name in names_of(pattern) if name not in unwanted]
+    found = [name for pattern in selector.wanted for name in names_of(pattern) if name not in unwanted]
+    return [name for name in names_of("*") if name in found] if selector.wanted[0].startswith(EACH) else found

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import datetime
 from typing import Any
 
 from mrcore.dataflow.row_methods import column, new_name
 from mrcore.dataflow.selection import column_names, flattened
+from mrcore.engine.expr.expressions import TIMES
 from mrcore.errors import UsageError
 from mrcore.plan.nodes import Items
 from mrcore.plan.properties import columns_of
@@ -29,10 +31,13 @@ def described(rows: Dataset[Any], percentiles: Any, executor: Executor | None) -
     columns, parts = columns_of(rows.plan) or (), {f"{100 * one:g}%": one for one in sorted(percentiles)}
     wanted = {(one.name, name): made for one in columns for name, made in _statistics(one, parts).items()}
     (row,) = rows.agg(**{f"{name} of {of}": made for (of, name), made in wanted.items()}).collect(executor)
-    types = {one.name: float if _is_number(one) or one.type in ("bool", "json") else str for one in columns}
+    types = {one.name: float if is_number(one) or one.type in ("bool", "json") else str for one in columns}
 
     def cell(of: str, name: str) -> Any:
         value = row.get(f"{name} of {of}")
+        if rows.schema[of] in TIMES and type(value) is float:
+            value = datetime.datetime(1970, 1, 1) + datetime.timedelta(microseconds=int(value))
+            value = value.date() if rows.schema[of] == "date" and name != "mean" else value
         return None if value is None else types[of](value)
 
     names = ("count", "null_count", "mean", "std", "min", *parts, "max")
@@ -40,19 +45,23 @@ def described(rows: Dataset[Any], percentiles: Any, executor: Executor | None) -
     return type(rows)(Items(tuple(lines))).named(**{new_name(rows, "statistic"): str}, **types)
 
 
-def _is_number(of: Column) -> bool:
+def is_number(of: Column) -> bool:
+    """Whether a column has numbers, also as text."""
     return bool(of.numbers) or of.type.startswith(_NUMBERS)
 
 
 def _statistics(of: Column, parts: dict[str, float]) -> dict[str, Expr]:
     values = column(of.name)
-    if _is_number(of):
+    if is_number(of):
         values = values * 1.0  # which also reads a text column of numbers
     made = {"count": values.count(), "null_count": values.null_count()}
     if of.type != "json" or of.numbers:
         made |= {"min": values.min(), "max": values.max()}
-    if _is_number(of) or of.type == "bool":
+    if is_number(of) or of.type == "bool":
         made["mean"] = values.mean()
-    if _is_number(of):
+    if of.type in TIMES:
+        counts = values.dt.epoch("us")
+        made |= {"mean": counts.mean(), **{name: counts.quantile(part) for name, part in parts.items()}}
+    if is_number(of):
         made |= {"std": values.std(), **{name: values.quantile(part) for name, part in parts.items()}}
     return made

@@ -94,7 +94,8 @@ CASES = {  # what the error says: what meets it, what follows the advice, and it
     ),
     "-> int": (lambda: values(without_type), lambda: values(with_type), [1, 2]),
     "mr.col('n').sum()": (
-        lambda: rows().group_by(k=n).agg(v=n * 2), lambda: rows().group_by(k=n).agg(v=n.sum() * 2), [2, 4],
+        lambda: rows().group_by(k=n).agg(v=n * mr.len() * 2),
+        lambda: rows().group_by(k=n).agg(v=n.sum() * 2), [2, 4],
     ),
     "--type big=float": (
         lambda: rows().agg(v=mr.sum("big")), lambda: rows(big="float").agg(v=mr.sum("big")), [2.0**64],

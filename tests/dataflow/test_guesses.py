@@ -26,22 +26,28 @@ def rows(tmp_path):
 @pytest.mark.parametrize(("guess", "builtin", "said"), [
     ("rows.groupby('key')", AttributeError, "write group_by"),
     ("rows.withColumn('a', 1)", AttributeError, "with_columns(total="),
-    ("rows.shape", AttributeError, "size()"),
+    ("rows.map(dict).shape", AttributeError, "size()"),
     ("rows.fliter", AttributeError, "did you mean 'filter'"),
+    ("rows.key", AttributeError, "mr.col('key')"),
     ("rows.amount", AttributeError, "mr.col('name')"),
     ("rows.map(dict).columns", AttributeError, "named()"),
     ("len(rows)", TypeError, "size()"),
     ("list(rows)", TypeError, "collect()"),
-    ("rows['v']", TypeError, "select('a')"),
+    ("rows[0]", TypeError, "take(n)"),
+    ("rows.filter(rows.drop('ok')['v'] > 1)", ValueError, "another dataset"),
+    ("rows['v'] + rows.head()['v']", ValueError, "two datasets"),
+    ("rows.pivot('key', index='ok', values='v', aggregate_function='mode')", ValueError, "one of sum"),
+    ("rows.drop('ok').with_columns(i=1).pivot('key', index='i', values='v')", ValueError, "several values"),
+    ("rows.group_by('v').mean()", ValueError, "mr.col(mr.Int64, mr.Float64).mean()"),
     ("rows.group_by('key')['v']", TypeError, "agg(mr.col('v').sum())"),
     ("rows.group_by('key').size()", AttributeError, "write len()"),
     ("rows.sort('v', ascending=False)", TypeError, "descending=True"),
     ("rows.rename(columns={'v': 'w'})", TypeError, "rename({'old': 'new'})"),
     ("rows.unique(subst='v')", TypeError, "did you mean 'subset'"),
     ("rows.head(1, 2)", TypeError, "the call is head(n=5)"),
-    ("rows.sample(n=2)", TypeError, "takes a fraction"),
+    ("rows.sample(frac=0.5)", TypeError, "fraction="),
     ("c('v').isNotNull()", AttributeError, "write is_not_null"),
-    ("c('v').shift()", AttributeError, "neighbouring rows"),
+    ("c('v').ewm_mean()", AttributeError, "nothing like it"),
     ("c('key').str.lower()", AttributeError, "to_lowercase()"),
     ("'a' in c('key')", TypeError, "str.contains()"),
     ("mr.read_excel('a.xlsx')", AttributeError, "mr.from_polars(pl.read_excel(...))"),
@@ -50,11 +56,11 @@ def rows(tmp_path):
     ("rows.top(1)", ValueError, "top_k(1, by='column')"),
     ("rows.filter('v > 1')", ValueError, "mr.col('n') > 1"),
     ("rows.filter(c('key'))", ValueError, "use a comparison"),
-    ("rows.group_by('key').agg({'v': 'sum'})", ValueError, "agg(v=...)"),
-    ("rows.group_by('key').agg('v')", ValueError, "mr.col('v').sum()"),
+    ("rows.group_by('key').agg({'v': 'sum'})", ValueError, "agg(mr.col('v').mean())"),
+    ("rows.group_by('key').agg(c('v') - c('v').min())", ValueError, "mr.col('v').sum()"),
     ("rows.group_by('key').agg(c('v').sum(), c('v').max())", ValueError, "alias()"),
-    ("rows.group_by('key').agg((c('v') - c('v').mean()).sum())", ValueError, "with_columns() first"),
-    ("rows.select(c('v').filter(c('v') > 1))", ValueError, "on the dataset"),
+    ("rows.group_by('key').agg(c('v').shift())", ValueError, "use it in with_columns()"),
+    ("rows.select('key', c('v').filter(c('v') > 1))", ValueError, "on the dataset"),
     ("rows.drop('colum')", ValueError, "did you mean 'column'"),
     ("rows.rename({'v': 'key'})", ValueError, "no other column has"),
     ("mr.from_items([{'a': 1}]).drop('a')", ValueError, "mr.from_dicts()"),
@@ -81,7 +87,7 @@ def test_no_remedy_is_for_a_name_that_exists():
 def test_the_remedies_name_only_what_exists():
     text = " ".join([remedy for kind in NAMES.values() for remedy in kind.values()])
     owners = [mr, mr.Dataset, mr.Expr, Grouped, *[type(getattr(c("a"), one)) for one in ("str", "dt", "list", "name")]]
-    others = {"date", "f", "help", "sql", "then", "otherwise", "to_numpy", "write_excel", "range"}
+    others = {"date", "f", "help", "sql", "then", "otherwise", "to_list", "to_numpy", "write_excel", "range"}
     called = set(re.findall(r"\b([a-z_]+)\(", text)) - others
     assert len(called) > 70
     assert [name for name in sorted(called) if not any(hasattr(one, name) for one in owners)] == []
@@ -90,7 +96,8 @@ def test_the_remedies_name_only_what_exists():
 @pytest.mark.parametrize("kind", ["rows", "counts"])
 def test_no_wrong_argument_ends_in_an_error_of_python(rows, kind, tmp_path):
     data = rows if kind == "rows" else mr.read_text(tmp_path / "a.csv").words().count()
-    runs = ("collect", "describe", "explain", "iterate", "pipe", "run", "show", "size", "submit", "take", "to_", "write")
+    runs = ("collect", "describe", "explain", "iterate", "run", "show", "size", "submit", "take", "to_", "write")
+    runs += ("pipe", "pivot")
     methods = [name for name, one in vars(mr.Dataset).items() if callable(one) and not name.startswith(("_", *runs))]
     wrong = [(), ("v",), ("zz",), (-1,), (None,), (["v"],), ({"v": 1},), (c("v"),), (c("v").sum(),), (1, "v"), (data,)]
     made = 0
@@ -102,6 +109,7 @@ def test_no_wrong_argument_ends_in_an_error_of_python(rows, kind, tmp_path):
 
 @pytest.mark.parametrize(("guess", "said"), [
     ("c('v') != None", "is_not_null()"), ("c('v') == None", "is_null()"), ("mr.coalesce('v', 'column')", "mr.col('v')"),
+    ("rows.select(mr.when(c('v') > 2).then('key').alias('a') + 'b')", "mr.col('key')"), ("rows.sample(1)", "n=1"),
     ("rows.with_columns(w='v')", "mr.col('v')"), ("mr.read_csv(rows.plan.paths, header=None)", "header=False"),
 ])  # fmt: skip
 def test_what_means_something_else_elsewhere_gets_a_warning_at_the_users_line(rows, guess, said):
@@ -124,7 +132,7 @@ def test_a_type_error_of_the_users_own_function_stays_what_it_is(rows):
 
 
 def test_datasets_and_expressions_are_still_true_copied_and_pickled(rows):
-    assert bool(rows) and copy.copy(rows) == rows and not hasattr(rows, "shape")
+    assert bool(rows) and copy.copy(rows) == rows and not hasattr(rows, "ndim")
     made = [c("v").sum().alias("s"), mr.when(c("v").max() > 9).then(1).alias("w"), mr.when(mr.len() > 1).then(2)]
     assert rows.select(pickle.loads(pickle.dumps(made))).collect(HERE) == [{"s": 8, "w": None, "literal": 2}]
 

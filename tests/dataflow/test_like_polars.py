@@ -60,6 +60,29 @@ df.select(pl.all().n_unique())
 df.select(pl.sum("n"), pl.mean("i").alias("m"), r=pl.max("n") / pl.count("i"))
 df.filter(c("n") < 0).select(pl.len(), c("i").sum(), c("f").mean(), c("s").n_unique(), c("b").all())
 df.group_by("k", maintain_order=True).agg(c("i").sum())
+df.select(c("i").shift(), a=c("s").shift(-2), b=c("d").shift().over("k"), c=c("n").diff().over("k", "b"))
+df.select(c("i").cum_sum(), a=c("b").cum_sum(reverse=True), b=c("i").cum_min().over("k"), c=c("s").cum_count())
+df.select(c("f").cum_max(), c("s").fill_null(strategy="forward"), c("i").backward_fill().over("k"))
+df.select(c("i").rolling_sum(3), c("n").rolling_mean(4), a=c("i").rolling_max(3, min_samples=1).over("k"))
+df.select(c("i").rank(), c("s").rank("dense", descending=True).over("k"), c("f").rank("min"), a=c("i").rank("max"))
+df.select(c("i").rank("ordinal", descending=True), c("n").shift().cum_max().over("k"), c("s").is_duplicated())
+df.select(c("n").diff().abs().mean(), m=(c("n") - c("n").mean()).max())
+df.select(c("k").unique().sort(descending=True).head(3))
+df.select(c("i").filter(c("b")))
+df.select(c(pl.Float64, pl.Int64).mean(), pl.all().exclude(pl.Float64, pl.Int64).count())
+df.filter(pl.any_horizontal(pl.all().is_null()), pl.all_horizontal(c("i", "n") > 0))
+df.select(pl.sum_horizontal(c(pl.Int64)), both=pl.concat_str(c(pl.String), separator="/"))
+df.filter(df["i"] > df["i"].mean())[["k", "i"]][3:9]
+df.with_columns(m=df["i"].abs() + df["n"])
+df.drop("f").sum()
+df.select("s", "i", "b").mean()
+df.max()
+df.reverse()
+df.unpivot(["i", "f"], index="k")
+df.unpivot(["i", "s"], variable_name="name")
+df.pivot("k", index="d", values="i", aggregate_function="sum")
+df.pivot("b", index="k", values=["i", "n"], aggregate_function="mean")
+df.head(9).pivot("k", index="n", values="i")
 pl.concat([df.head(2), df.head(1)])
 pl.concat([df.select("k", "i").head(2), df.select("s", "k").head(2)], how="diagonal")
 """
@@ -88,6 +111,10 @@ df.group_by("k").agg(c("s").filter(c("i") > 3).first(), c("n").mean().round(1))
 df.select("k", "i", "n", "b").group_by("k").sum()
 df.select("k", "i", "b").group_by("k").mean()
 df.group_by("k").first()
+df.group_by("k").agg(c("n").diff().max(), m=(c("i") - c("i").min()).sum())
+df.drop_nulls("d").sort("d").group_by_dynamic("d", every="1w", group_by="b").agg(c("i").sum())
+df["k"].value_counts()
+df.group_by("k").agg("i", c("s").str.to_uppercase(), c("n").filter(c("b")), c("b").implode())
 df.group_by("s").head(2)
 df.head(9).join(df.tail(9).select("k", "i"), on="k", how="full")
 df.head(9).join(df.tail(9).select("k", "i"), on=c("k"), how="full", coalesce=True)
@@ -128,9 +155,34 @@ def test_a_line_gives_what_polars_gives(path, line, is_ordered, by_function):
     assert found == wanted if is_ordered else sorted(found, key=repr) == sorted(wanted, key=repr)
 
 
+@pytest.mark.parametrize("line", [
+    'df.shape, df.height, df.width, df.is_empty(), df.n_unique("k")',
+    'df.select(pl.len()).item(), df.head(2).drop("f").rows()',
+    'df["s"].n_unique(), df["i"].sum(), (df["i"] > 0).sum(), df["k"].unique().len(), df.sample(7, seed=1).height',
+    'df["k"].str.to_uppercase().to_list(), df.get_column("i").drop_nulls().unique().sort().to_list()',
+])  # fmt: skip
+def test_a_line_has_the_value_that_it_has_in_polars(path, line):
+    found, wanted = [eval(line, {"pl": pl, "df": pl.read_parquet(path)}) for pl in (mr, polars)]
+    assert found == wanted
+
+
+def test_a_sample_of_rows_depends_on_its_seed_alone(path):
+    rows = mr.read_parquet(path).select("n")
+    runs = (1, mr.Inline()), (1, mr.Local(2)), (2, mr.Inline())
+    first, again, other = [rows.sample(n=50, seed=seed).collect(by) for seed, by in runs]
+    assert first == again != other and len({row["n"] for row in first}) == 50
+
+
+def test_unnest_puts_fields_in_the_place_of_their_object(tmp_path):
+    (tmp_path / "a.jsonl").write_text('{"a": 1, "o": {"x": 2, "p": {"y": 3}}, "z": 4}\n')
+    assert plain(mr.read_jsonl(tmp_path / "a.jsonl").unnest("o").collect()) == plain(
+        polars.read_ndjson(tmp_path / "a.jsonl").unnest("o").to_dicts()
+    )
+
+
 def test_describe_has_the_statistics_of_polars(path):
-    found = mr.read_parquet(path).drop("d", "f").describe([0.1, 0.5], executor=mr.Inline()).collect(mr.Inline())
-    assert plain(found) == plain(polars.read_parquet(path).drop("d", "f").describe([0.1, 0.5]).to_dicts())
+    found = mr.read_parquet(path).drop("f").describe([0.1, 0.5], executor=mr.Inline()).collect(mr.Inline())
+    assert plain(found) == plain(polars.read_parquet(path).drop("f").describe([0.1, 0.5]).to_dicts())
 
 
 def test_columns_and_schema_are_known_without_a_job(path):

@@ -70,7 +70,7 @@ def test_a_sample_is_the_same_wherever_it_is_drawn(name, tmp_path):
         assert (tmp_path / "out").read_text().splitlines() == [repr(element) for element in found]
     assert dataset.sample(0.3).collect(HERE) != found
     assert some.sample(0.5, seed=4).size(HERE) == pytest.approx(0.5 * len(found), rel=0.3)
-    assert (dataset.sample(0).size(HERE), dataset.sample(1).size(HERE)) == (0, len(elements))
+    assert (dataset.sample(0).size(HERE), dataset.sample(1.0).size(HERE)) == (0, len(elements))
 
 
 @pytest.mark.sampled(4)
@@ -106,7 +106,7 @@ def test_what_else_the_job_does_makes_no_difference():
 
 
 @pytest.mark.parametrize(("arguments", "said"), [
-    ((2,), "a fraction from 0 to 1, .* got 2"), ((True,), "got True"), (("a",), "got 'a'"),
+    ((2.0,), "a fraction from 0 to 1, .* got 2"), ((True,), "got True"), (("a",), "got 'a'"),
     ((float("nan"),), "got nan"), ((0.1, "x"), "seed .* must be an integer, got 'x'"),
 ])  # fmt: skip
 def test_what_is_no_fraction_is_refused(arguments, said):

@@ -217,7 +217,6 @@ def test_types_of_polars_are_known_by_their_names():
     (lambda: col("s").hash(-1), "the seed must be"),
     (lambda: mr.concat_str([]), "at least one"),
     (lambda: mr.sum_horizontal("s"), "not defined for string"),
-    (lambda: mr.sum_horizontal(mr.all()), "list them"),
 ])  # fmt: skip
 def test_a_mistake_says_what_to_write(make, said):
     with pytest.raises(mr.UsageError, match=said):
