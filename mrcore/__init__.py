@@ -104,13 +104,11 @@ if TYPE_CHECKING:
     from mrcore.dataflow.executors import Local as Local
     from mrcore.dataflow.executors import Ray as Ray
     from mrcore.dataflow.expressions import Expr as Expr
-    from mrcore.dataflow.expressions import all_columns as _all_columns
     from mrcore.dataflow.expressions import coalesce as coalesce
     from mrcore.dataflow.expressions import col as col
     from mrcore.dataflow.expressions import exclude as exclude
     from mrcore.dataflow.expressions import lit as lit
     from mrcore.dataflow.expressions import n_unique as n_unique
-    from mrcore.dataflow.expressions import row_count as _row_count
     from mrcore.dataflow.expressions import when as when
     from mrcore.dataflow.frames import DataFrame as DataFrame
     from mrcore.dataflow.frames import from_arrow as from_arrow
@@ -210,7 +208,8 @@ if TYPE_CHECKING:
     from mrcore.windowing.windows import Sliding as Sliding
     from mrcore.windowing.windows import Tumbling as Tumbling
 
-    all, len = _all_columns, _row_count  # noqa: A001
+    def all() -> Expr: ...  # noqa: A001, D103
+    def len() -> Expr: ...  # noqa: A001, D103
 
 
 class _MovedModuleFinder:

@@ -347,7 +347,7 @@ class Dataset(Generic[T_co]):
         """
         if type(seed) is not int:
             raise UsageError(f"the seed of sample() must be an integer, got {seed!r}")
-        if n is None and type(fraction) is int and fraction > 1:
+        if n is None and isinstance(fraction, int) and fraction > 1:
             fraction, n = None, fraction
         if fraction is None and n is not None:
             from mrcore.dataflow.row_methods import sampled
@@ -355,7 +355,7 @@ class Dataset(Generic[T_co]):
             return sampled(self._rows(), whole_number(n, 0, "n of sample()"), seed % (1 << 63))
         if fraction is None or n is not None or type(fraction) not in (int, float) or not 0 <= fraction <= 1:
             raise UsageError(f"sample() needs a fraction from 0 to 1, such as 0.01, or else n, got {fraction!r}")
-        if type(fraction) is int and fraction:
+        if isinstance(fraction, int) and fraction:
             warn("sample(1) keeps all elements: write sample(n=1) for one row, or sample(1.0) for all")
         return self._transform(nodes.Sample, float(fraction), seed)
 
@@ -1081,7 +1081,7 @@ class Dataset(Generic[T_co]):
             raise UsageError("group_by() needs at least one column: agg() of a dataset aggregates all rows")
         return groups
 
-    def group_by_dynamic(self, index_column: str, *, every: str | Timedelta, group_by: Any = ()) -> Grouped[Any]:
+    def group_by_dynamic(self, index_column: str, *, every: Any, group_by: Any = ()) -> Grouped[Any]:
         """Groups rows by ``group_by`` and by their time, truncated to ``every``. For streams, see :meth:`window`."""
         from mrcore.dataflow.expressions import col
 

@@ -50,13 +50,13 @@ def concat_str(exprs: Any, *more_exprs: Any, separator: str = "", ignore_nulls: 
 @_horizontal
 def min_horizontal(*exprs: Any) -> Expr:
     """The least of several values of a row: expressions, or names of columns. Nulls and NaN are left out."""
-    return functools.reduce(functools.partial(call, "math.least"), exprs)
+    return functools.reduce(functools.partial(call, "math.least"), exprs)  # type: ignore[no-any-return]
 
 
 @_horizontal
 def max_horizontal(*exprs: Any) -> Expr:
     """The greatest of several values of a row: expressions, or names of columns. Nulls and NaN are left out."""
-    return functools.reduce(functools.partial(call, "math.greatest"), exprs)
+    return functools.reduce(functools.partial(call, "math.greatest"), exprs)  # type: ignore[no-any-return]
 
 
 @_horizontal

@@ -38,7 +38,7 @@ def computed(rows: Dataset[Any], number: str, found: Ordered, name: str) -> Data
     is_float = method == "rolling_mean" or setting == "average"
     kind = "float" if is_float else "int" if method in ("rank", "cum_count") else rows.schema[value]
     groups = rows.map(functools.partial(_pair, found.keys, (number, value, ties))).group_by_key()
-    return groups.flat_map(functools.partial(_results, method, setting)).named(**{number: int, name: kind})
+    return groups.flat_map(functools.partial(_results, method, setting)).named(**{number: "int", name: kind})
 
 
 def _pair(keys: tuple[str, ...], names: tuple[str, ...], row: dict[str, Any]) -> tuple[str, tuple[Any, ...]]:

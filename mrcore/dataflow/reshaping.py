@@ -52,11 +52,11 @@ def unpivoted(rows: Rows, on: Any, index: Any, names: tuple[str, str]) -> Rows:
         raise UsageError("unpivot() needs at least one column that is not in index")
     types = {rows.schema[name] for name in cells}
     values = [column(one) if len(types) == 1 or types == {"int", "float"} else column(one).cast(str) for one in cells]
-    first, *others = [
+    first, *more = [
         rows.select(*map(column, keys), lit(name).alias(names[0]), value.alias(names[1]))
         for name, value in zip(cells, values, strict=True)
     ]
-    return first.union(*others)
+    return first.union(*more)
 
 
 def unnested(rows: Rows, columns: Any) -> Rows:
