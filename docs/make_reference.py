@@ -43,7 +43,7 @@ The page is generated. To change it, edit the parser in `mrcore/cli/` and run `p
 SECTIONS = {
     "Data sources": ("dataflow.sources", "dataflow.frames", "dataflow.listening"),
     "Datasets and sinks": ("dataflow.dataset", "dataflow.grouped", "dataflow.sink"),
-    "Expressions": ("dataflow.expressions", "dataflow.horizontal", "dataflow.time_", "dataflow.namespaces"),
+    "Expressions": ("dataflow.(expressions|horizontal|namespaces|series|time_)",),
     "Aggregations": ("engine.aggregates",),
     "Batch jobs": ("dataflow.mapreduce", "dataflow.running", "engine.context", "runtime.handle", "runtime.results"),
     "Executors": ("dataflow.executors",),
@@ -57,6 +57,7 @@ SECTIONS = {
 UNNAMED = {
     "dataflow.grouped": ("Grouped",),
     "dataflow.expressions": ("When", "Then", "NameMethods"),
+    "dataflow.series": ("Series",),
     "dataflow.namespaces.strings": ("StringMethods",),
     "dataflow.namespaces.times": ("TimeMethods",),
     "dataflow.namespaces.lists": ("ListMethods",),

@@ -208,8 +208,8 @@ if TYPE_CHECKING:
     from mrcore.windowing.windows import Sliding as Sliding
     from mrcore.windowing.windows import Tumbling as Tumbling
 
-    def all() -> Expr: ...  # noqa: A001, D103
-    def len() -> Expr: ...  # noqa: A001, D103
+    def all() -> Expr: ...  # noqa: A001
+    def len() -> Expr: ...  # noqa: A001
 
 
 class _MovedModuleFinder:

@@ -16,9 +16,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
+    ClassT = TypeVar("ClassT", bound=type)
+    FunctionT = TypeVar("FunctionT", bound=Callable[..., Any])
+
 Path = str | bytes | os.PathLike[str]
-ClassT = TypeVar("ClassT", bound=type)
-FunctionT = TypeVar("FunctionT", bound="Callable[..., Any]")
 
 
 def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:

@@ -6,12 +6,16 @@ import functools
 import operator
 from typing import Any
 
-from mrcore.dataflow.arguments import FunctionT, explains_calls
+from mrcore.dataflow.arguments import explains_calls
 from mrcore.dataflow.expressions import Expr, col, expression_of
 from mrcore.dataflow.operands import call
 from mrcore.dataflow.placeholders import Across
 from mrcore.dataflow.selection import flattened, selectors_in
 from mrcore.errors import UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.dataflow.arguments import FunctionT
 
 
 def _horizontal(function: FunctionT) -> FunctionT:

@@ -42,15 +42,15 @@ COLUMNS_MAX = 100_000
 
 _COLUMNS_AT_ONCE = 500  # because each takes 17 KiB in a batch
 _KEPT_BYTES = 4 << 20  # of the texts of floats, among which equal numbers are looked for
-_DECIMAL_COMMA = re.compile(r"[-+]?(?:\d+|\d{1,3}(?:\.\d{3})+),\d+(?:[eE][-+]?\d+)?")
-_BOTH_SEPARATORS = re.compile(r"[-+]?[1-9]\d{0,2}(?:,\d{3})+\.\d+")
-_THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}([,.' ])\d{3}(?:\1\d{3})*(?:(?!\1)[.,]\d+)?")
-_QUOTED_NUMBER = re.compile(rb'"[-+]?[\d.]+,[\d,.]+"')
+_DECIMAL_COMMA = r"[-+]?(?:\d+|\d{1,3}(?:\.\d{3})+),\d+(?:[eE][-+]?\d+)?"
+_BOTH_SEPARATORS = r"[-+]?[1-9]\d{0,2}(?:,\d{3})+\.\d+"
+_THOUSANDS = r"[-+]?[1-9]\d{0,2}([,.' ])\d{3}(?:\1\d{3})*(?:(?!\1)[.,]\d+)?"
+_QUOTED_NUMBER = rb'"[-+]?[\d.]+,[\d,.]+"'
 _JSON = rb'(?:\[\s*)?\{\s*"(?:[^"\\\n]|\\.)*"\s*:'
 _HTTP_ERROR = rb"(?i)(?:[45]\d\d:? )?(?:(?:entry |page )?not found|forbidden|unauthorized|access denied|bad gateway)\.?"
 _SPACED_BYTES = 16 << 10
-_TOTAL = re.compile(rb'(?i)[,;\t]*"?(?:grand total|totals?|sum|summe|gesamt):?"?[,;\t].*\d')
-_LIKE_NUMBER = re.compile(r"[-+\u2212(<>~$€£¥ ]*\d[\d,.' \u00a0\u202f]*[-)%$€£¥ ]*(?: ?[A-Za-z]{1,3})?")
+_TOTAL = rb'(?i)[,;\t]*"?(?:grand total|totals?|sum|summe|gesamt):?"?[,;\t].*\d'
+_LIKE_NUMBER = r"[-+\u2212(<>~$€£¥ ]*\d[\d,.' \u00a0\u202f]*[-)%$€£¥ ]*(?: ?[A-Za-z]{1,3})?"
 
 
 def find_dialect(
@@ -116,7 +116,7 @@ def _find_dialect(
         note(f"{place}: a line may be a comment, and counts as a row: {layout.hash_row[:60]!r}: --comment '#' drops it")
     if options.skip_spaces is None and not (form.skip_spaces or is_own) and (spaced := _spaced_row(texts[0], form)):
         note(f"{place}: spaces after a delimiter are part of the values: {spaced[:60]!r}: --skip-spaces drops them")
-    if texts[0].is_whole and (total := _TOTAL.match(texts[0].head.rstrip(b",;\t\r\n").rpartition(b"\n")[2])):
+    if texts[0].is_whole and (total := re.match(_TOTAL, texts[0].head.rstrip(b",;\t\r\n").rpartition(b"\n")[2])):
         line = total.string[:80].decode(errors="replace")
         note(f"{_name_of(texts[0].path)}: the last row looks like a total, and counts as a row: {line!r}")
     return form
@@ -174,7 +174,7 @@ def _with_separators(form: Csv, options: CsvOptions, texts: Sequence[Text], type
     """Returns the form with commas in its numbers, if that makes numbers of text, and text of no numbers."""
     mark = b'"' if form.delimiter == "," else b","
     heads = [text.head for text in texts if mark in text.head]
-    if form.thousands or not heads or (form.delimiter == "," and not any(map(_QUOTED_NUMBER.search, heads))):
+    if form.thousands or not heads or (form.delimiter == "," and not any(map(_has_quoted_number, heads))):
         return form
 
     def sample_of(form: Csv) -> Sample | None:
@@ -189,7 +189,7 @@ def _with_separators(form: Csv, options: CsvOptions, texts: Sequence[Text], type
 
     plain = sample_of(form)
     values = {name: plain.texts_of(name) for name in plain.names if types.get(name) != "string"} if plain else {}
-    commas = {name: [one for one in found if _DECIMAL_COMMA.fullmatch(one)] for name, found in values.items()}
+    commas = {name: [one for one in found if re.fullmatch(_DECIMAL_COMMA, one)] for name, found in values.items()}
     # 1,234 may be either.
     sure = [name for name, found in commas.items() if any(number_option(one) != "--thousands ','" for one in found)]
     if form.delimiter == ",":  # where "1,3" is more often a list
@@ -197,7 +197,7 @@ def _with_separators(form: Csv, options: CsvOptions, texts: Sequence[Text], type
         sure = [name for name in sure if name in is_stated or any("." in one for one in commas[name])]
     ways = [(",", ".")] if any("." in one for name in sure for one in commas[name]) else [(",", ""), (",", ".")]
     if not sure:
-        sure = [name for name, found in values.items() if any(map(_BOTH_SEPARATORS.fullmatch, found))]
+        sure = [name for name, found in values.items() if any(map(re.compile(_BOTH_SEPARATORS).fullmatch, found))]
         ways = [(".", ",")]
     for decimal, thousands in ways if plain and sure else ():
         other = with_detected(form, decimal=decimal, thousands=thousands if options.thousands is None else "")
@@ -209,13 +209,17 @@ def _with_separators(form: Csv, options: CsvOptions, texts: Sequence[Text], type
     return form
 
 
+def _has_quoted_number(head: bytes) -> bool:
+    return b'"' in head and re.search(_QUOTED_NUMBER, head) is not None
+
+
 def number_option(value: str) -> str:
     """Returns the options with which a text is a number; empty if there are none."""
     value = value.strip()
-    if found := _THOUSANDS.fullmatch(value):
+    if found := re.fullmatch(_THOUSANDS, value):
         comma = " --decimal ','" * (found[1] != "," and "," in value)
         return f"--thousands {_argument(found[1])}{comma}"
-    return "--decimal ','" if _DECIMAL_COMMA.fullmatch(value) else ""
+    return "--decimal ','" if re.fullmatch(_DECIMAL_COMMA, value) else ""
 
 
 def _argument(byte: str) -> str:
@@ -381,7 +385,7 @@ class Sample:
         """Returns a column of floats whose points may all separate thousands, and one of its values."""
         for name, lines in self._floats.items() if self._form.decimal == "." else ():
             pointed = [one.decode(errors="replace") for one in b"".join(lines).split() if b"." in one]
-            if pointed and all(map(_THOUSANDS.fullmatch, pointed)):
+            if pointed and all(map(re.compile(_THOUSANDS).fullmatch, pointed)):
                 return name, pointed[0]
         return None
 
@@ -411,7 +415,7 @@ class Sample:
             if long := next((text for text in texts if re.fullmatch(r"-?[1-9]\d{18,}", text)), ""):
                 self.kept_as_text[name] = f"{long} does not fit an int"
             has_few = len(texts) < 4 and any(bits & (IS_INT | IS_FLOAT) for bits in values.values())
-            is_like_numbers = has_few or all(map(_LIKE_NUMBER.fullmatch, texts))
+            is_like_numbers = has_few or all(map(re.compile(_LIKE_NUMBER).fullmatch, texts))
             return Column(name, "string", True, markers=(tuple(texts[:1]) or missing) if is_like_numbers else ())
         bits = functools.reduce(operator.or_, values.values())
         kind = "float" if bits & (IS_FLOAT | IS_NOT_FINITE) else "int"

@@ -27,9 +27,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-_GIVEN = re.compile(rb"([A-Za-z0-9][A-Za-z0-9._-]*):(/(?!/).*)", re.DOTALL)  # with two slashes, it is a URL
-_DATASET = re.compile(rb"cluster:((?!/).*)", re.DOTALL)  # also what cannot be a name, so that somebody says so
-_PARTIAL = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._-]*:[^/]")
+_GIVEN = rb"(?s)([A-Za-z0-9][A-Za-z0-9._-]*):(/(?!/).*)"  # with two slashes, it is a URL
+_DATASET = rb"(?s)cluster:((?!/).*)"  # also what cannot be a name, so that somebody says so
+_PARTIAL = rb"[A-Za-z0-9][A-Za-z0-9._-]*:[^/]"
 CLUSTER = "cluster"
 """Stands in the place of a host before the name of a dataset."""
 _REFERENCE = b"\0"  # begins no path of a file
@@ -124,13 +124,13 @@ def host_and_place(given: bytes) -> tuple[str, bytes] | None:
     """
     if (dataset := dataset_of(given)) is not None:
         return CLUSTER, dataset
-    found = _GIVEN.fullmatch(given)
+    found = re.fullmatch(_GIVEN, given) if b":" in given else None  # so that most programs compile no pattern
     return None if found is None or os.path.lexists(given) else (found[1].decode(), found[2])
 
 
 def dataset_of(given: bytes) -> bytes | None:
     """Returns what follows in ``cluster:NAME``; None if it has another form, or names something on this machine."""
-    found = _DATASET.fullmatch(given)
+    found = re.fullmatch(_DATASET, given) if b":" in given else None
     return None if found is None or os.path.lexists(given) else found[1]
 
 
@@ -140,7 +140,7 @@ def check_whole(given: bytes) -> None:
     Raises:
         InputError: it is one, and names nothing on this machine.
     """
-    if _finders and _PARTIAL.match(given) and not os.path.lexists(given):
+    if _finders and re.match(_PARTIAL, given) and not os.path.lexists(given):
         how = f"give the absolute path of a file on a worker, as in {shown(given.partition(b':')[0])}:/var/log"
         raise InputError(f"cannot read: {shown(given)}: no such file or directory: {how}")
 

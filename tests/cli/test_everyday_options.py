@@ -2,6 +2,8 @@
 
 import errno
 import json
+import os
+import pty
 
 import pytest
 
@@ -78,9 +80,14 @@ def test_the_list_has_the_latest_jobs_with_their_inputs(shell, monkeypatch):
         about = {"verb": "run", "name": "a.join", "argv": ["mrcore", "join"], "paths": [f"{number}/"], "inputs": 7}
         (record := JobRecord.begin(about)).end("succeeded")
     listed = shell.run("jobs", "list").out.decode().splitlines()
-    assert len(listed) == 1 + 20 and listed[-1].startswith(record.id) and listed[-1].endswith(" join  20/ (7 files)")
+    assert len(listed) == 1 + 21 and listed[-1].startswith(record.id) and listed[-1].endswith(" join  20/ (7 files)")
     assert len(json.loads(shell.run("jobs", "list", "--json").out)) == 21
-    assert shell.run("jobs", "list", "--state", "succeeded").out.count(b"\n") == 1 + 21
+    ours, theirs = pty.openpty()
+    with shell.start("jobs", "list", stdout=theirs) as process:
+        process.communicate()
+    os.close(theirs)
+    with open(ours, "rb", buffering=0) as terminal:
+        assert terminal.read(4096).count(b"\n") == 1 + 20
 
 
 def test_a_name_that_promises_another_format_gets_a_note(tmp_path, capsys):

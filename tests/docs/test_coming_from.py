@@ -89,7 +89,7 @@ def test_spark_has_the_same_answers(folder):
     spark = builder.config("spark.ui.enabled", "false").config("spark.sql.session.timeZone", "UTC").getOrCreate()
     names = {"spark": spark, "F": sql.functions, "col": sql.functions.col, "Window": sql.Window}
     try:
-        found = {task: answer(cell(task, 2), spark.read.parquet, lambda rows: rows.collect(), **names) for task in LINES}
+        found = {task: answer(cell(task, 2), spark.read.parquet, lambda it: it.collect(), **names) for task in LINES}
     finally:
         spark.stop()
     assert [task for task in LINES if found[task] != of_mrcore(task)] == ["Summary"], "which has other statistics"

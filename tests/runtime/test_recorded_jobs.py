@@ -6,6 +6,7 @@ import subprocess
 import sys
 import time
 
+import cloudpickle
 import pytest
 
 import mrcore as mr
@@ -18,6 +19,7 @@ from mrcore.runtime.progress.meter import Progress
 from mrcore.storage.history_reader import find_job
 
 SECRET = "hunter2"
+cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
 
 
 @pytest.fixture

@@ -36,17 +36,24 @@ def prepare(plan: Node, memory: int | None = None) -> Node:
 
 
 def _prepare_rows(plan: Node, memory: int | None) -> Node:
-    from mrcore.plan.lists import read_fields
     from mrcore.plan.rewrite.column_values import group_values
     from mrcore.plan.rewrite.early_conditions import place_conditions
     from mrcore.plan.rewrite.json_columns import key_json_values
-    from mrcore.plan.rewrite.line_tables import read_line_tables
     from mrcore.plan.rewrite.row_columns import state_columns, type_expressions
     from mrcore.plan.rewrite.row_counts import count_rows
     from mrcore.plan.rewrite.wanted_columns import leave_out_columns
 
-    plan = read_line_tables(plan) if plan.is_bounded else plan  # the state of a stream has a say; see code_like()
-    plan = place_conditions(type_expressions(key_json_values(read_fields(group_values(forget_times(plan))))))
+    kinds = set(map(type, walk(plan)))
+    if nodes.Scan in kinds and plan.is_bounded:  # the state of a stream has a say; see code_like()
+        from mrcore.plan.rewrite.line_tables import read_line_tables
+
+        plan = read_line_tables(plan)
+    plan = group_values(forget_times(plan))
+    if nodes.Explode in kinds:
+        from mrcore.plan.lists import read_fields
+
+        plan = read_fields(plan)
+    plan = place_conditions(type_expressions(key_json_values(plan)))
     plan = state_columns(leave_out_columns(count_rows(plan)))
     if {nodes.Order, nodes.GroupBy} <= set(map(type, walk(plan))):
         from mrcore.plan.rewrite.needless_sorts import drop_needless_sorts
