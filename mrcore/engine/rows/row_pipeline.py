@@ -202,7 +202,7 @@ class RowPipeline:
             return
         for stage in self._stages[first:]:  # stages that give one batch need no stack of iterators
             at, first = first, first + 1
-            made = self._run_stage(stage, at, columns)
+            made = stage.run_in_parts(columns) if type(stage) is RowProgram else self._run_stage(stage, at, columns)
             if not isinstance(made, Columns):
                 break
             columns = made

@@ -78,7 +78,10 @@ class RowProgram:
         Raises:
             BudgetError: one row needs too much memory.
         """
-        self._rows_max = min(BATCH, self._rows_max + self._rows_max // 8 + 1)
+        if not self.may_split:
+            return self._run(columns)
+        if self._rows_max < BATCH:
+            self._rows_max = min(BATCH, self._rows_max + self._rows_max // 8 + 1)
         if columns.rows <= self._rows_max and (made := self._run_part(columns)) is not None:
             return made
         if self.may_fail:
@@ -116,13 +119,17 @@ class RowProgram:
         """
         token = ROOM.set(room or max(BATCH_ROOM, TASK_MEMORY.get() // ROW_SHARE))
         try:
+            return self._run(columns)
+        finally:
+            ROOM.reset(token)
+
+    def _run(self, columns: Columns) -> Columns:
+        try:
             made = self.computer.run(columns)
         except OverflowError as error:
             call: Any = self._faults[error.args[0]]
             describe = not_a_number if call.operation in PARSES else out_of_range
             raise OverflowError(describe(call, *error.args[1:])) from None
-        finally:
-            ROOM.reset(token)
         if self.computer.failures:  # date(x) and timestamp(x) fail on the same values, which count once
             found = {kind_of_failures(self._faults[one[0]]): one for one in reversed(self.computer.failures)}
             for kind, (_, count, first) in found.items():
