@@ -433,6 +433,10 @@ class Materialized(Checkpoint, frozen=True, eq=False):
     partition_by: tuple[str, ...] = ()
 
 
+class SortedRows(Checkpoint, frozen=True, eq=False):
+    """A checkpoint that keeps the order of its rows; see :mod:`mrcore.plan.rewrite.kept_orders`."""
+
+
 class Cache(Step, frozen=True, eq=False):
     """Materializes its input on disk, in ``cell``, for later jobs of the program."""
 

@@ -27,6 +27,7 @@ from mrcore.plan.nodes import (
     Repartition,
     RowIndex,
     Sort,
+    SortedRows,
     SortLines,
     Write,
     walk,
@@ -91,8 +92,10 @@ def _in_parts(shuffle: Node, parts: int | None) -> Node:
 
 
 def _is_ordered(node: Node) -> bool:
-    """Whether the node wants elements in order: an end, a limit, a row index, or a cache for later ends."""
-    return isinstance(node, Collect | Cache | Limit | RowIndex) or (isinstance(node, Write) and node.single)
+    """Whether the node wants elements in order: an end, a limit, a row index, or rows that are kept so."""
+    return isinstance(node, Collect | Cache | Limit | RowIndex | SortedRows) or (
+        isinstance(node, Write) and node.single
+    )
 
 
 def _uses(nodes: Sequence[Node]) -> dict[bytes, dict[_Use, None]]:

@@ -49,6 +49,10 @@ def _prepare_rows(plan: Node, memory: int | None) -> Node:
 
         plan = read_line_tables(plan)
     plan = group_values(forget_times(plan))
+    if nodes.Order in kinds:
+        from mrcore.plan.rewrite.kept_orders import keep_orders
+
+        plan = keep_orders(plan)
     if nodes.Explode in kinds:
         from mrcore.plan.lists import read_fields
 
