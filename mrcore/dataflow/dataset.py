@@ -347,15 +347,16 @@ class Dataset(Generic[T_co]):
         """
         if type(seed) is not int:
             raise UsageError(f"the seed of sample() must be an integer, got {seed!r}")
-        if n is None and isinstance(fraction, int) and fraction > 1:
-            fraction, n = None, fraction
+        given: Any = fraction
+        if n is None and type(given) is int and given > 1:
+            fraction, n = None, given
         if fraction is None and n is not None:
             from mrcore.dataflow.row_methods import sampled
 
             return sampled(self._rows(), whole_number(n, 0, "n of sample()"), seed % (1 << 63))
         if fraction is None or n is not None or type(fraction) not in (int, float) or not 0 <= fraction <= 1:
             raise UsageError(f"sample() needs a fraction from 0 to 1, such as 0.01, or else n, got {fraction!r}")
-        if isinstance(fraction, int) and fraction:
+        if type(given) is int and given == 1:
             warn("sample(1) keeps all elements: write sample(n=1) for one row, or sample(1.0) for all")
         return self._transform(nodes.Sample, float(fraction), seed)
 

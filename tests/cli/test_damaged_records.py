@@ -74,7 +74,7 @@ def every_command_goes_on(folder: Path, capsys, what: object) -> str:
     assert run_list(Namespace(json=False, limit=200, state=None, search=None), set()) == 0, what
     rows = capsys.readouterr().out.splitlines()[1:]
     assert len(rows) == 2, what
-    assert "wordcount x  -o out" in rows[0], what
+    assert "wordcount x -o out" in " ".join(rows[0].split()), what
     assert run_list(Namespace(json=True, limit=200, state=None, search=None), set()) == 0, what
     assert len(json.loads(capsys.readouterr().out)) == 2, what
     assert run_logs(Namespace(job=job, task=None, failed=False), set()) == 0, what

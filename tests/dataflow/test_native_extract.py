@@ -74,6 +74,7 @@ def test_types_take_the_same_texts(tmp_path: Path, kind: str) -> None:
 
 
 def test_explain_names_the_library(tmp_path: Path) -> None:
+    pytest.importorskip("pyarrow")
     (tmp_path / "log").write_text("\n".join(log_lines(9)), "utf-8")
     native, python = [rows.group_by("client").agg(n=mr.count()).explain() for rows in both(tmp_path / "log")]
     assert "python:" not in native and "by RE2 ▸ client string" in native
