@@ -54,11 +54,12 @@ class Timed(mr.MapReduce):
         return ()
 """
 # A callback of an animation frame runs before the frame is painted, and a timer that it sets runs after that.
-WATCH = """() => {
+WATCH = """(tasks) => {
     window.painted = [];
     let last = 0;
     new MutationObserver(() => {
-        const done = parseInt(document.querySelector("[data-done=map]")?.textContent.replaceAll(",", ""));
+        const count = document.querySelector("[data-done=map]");  // which is gone when the job has succeeded
+        const done = count ? parseInt(count.textContent.replaceAll(",", "")) : tasks;
         if (done > last) requestAnimationFrame(() => setTimeout(() => painted.push([done, Date.now() / 1000])));
         last = done || last;
     }).observe(document.body, {subtree: true, childList: true, characterData: true});
@@ -117,7 +118,8 @@ def latency(scale: float) -> None:
         )  # fmt: skip
         go(page, f"#/jobs/{identity}")
         page.locator("canvas").wait_for()
-        page.evaluate(WATCH)
+        page.locator("[data-done=map]").wait_for()
+        page.evaluate(WATCH, tasks)
         with share_of_core(service, f"a job of {tasks} tasks"):
             (service.data / "go").touch()
             with service.listen(f"jobs={identity}") as events:

@@ -54,6 +54,9 @@ def names_of(plan: Node) -> tuple[str, ...] | None:
         names = (*(maker.shown or maker.by), *[one.name for one in maker.aggregates])
     else:
         names = tuple([column.name for column in columns_of(plan) or ()])
+    has_numbers = any(one.type in ("int", "float") for one in columns_of(plan) or ())
+    if has_numbers and COUNT.name not in names:  # these may be counts under another name
+        return None
     return names if WORD.name in names or "line" in names else None
 
 

@@ -22,6 +22,7 @@ def rows(tmp_path_factory):
     (lambda rows: rows.sort("v").filter(v > 2).group_by("k").head(2), [4, 6, 3, 5]),
     (lambda rows: rows.sort("v").sort("k").head(3), [2, 4, 6]),
     (lambda rows: rows.sort("v").map(dict).named(k=int, v=int).group_by("k").last(), [ROWS, ROWS - 1]),
+    (lambda rows: rows.with_columns(mr.col("text").str.split(" ")).sort("v").unique("k", keep="first"), [2, 1]),
     (lambda rows: rows.with_columns(w=v.shift()).group_by("k").agg(v.first()), [ROWS, ROWS - 1]),
     (lambda rows: rows.select(v=(v.rank("ordinal") - v).abs().max()), [0]),
     (lambda rows: rows.select(v=(v.shift(-1) - v).n_unique()), [2]),

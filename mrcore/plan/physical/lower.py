@@ -259,6 +259,8 @@ class _Lowering:
             cell, ordered = (node.cell, True) if isinstance(node, nodes.Cache) else (None, ordered)
             if node.columns and can_be_left(node.columns):
                 return self._materialize(stage, node.columns, ordered=ordered, kept=True, cell=cell)
+            if isinstance(node, nodes.SortedRows):  # only a stage without a shuffle reads elements in their order
+                stage = self._close(stage, ordered=True)
             return self._close(stage, ordered=ordered, kept=True, cell=cell)
         if isinstance(node, nodes.End):
             return self._sink(node, stage, ordered=ordered)
