@@ -857,11 +857,11 @@ class Dataset(Generic[T_co]):
 
     def drop_nulls(self, subset: str | Iterable[str] | None = None) -> Dataset[dict[str, Any]]:
         """Removes the rows that have a null in one of the columns ``subset``; by default in any column."""
-        from mrcore.dataflow.expressions import Expr
+        from mrcore.dataflow.expressions import Expr, all_columns
         from mrcore.dataflow.selection import expressions_of
 
         rows = self._rows()
-        values = expressions_of("drop_nulls", rows.plan, ["*" if subset is None else subset])
+        values = expressions_of("drop_nulls", rows.plan, [all_columns() if subset is None else subset])
         return rows.filter([Expr(one).is_not_null() for one in values])
 
     def fill_null(self, value: bool | float | str) -> Dataset[dict[str, Any]]:
@@ -939,9 +939,9 @@ class Dataset(Generic[T_co]):
 
     def null_count(self) -> Dataset[dict[str, Any]]:
         """Returns one row with the number of nulls in each column."""
-        from mrcore.dataflow.expressions import col
+        from mrcore.dataflow.expressions import all_columns
 
-        return self.select(col("*").null_count())
+        return self.select(all_columns().null_count())
 
     def explode(
         self, columns: str | Sequence[str], *more_columns: str, empty_as_null: bool = False, keep_nulls: bool = True

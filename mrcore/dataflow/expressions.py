@@ -670,7 +670,7 @@ def col(name: Any, *more_names: Any) -> Expr:
 @explains_calls()
 def all_columns() -> Expr:
     """``mr.all()``: each column, as in ``select(mr.all().n_unique())``; in ``agg()``, each but the keys."""
-    return col("*")
+    return Expr(Columns("*", ("*",), is_named=False), EACH)
 
 
 def exclude(*columns: str | Iterable[str]) -> Expr:

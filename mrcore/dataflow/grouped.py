@@ -163,14 +163,14 @@ class Grouped(Generic[DatasetT]):
         return self._of_each("n_unique")
 
     def _of_each(self, method: str) -> Dataset[dict[str, Any]]:
-        from mrcore.dataflow.expressions import col
+        from mrcore.dataflow.expressions import all_columns
         from mrcore.dataflow.summary import is_number
 
         others = [one for one in columns_of(self._plan) or () if one.name not in self._by and one.type != "bool"]
         if method in ("sum", "mean", "median") and (texts := [one.name for one in others if not is_number(one)]):
             remedy = f"write agg(mr.col(mr.Int64, mr.Float64).{method}())"
             raise UsageError(f"{method}() needs numbers, and column {texts[0]!r} has none: {remedy}")
-        return self.agg(getattr(col("*"), method)())
+        return self.agg(getattr(all_columns(), method)())
 
     def head(self, n: int = 5) -> Dataset[dict[str, Any]]:
         """Returns the first ``n`` rows of each group, with the keys as the first columns."""

@@ -28,10 +28,12 @@ class Columns(Placeholder, frozen=True):
 
     Attributes:
         wanted, unwanted: names, ``*`` for all, regular expressions between ``^`` and ``$``, and types after a NUL.
+        is_named: the user wrote the pattern, so it may be the name of a column.
     """
 
     wanted: tuple[str, ...]
     unwanted: tuple[str, ...] = ()
+    is_named: bool = True
 
 
 class Applied(Placeholder, frozen=True):

@@ -155,7 +155,18 @@ def _expanded(method: str, rows: Node, given: Expr, keys: Collection[str]) -> li
         first.append(parts[0][0])
         return leaf.option(*[Expr(one) for _, one in parts]).unresolved  # type: ignore[no-any-return]
 
-    selectors = selectors_in(expression := with_all_leaves(expression, combined))
+    schema = schema_of(rows)
+
+    def literal(leaf: Col | Lit) -> Expression:
+        """A pattern is a name if a column has it, or may have it."""
+        if not isinstance(leaf, Columns) or len(leaf.wanted) > 1 or leaf.unwanted or not leaf.is_named:
+            return leaf
+        if not is_pattern(leaf.name) or (schema is not None and leaf.name not in schema):
+            return leaf
+        first.append(leaf.name)
+        return Col(leaf.name)
+
+    selectors = selectors_in(expression := with_all_leaves(with_all_leaves(expression, literal), combined))
     if len(set(selectors)) > 1:
         raise UsageError(f"{given!r} has different sets of columns: write one expression for each column")
     if not selectors:
@@ -183,7 +194,7 @@ def _matching(method: str, rows: Node, selector: Columns, keys: Collection[str])
         if pattern.startswith(EACH):
             typed = {one.name for one in columns_of(rows) or () if (one.numbers or one.type) == pattern[1:]}
             return [name for name in names_of("*") if name in typed]
-        if not is_pattern(pattern) or pattern in (schema_of(rows) or {}):
+        if not is_pattern(pattern) or (pattern != "*" and pattern in (schema_of(rows) or {})):
             return [pattern]
         try:
             matches = re.compile("" if pattern == "*" else pattern).search

@@ -143,6 +143,14 @@ def test_an_aggregate_object_reads_the_key_that_a_keyword_has_put_in_place_of_it
     ]
 
 
+def test_a_column_whose_name_looks_like_a_pattern_is_that_column():
+    items = mr.from_items([{"*": 3, "^a$": 4, "b": None}])
+    rows = items.named(**{"*": int, "^a$": int, "b": int})
+    for one in items, rows:
+        assert one.select("*", s=c("*") + c("^a$")).collect(HERE) == [{"*": 3, "s": 7}]
+    assert rows.null_count().collect(HERE) == [{"*": 0, "^a$": 0, "b": 1}]
+
+
 def test_a_text_column_of_true_and_false_is_a_condition(rows):
     assert rows.filter(c("ok")).field("column").collect(HERE) == [1, 5]
     assert rows.select(c("ok").sum()).collect(HERE) == [{"ok": 2}]

@@ -49,16 +49,17 @@ def _prepare_rows(plan: Node, memory: int | None) -> Node:
 
         plan = read_line_tables(plan)
     plan = group_values(forget_times(plan))
-    if nodes.Order in kinds:
-        from mrcore.plan.rewrite.kept_orders import keep_orders
-
-        plan = keep_orders(plan)
     if nodes.Explode in kinds:
         from mrcore.plan.lists import read_fields
 
         plan = read_fields(plan)
     plan = place_conditions(type_expressions(key_json_values(plan)))
-    plan = state_columns(leave_out_columns(count_rows(plan)))
+    plan = leave_out_columns(count_rows(plan))
+    if nodes.Order in kinds:
+        from mrcore.plan.rewrite.kept_orders import keep_orders
+
+        plan = keep_orders(plan)
+    plan = state_columns(plan)
     if {nodes.Order, nodes.GroupBy} <= set(map(type, walk(plan))):
         from mrcore.plan.rewrite.needless_sorts import drop_needless_sorts
 
