@@ -21,7 +21,15 @@ from mrcore.dataflow.placeholders import (
     with_all_leaves,
     with_leaves,
 )
-from mrcore.dataflow.row_methods import apart_from_nulls, column, in_input_order, join_equal, new_name, restored
+from mrcore.dataflow.row_methods import (
+    apart_from_nulls,
+    as_read,
+    column,
+    in_input_order,
+    join_equal,
+    new_name,
+    restored,
+)
 from mrcore.dataflow.selection import column_names, expressions_of, is_bool
 from mrcore.engine.aggregates.registry import AGGREGATES
 from mrcore.engine.expr.expression_types import type_of
@@ -229,7 +237,8 @@ class _Parts:
         """Returns what Polars computes, of aggregates that ignore nulls."""
         if found.method == "of":
             return self._given(found)
-        method, values = found.method, Expr(found.arguments[0])
+        method, values = found.method, as_read(self._plan, found.arguments[0])
+        unfiltered = values
         is_null = values.is_null()
         for condition in map(Expr, found.arguments[1:]):
             values, is_null = when(condition).then(values), when(condition).then(is_null)
@@ -248,7 +257,7 @@ class _Parts:
             case "first" | "last":
                 return when(self._of(method, is_null.cast(int)) == 0).then(self._of(method, values))
             case "implode":
-                flags, filled = apart_from_nulls(Expr(found.arguments[0]), kind or "")
+                flags, filled = apart_from_nulls(unfiltered, kind or "")
                 for condition in map(Expr, found.arguments[1:]):
                     flags, filled = when(condition).then(flags), when(condition).then(filled)
                 return call("list.with_nulls", self._of("collect", filled), self._of("collect", flags))

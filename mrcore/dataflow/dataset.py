@@ -728,7 +728,7 @@ class Dataset(Generic[T_co]):
         made = Extracted(pattern, types_of(types))
         return self._transform(_extract_rows, made)
 
-    def named(self, *names: str, **types: str | type) -> Dataset[dict[str, Any]]:
+    def named(self, /, *names: str, **types: str | type) -> Dataset[dict[str, Any]]:
         """Converts elements to rows. Each part of a pair or tuple becomes a column; other elements become one column.
 
         >>> words = mr.read_text("book.txt").words().count().named("word", "n")
@@ -808,7 +808,7 @@ class Dataset(Generic[T_co]):
             check_condition(made, TypesOf(known))
         return rows._transform(nodes.Where, made)
 
-    def select(self, *columns: Any, **computed: Any) -> Dataset[dict[str, Any]]:
+    def select(self, /, *columns: Any, **computed: Any) -> Dataset[dict[str, Any]]:
         """Projects each row to the given columns and computed columns.
 
         >>> mr.read_csv("sales.csv").select("country", cents=mr.col("amount") * 100).take(3)
@@ -827,7 +827,7 @@ class Dataset(Generic[T_co]):
         """
         return self._rows()._select(columns, computed, keeps=False)
 
-    def with_columns(self, *columns: Any, **computed: Any) -> Dataset[dict[str, Any]]:
+    def with_columns(self, /, *columns: Any, **computed: Any) -> Dataset[dict[str, Any]]:
         """Adds or replaces columns. Arguments and errors are those of :meth:`select`."""
         return self._rows()._select(columns, computed, keeps=True)
 
@@ -926,7 +926,10 @@ class Dataset(Generic[T_co]):
         self, on: Names | None = None, *, index: Names | None = None, variable_name: str = "variable",
         value_name: str = "value",
     ) -> Dataset[dict[str, Any]]:  # fmt: skip
-        """Makes a row of each row and each column ``on``: ``index``, the column's name, and its value."""
+        """Makes a row of each row and each column ``on``: ``index``, the column's name, and its value.
+
+        Numbers of several types become floats, and other values of several types strings.
+        """
         from mrcore.dataflow.reshaping import unpivoted
 
         return unpivoted(self._rows(), on, index, (variable_name, value_name))
@@ -1060,7 +1063,7 @@ class Dataset(Generic[T_co]):
             raise UsageError(f"join() needs rows whose columns are known: {remedy}")
         return Dataset(made)
 
-    def group_by(self, *columns: Any, **computed: Any) -> Grouped[Any]:
+    def group_by(self, /, *columns: Any, **computed: Any) -> Grouped[Any]:
         """Groups rows by key columns. :meth:`Grouped.agg` then returns one row per group, sorted by key.
 
         >>> mr.read_csv("sales.csv").group_by("country").agg(mr.len(), mr.col("amount").sum()).collect()
@@ -1088,7 +1091,7 @@ class Dataset(Generic[T_co]):
 
         return self.group_by(group_by, col(index_column).dt.truncate(every))
 
-    def agg(self, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
+    def agg(self, /, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
         """Aggregates all rows into one. For empty input, counts are 0 and sums are null, as in SQL.
 
         >>> mr.read_csv("sales.csv").agg(n=mr.count(), total=mr.sum("amount")).collect()

@@ -74,7 +74,7 @@ class Grouped(Generic[DatasetT]):
         name = column if isinstance(column, str) else "column"
         raise CallError(f"a grouped dataset has no items: write agg(mr.col({name!r}).sum())")
 
-    def agg(self, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
+    def agg(self, /, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
         """Returns one row per group: the key columns, then one column for each aggregate.
 
         >>> sales.group_by("country").agg(mr.len(), mr.col("amount").sum(), top=mr.col("amount").max())

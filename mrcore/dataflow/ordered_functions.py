@@ -8,8 +8,8 @@ import math
 import operator
 from typing import Any
 
-from mrcore.dataflow.expressions import Expr, row_count
-from mrcore.dataflow.row_methods import column, new_name
+from mrcore.dataflow.expressions import row_count
+from mrcore.dataflow.row_methods import as_read, column, new_name
 from mrcore.dataflow.selection import is_bool
 
 TYPE_CHECKING = False
@@ -24,7 +24,7 @@ def computed(rows: Dataset[Any], number: str, found: Ordered, name: str) -> Data
     """Returns the column ``number`` of rows, which is their position, and the result of a function as ``name``."""
     method, (setting, is_reversed) = found.method, found.option
     value, ties = new_name(rows, "value"), new_name(rows, "ties")
-    rows = rows.with_columns(**{value: Expr(found.arguments[0])})
+    rows = rows.with_columns(**{value: as_read(rows.plan, found.arguments[0])})
     if method.endswith(("sum", "mean")):  # adding 0 refuses what is no number, and reads a text column of numbers
         numbers = (column(value) & True).cast(int) if is_bool(rows.plan, column(value).made) else column(value)
         rows = rows.with_columns(numbers + 0)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.dataflow.expressions import all_of, lit
-from mrcore.dataflow.row_methods import column, new_name, with_only
+from mrcore.dataflow.row_methods import NUMBERS, column, new_name, with_only
 from mrcore.dataflow.selection import column_names, existing_names
 from mrcore.errors import UsageError
 from mrcore.plan.properties import fields_of
@@ -51,7 +51,10 @@ def unpivoted(rows: Rows, on: Any, index: Any, names: tuple[str, str]) -> Rows:
     if not cells:
         raise UsageError("unpivot() needs at least one column that is not in index")
     types = {rows.schema[name] for name in cells}
-    values = [column(one) if len(types) == 1 or types == {"int", "float"} else column(one).cast(str) for one in cells]
+    values = [column(name) for name in cells]
+    if len(types) > 1:
+        common = float if all(kind.startswith(NUMBERS) for kind in sorted(types)) else str
+        values = [one.cast(common) for one in values]
     first, *more = [
         rows.select(*map(column, keys), lit(name).alias(names[0]), value.alias(names[1]))
         for name, value in zip(cells, values, strict=True)

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
     Rows = Dataset[Any]
 
+NUMBERS = ("int", "uint", "float", "decimal")  # begin the names of types
 KEEPS = ("any", "first", "last", "none")
 _ZEROS: dict[str, Any] = {"string": "", "binary": b"", "bool": False, "date": "1970-01-01", "timestamp": "1970-01-01"}
 
@@ -31,6 +32,12 @@ _ZEROS: dict[str, Any] = {"string": "", "binary": b"", "bool": False, "date": "1
 def column(name: str) -> Expr:
     """Returns the column of exactly this name."""
     return Expr(Col(name))
+
+
+def as_read(rows: nodes.Node, values: Any) -> Expr:
+    """Returns an expression; of a text column of numbers, such as ``9, NA``, its numbers, which copies would lose."""
+    found = (schema_of(rows) or NO_COLUMNS).get(values.name) if type(values) is Col else None
+    return Expr(values) * 1 if found and found.numbers and (found.markers or found.separators) else Expr(values)
 
 
 def null_of(like: Column) -> Expr:
@@ -89,7 +96,8 @@ def sorted_rows(rows: Rows, keys: Sequence[Any], descending: Any, nulls_last: An
     flags = _for_each(descending, len(found), "descending"), _for_each(nulls_last, len(found), "nulls_last")
     for at, (key, descends, is_last) in enumerate(zip(found, *flags, strict=True), 1):
         if descends != is_last and not _is_never_null(rows.plan, key):  # sort_by() takes null for the smallest value
-            computed[name := new_name(rows, f"null {at}")], order[name] = Expr(key).is_null().cast(int), not is_last
+            name = new_name(rows, f"null {at}")
+            computed[name], order[name] = as_read(rows.plan, key).is_null().cast(int), not is_last
         if type(key) is not Col:
             computed[name := new_name(rows, f"key {at}")] = Expr(key)
         order.setdefault(key.name if type(key) is Col else name, descends)
@@ -217,12 +225,11 @@ def concatenated(parts: list[Rows], how: str) -> Rows:
 
 def filled(rows: Rows, value: Any) -> Rows:
     """Implements :meth:`mrcore.Dataset.fill_null`."""
-    kinds = {bool: ("bool",), int: ("int", "float"), float: ("int", "float"), str: ("string",)}.get(type(value))
+    kinds = {bool: ("bool",), int: NUMBERS, float: NUMBERS, str: ("string",)}.get(type(value))
     if kinds is None:
         remedy = "for anything else write with_columns(mr.col('a').fill_null(...))"
         raise UsageError(f"fill_null() of rows needs a number, a str or a bool, got {value!r}: {remedy}")
     column_names("fill_null", rows.plan)
-    made = [
-        column(one.name).fill_null(value) for one in columns_of(rows.plan) or () if (one.numbers or one.type) in kinds
-    ]
+    names = [one.name for one in columns_of(rows.plan) or () if (one.numbers or one.type).startswith(kinds)]
+    made = [column(name).fill_null(value) for name in names]
     return rows.with_columns(made) if made else rows

@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime
 from typing import Any
 
-from mrcore.dataflow.row_methods import column, new_name
+from mrcore.dataflow.row_methods import NUMBERS, column, new_name
 from mrcore.dataflow.selection import column_names, flattened
 from mrcore.engine.expr.expressions import TIMES
 from mrcore.errors import UsageError
@@ -18,8 +18,6 @@ if TYPE_CHECKING:
     from mrcore.dataflow.executors import Executor
     from mrcore.dataflow.expressions import Expr
     from mrcore.formats.row_form import Column
-
-_NUMBERS = ("int", "uint", "float", "decimal")  # begin the names of types
 
 
 def described(rows: Dataset[Any], percentiles: Any, executor: Executor | None) -> Dataset[Any]:
@@ -47,7 +45,7 @@ def described(rows: Dataset[Any], percentiles: Any, executor: Executor | None) -
 
 def is_number(of: Column) -> bool:
     """Whether a column has numbers, also as text."""
-    return bool(of.numbers) or of.type.startswith(_NUMBERS)
+    return bool(of.numbers) or of.type.startswith(NUMBERS)
 
 
 def _statistics(of: Column, parts: dict[str, float]) -> dict[str, Expr]:

@@ -190,3 +190,26 @@ def test_columns_and_schema_are_known_without_a_job(path):
     assert rows.columns == polars.read_parquet(path).columns
     assert rows.dtypes == [mr.String, mr.String, mr.Float64, mr.Boolean, mr.Float64, mr.Int64, mr.Date]
     assert rows.schema == dict(zip(rows.columns, rows.dtypes, strict=True))
+
+
+@pytest.mark.parametrize("line", [
+    'df.select(c("v").drop_nulls().min(), a=c("v").filter(c("k") == "a").max(), b=c("v").shift().max())',
+    'df.select(c("v").cum_max(), a=c("v").rolling_max(2), b=c("v").rank(), c=c("v").shift(-1))',
+    'df.select(c("v").count(), a=c("v").null_count(), b=c("v").filter(c("k") == "a").sum(), c=c("v").diff().min())',
+    'df.bottom_k(2, by="v").select("k").sort("k")',
+    'df.sort("v", nulls_last=True, maintain_order=True).select("k")',
+    'df.pivot("k", index="i", values="v", aggregate_function="max")',
+    'df.select(c("k").alias("self")).with_columns(n=c("self").count()).null_count()',
+])  # fmt: skip
+def test_numbers_with_markers_are_numbers_with_nulls(tmp_path, line):
+    (path := tmp_path / "a.csv").write_text("i,k,v\n1,a,9\n1,b,NA\n1,a,100\n1,c,20\n1,d,\n1,e,9\n1,f,3\n1,a,NA\n")
+    found = eval(line, {"c": mr.col, "df": mr.read_csv(path)}).collect(mr.Inline())
+    wanted = eval(line, {"c": polars.col, "df": polars.read_csv(path, null_values=["NA", ""])})
+    assert plain(found) == plain(wanted.to_dicts())
+
+
+def test_decimals_stay_numbers(tmp_path):
+    (path := tmp_path / "a.csv").write_text("i,d\n9,100.25\n2,\n")
+    rows = mr.read_csv(path, types={"d": "decimal(2)"})
+    assert [row["d"] for row in rows.fill_null(0).collect(mr.Inline())] == [100.25, 0]
+    assert [row["value"] for row in rows.unpivot().collect(mr.Inline())] == [9, 2, 100.25, None]
