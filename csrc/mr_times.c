@@ -16,14 +16,18 @@
 /* Defines mr_times_NAME(), which calls the inline function NAME as it is compiled for the level of the processor. */
 #if defined(__x86_64__)
 #define DISPATCHED(name, parameters, ...)                                                  \
-    MR_TARGET_AVX2 static mr_status name##_avx2 parameters { return name(__VA_ARGS__); }   \
+    MR_TARGET_AVX2 static mr_status name##_avx2 parameters                                 \
+    {                                                                                      \
+        (void)level;                                                                       \
+        return name(__VA_ARGS__);                                                          \
+    }                                                                                      \
     mr_status mr_times_##name parameters                                                   \
     {                                                                                      \
         return level >= MR_CPU_AVX2 ? name##_avx2(level, __VA_ARGS__) : name(__VA_ARGS__); \
     }
 #else
 #define DISPATCHED(name, parameters, ...) \
-    mr_status mr_times_##name parameters { return name(__VA_ARGS__); }
+    mr_status mr_times_##name parameters { (void)level; return name(__VA_ARGS__); }
 #endif
 #define BATCH mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows
 

@@ -41,7 +41,7 @@ static void check_set(mr_type type, size_t count)
     }
     mr_computer computer = {.column = columns, .rows = ROWS};
     size_t failed;
-    CHECK(mr_compute(&computer, &(mr_step){MR_IS_IN, 2, 0, 1, 0, 0}, 1, &failed) == MR_OK);
+    CHECK(mr_compute(&computer, &(mr_step){MR_IS_IN, 2, 0, 1, 0, 0, NULL}, 1, &failed) == MR_OK);
     for (size_t i = 0; i < ROWS; i++)
         CHECK(columns[2].numbers[i] == (i % 2 == 0 && i < 2 * count));
     release(columns, 3);
@@ -55,7 +55,7 @@ static void check_parse(mr_type from, mr_type to, const char *text)
     columns[0].strings[0] = (mr_string){bytes, strlen(text)};
     mr_computer computer = {.column = columns, .rows = 1};
     size_t failed;
-    mr_status status = mr_compute(&computer, &(mr_step){MR_PARSE, 1, 0, 0, 0, 0}, 1, &failed);
+    mr_status status = mr_compute(&computer, &(mr_step){MR_PARSE, 1, 0, 0, 0, 0, NULL}, 1, &failed);
     CHECK(status == MR_OK ? computer.rows == 1 : status == MR_CORRUPT && computer.rows == 0);
     CHECK(status || to != MR_TYPE_INT || columns[1].numbers[0] == (columns[1].nulls ? 0 : 7));
     release(columns, 2);
@@ -95,7 +95,7 @@ static void check_ints(const mr_vector *vector, dice *dice, size_t rows)
     size_t failed;
     for (uint32_t operation = MR_ADD_INT; operation <= MR_MULTIPLY_INT; operation++) {
         int overflows = 0;
-        mr_status status = mr_compute(&computer, &(mr_step){operation, 2, 0, 1, 0, 0}, 1, &failed);
+        mr_status status = mr_compute(&computer, &(mr_step){operation, 2, 0, 1, 0, 0, NULL}, 1, &failed);
         for (size_t i = 0; i < rows; i++) {
             overflows |= operation == MR_ADD_INT        ? __builtin_add_overflow(x[i], y[i], &made)
                          : operation == MR_SUBTRACT_INT ? __builtin_sub_overflow(x[i], y[i], &made)
@@ -108,7 +108,7 @@ static void check_ints(const mr_vector *vector, dice *dice, size_t rows)
         x[i] = i < 4 ? (int64_t[]){INT64_MIN, INT64_MAX, -divisor, divisor - 1}[i] : (int64_t)roll(dice, UINT64_MAX);
         y[i] = divisor;
     }
-    CHECK(mr_compute(&computer, &(mr_step){MR_FLOOR_INT, 2, 0, 1, 0, 0}, 1, &failed) == MR_OK);
+    CHECK(mr_compute(&computer, &(mr_step){MR_FLOOR_INT, 2, 0, 1, 0, 0, NULL}, 1, &failed) == MR_OK);
     for (size_t i = 0; i < rows; i++)
         CHECK((int64_t)columns[2].numbers[i] == x[i] / divisor - (x[i] % divisor < 0));
     release(columns, 3);
@@ -135,8 +135,8 @@ static void check_codes(const mr_vector *vector, dice *dice, size_t rows, uint32
         columns[0].strings[i] = codes[i] == entries ? (mr_string){0, 0} : dictionary.strings[codes[i]];
         columns[1].numbers[i] = roll(dice, 64) < share && (share == 64 || i / 20 != 9); /* with one long gap */
     }
-    const mr_step steps[] = {{MR_LENGTH, 2, 0, 0, 0, 1}, {MR_KEEP, 1, 1, 1, 1, 0}, {MR_TAKE, 0, 0, 0, 0, 0},
-                             {MR_TAKE, 2, 2, 2, 2, 0}};
+    const mr_step steps[] = {{MR_LENGTH, 2, 0, 0, 0, 1, NULL}, {MR_KEEP, 1, 1, 1, 1, 0, NULL},
+                             {MR_TAKE, 0, 0, 0, 0, 0, NULL}, {MR_TAKE, 2, 2, 2, 2, 0, NULL}};
     mr_computer computer = {.column = columns, .room = room, .cache = &cache, .vector = vector, .rows = rows};
     size_t failed, kept = 0;
     CHECK(mr_compute(&computer, steps, 4, &failed) == MR_OK);
