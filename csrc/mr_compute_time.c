@@ -58,25 +58,21 @@ void mr_compute_time(mr_operation operation, mr_column *out, const mr_column *a,
     if (has_format && b->strings[0].size && b->strings[0].size <= MR_FORMAT_BYTES)
         memcpy(format, b->strings[0].at, b->strings[0].size);
     mr_nulls_join(out, a, operation == MR_SECONDS ? b : a, rows);
+    uint64_t *to = out->numbers;
     if (operation <= MR_SECOND) {
-        time_parts(operation, out->numbers, a, rows);
-        mr_nulls_clear(out, rows);
-        return;
-    }
-    for (size_t i = 0; i < rows; i++) {
-        int64_t value;
-        if (mr_is_null(out, i))
-            continue;
-        if (mr_type_is_text(a->type)) {
-            if (!read_time(out->type, a->strings[i], has_format ? format : 0, &value))
-                mr_nulls_add(out, i, rows);
-        } else if (operation == MR_SECONDS) {
-            double seconds = (double)((int64_t)a->numbers[i] - (int64_t)b->numbers[i]) / 1e6;
-            memcpy(&value, &seconds, sizeof value);
-        } else {
-            value = converted(out->type, a->type, (int64_t)a->numbers[i]);
+        time_parts(operation, to, a, rows);
+    } else if (operation == MR_SECONDS) {
+        for (size_t i = 0; i < rows; i++) {
+            double seconds = (double)(int64_t)(a->numbers[i] - b->numbers[i]) / 1e6;
+            memcpy(&to[i], &seconds, sizeof seconds);
         }
-        out->numbers[i] = (uint64_t)value;
+    } else if (mr_type_is_text(a->type)) {
+        for (size_t i = 0; i < rows; i++)
+            if (!mr_is_null(out, i) && !read_time(out->type, a->strings[i], has_format ? format : 0, (int64_t *)&to[i]))
+                mr_nulls_add(out, i, rows);
+    } else {
+        for (size_t i = 0; i < rows; i++)
+            to[i] = (uint64_t)converted(out->type, a->type, (int64_t)a->numbers[i]);
     }
     mr_nulls_clear(out, rows);
 }

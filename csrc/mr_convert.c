@@ -187,6 +187,10 @@ static mr_status convert_number(mr_conversion operation, mr_column *out, const m
 {
     unsigned scale = mr_type_is_decimal(a->type) ? mr_type_scale(a->type) : 0;
     mr_status status = MR_OK;
+    if (operation == MR_TO_INT && a->type == MR_TYPE_BOOL) {
+        memcpy(out->numbers, a->numbers, rows * sizeof *a->numbers);
+        return MR_OK;
+    }
     for (size_t i = 0; i < rows && status != MR_OVERFLOW; i++) {
         int64_t made = 0;
         if (mr_is_null(out, i))

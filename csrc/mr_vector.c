@@ -235,11 +235,16 @@ MR_TARGET_AVX2 static size_t find_avx2(mr_string text, mr_string part)
         return first_match(text, part, 0, candidates);
     }
     __m128i first = _mm_set1_epi8((char)part.at[0]), last = _mm_set1_epi8((char)part.at[part.size - 1]);
-    for (size_t next = 0; next < offsets; next += 16) {
-        size_t base = next + 16 <= offsets ? next : offsets - 16; /* the last block overlaps the one before */
-        __m128i both = _mm_and_si128(_mm_cmpeq_epi8(_mm_loadu_si128((const __m128i *)(text.at + base)), first),
-                                     _mm_cmpeq_epi8(_mm_loadu_si128((const __m128i *)(ends + base)), last));
-        size_t found = first_match(text, part, base, (unsigned)_mm_movemask_epi8(both));
+    for (size_t next = 0, final = offsets - 16; next < offsets; next += 64) {
+        size_t base = next < final ? next : final;
+        uint64_t candidates = 0;
+        for (size_t block = 0; block < 64; block += 16) { /* the last blocks overlap, so that no branch depends on the size */
+            size_t at = base + block < final ? base + block : final;
+            __m128i both = _mm_and_si128(_mm_cmpeq_epi8(_mm_loadu_si128((const __m128i *)(text.at + at)), first),
+                                         _mm_cmpeq_epi8(_mm_loadu_si128((const __m128i *)(ends + at)), last));
+            candidates |= (uint64_t)_mm_movemask_epi8(both) << (at - base);
+        }
+        size_t found = first_match(text, part, base, candidates);
         if (found != SIZE_MAX)
             return found;
     }
