@@ -167,6 +167,11 @@ def _package_of(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__")).partition(".")[0]
 
 
+def class_name(error: BaseException) -> str:
+    """Returns the name by which another process can raise an error: that of its nearest class in this module."""
+    return next((kind for kind in type(error).__mro__ if kind.__module__ == __name__), type(error)).__name__
+
+
 def shown(path: bytes | str) -> str:
     """Returns a path as one printable line, with control characters and invalid UTF-8 escaped."""
     text = path.decode("utf-8", "backslashreplace") if isinstance(path, bytes) else path

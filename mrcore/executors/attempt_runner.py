@@ -24,6 +24,7 @@ from mrcore.errors import (
     SerializationError,
     UsageError,
     UserCodeError,
+    class_name,
     plain_text,
 )
 from mrcore.ids import FailureClass, LossReason, parse_attempt
@@ -216,7 +217,7 @@ class Runner:
         record = getattr(error, "record", None)
         return Outcome(
             failure=FailureClass.CORRUPT_INPUT if lost else class_of(error),
-            error=type(error).__name__,
+            error=class_name(error),
             text=clipped(plain_text(str(error)), TEXT_MAX),
             user_traceback=clipped(plain_text(getattr(error, "user_traceback", "")), TRACEBACK_MAX),
             traceback=_traceback(),

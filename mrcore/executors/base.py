@@ -147,7 +147,8 @@ def error_of(name: str, text: str, traceback: str, user_traceback: str = "") -> 
         error = errors.MrcoreError(f"internal error in a task: {text}: run again with -v and report it")
     if isinstance(error, errors.UserCodeError):
         error.user_traceback = user_traceback
-        error.add_note(user_traceback or traceback)
+        if user_traceback:
+            error.add_note(user_traceback)
     else:
         error.add_note(traceback)
     return error

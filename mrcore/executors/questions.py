@@ -73,7 +73,7 @@ def answer(question: Question) -> bytes:
     try:
         found = Answer(keys=_find_keys(question.keys)) if question.keys else Answer(_find_columns(question))
     except errors.MrcoreError as error:
-        found = Answer(error=(type(error).__name__, str(error)))
+        found = Answer(error=(errors.class_name(error), str(error)))
     return msgspec.msgpack.encode(found)
 
 

@@ -14,7 +14,7 @@ from mrcore.cluster.clocks.offset import ClockOffset
 from mrcore.distributed.blob_puller import BlobPuller
 from mrcore.distributed.coordinator.cluster_view import Seen, view_of
 from mrcore.distributed.driver.submissions import blobs_of, decode_submission, encode_payload
-from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, UsageError
+from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, UsageError, class_name
 from mrcore.wire import driver_messages as wire
 from mrcore.wire.blob_messages import BlobPiece
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
@@ -293,7 +293,7 @@ class DriverDesk:
     def refuse(self, step: str, error: MrcoreError) -> None:
         """Tells the driver that a step cannot be run."""
         self._drop(step)
-        self.say(wire.Refused(step, type(error).__name__, clipped(str(error), TEXT_MAX)))
+        self.say(wire.Refused(step, class_name(error), clipped(str(error), TEXT_MAX)))
 
     def _drop(self, step: str) -> None:
         """Lets the blobs of a step go that was not submitted."""

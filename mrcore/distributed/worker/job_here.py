@@ -25,7 +25,7 @@ from mrcore.distributed.worker.waiting_attempt import WaitingAttempt, missing_in
 from mrcore.engine.environment import name_apart, slice_name, traceparent_of
 from mrcore.engine.needs import inputs_of, with_inputs, with_modules
 from mrcore.engine.spec import encode_spec
-from mrcore.errors import MrcoreError
+from mrcore.errors import MrcoreError, class_name
 from mrcore.executors.attempt_runner import class_of
 from mrcore.executors.local.pool import ProcessEnvironment
 from mrcore.executors.worker_process import environment
@@ -345,7 +345,7 @@ class JobHere:
             self._fail(attempt, class_of(error), error)
 
     def _fail(self, attempt: AttemptId, failure: FailureClass, error: MrcoreError) -> None:
-        self._report(wire.AttemptFailed(attempt, 1, failure, type(error).__name__, clipped(str(error), TEXT_MAX)))
+        self._report(wire.AttemptFailed(attempt, 1, failure, class_name(error), clipped(str(error), TEXT_MAX)))
 
     def _report(self, message: wire.FromWorker) -> None:
         """Passes on what an attempt came to, and removes what only it needed."""

@@ -42,7 +42,7 @@ from mrcore.distributed.worker.place import Place
 from mrcore.distributed.worker.printed import PrintedLogs
 from mrcore.distributed.worker.removal import Removal
 from mrcore.distributed.worker.told_counts import ToldCounts
-from mrcore.errors import MrcoreError, shown
+from mrcore.errors import MrcoreError, class_name, shown
 from mrcore.executors.attempt_runner import class_of
 from mrcore.executors.job_events import Watcher
 from mrcore.executors.local.pool import worker_pool
@@ -261,7 +261,7 @@ class Worker:
                 for key in message.keys:
                     self._server.serve(key.job, key.key, job.folder)
         except MrcoreError as error:
-            kind, text = type(error).__name__, clipped(str(error), TEXT_MAX)
+            kind, text = class_name(error), clipped(str(error), TEXT_MAX)
             self._say(wire.AttemptFailed(attempt, 1, class_of(error), kind, text))
 
     def lose_lease(self) -> None:

@@ -79,7 +79,7 @@ class UserErrors:
         match error:
             case Enough() | Interrupted():
                 return
-            case MrcoreError():
+            case MrcoreError() if not isinstance(error, TypeError | AttributeError):  # these are mistakes in the code
                 if type(error).__module__.partition(".")[0] != "mrcore":  # the user derived its class from ours
                     raise _wrapped(error, _said(error), where, record) from error
             case KeyboardInterrupt():

@@ -20,7 +20,7 @@ from typing import Any
 
 from mrcore.connectors.files.lending import DistantFiles, IsFree
 from mrcore.connectors.files.wake_up import WakeUp
-from mrcore.errors import MrcoreError
+from mrcore.errors import MrcoreError, class_name
 from mrcore.executors.beginning import bind_to, take_no_requests
 from mrcore.executors.worker_process import MARK_VARIABLE
 from mrcore.kernels.process import clone, end_children, mark_process
@@ -245,7 +245,7 @@ def main() -> None:
         try:
             Process(link).serve()
         except MrcoreError as error:
-            link.send(Failed(type(error).__name__, str(error), getattr(error, "user_traceback", "")))
+            link.send(Failed(class_name(error), str(error), getattr(error, "user_traceback", "")))
         except (Gone, ConnectionError):
             raise
         except Exception as error:
