@@ -237,10 +237,12 @@ def table_of(rows: Sequence[dict[str, Any]], columns: Sequence[Column] | None) -
     arrow = import_pyarrow()
     if columns is not None and all(column.type in PLAIN_TYPES for column in columns):
         return arrow.Table.from_pylist(rows, schema=schema_of(columns))
-    arrays = {}
-    for name in dict.fromkeys(name for row in rows for name in row):
+    arrays, types = {}, {column.name: column.type for column in columns or ()}
+    for name in dict.fromkeys(name for row in rows for name in row) | types:
         try:
             arrays[name] = arrow.array([row.get(name) for row in rows])
+            if arrow.types.is_null(arrays[name].type) and types.get(name) in PLAIN_TYPES:
+                arrays[name] = arrow.nulls(len(rows), arrow_type(types[name]))
         except (arrow.ArrowInvalid, arrow.ArrowTypeError) as error:
             remedy = f"cast it to one type, as with_columns({name}=mr.col({name!r}).cast(str)) does before a union"
             raise UsageError(f"values without a common type: column {name!r}: {error}: {remedy}") from None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copyreg
 import os
 import sys
 from typing import Any
@@ -55,7 +56,13 @@ def import_pyarrow(needed_by: str = "Parquet", *, with_compute: bool = False) ->
             f"{needed_by} needs pyarrow: pip install '.[arrow]' in mrcore's checkout ({error})"
         ) from error
     NumPy.is_missing |= is_plain
+    if pyarrow.MonthDayNano not in copyreg.dispatch_table:  # pickle cannot find this class by its name
+        copyreg.pickle(pyarrow.MonthDayNano, lambda interval: (_interval, tuple(interval)))
     return pyarrow
+
+
+def _interval(*parts: int) -> Any:
+    return import_pyarrow().MonthDayNano(parts)
 
 
 @contextlib.contextmanager

@@ -71,9 +71,11 @@ def _storage_type(kind: Any) -> Any:
     def change(leaf: Any) -> Any:
         if isinstance(leaf, arrow.BaseExtensionType):
             return _storage_type(leaf.storage_type)
+        if arrow.types.is_decimal(leaf) or arrow.types.is_interval(leaf):
+            return arrow.binary(leaf.byte_width)
         if arrow.types.is_temporal(leaf) or arrow.types.is_float16(leaf):
             return arrow.type_for_alias(f"int{leaf.bit_width}")
-        return arrow.binary(leaf.byte_width) if arrow.types.is_decimal(leaf) else leaf
+        return leaf
 
     return changed(kind, change, as_stored=True)
 

@@ -201,3 +201,11 @@ def test_duckdb_and_polars_read_a_dataset_with_one_job_each(jobs):
     assert duckdb.sql("select * from groups where total > 0").fetchall() == [("0", 20), ("1", 25)]
     assert pl.DataFrame(groups).rows() == [("0", 20), ("1", 25)]
     assert len(jobs) == 2
+
+
+def test_intervals_pass_through():
+    kind = pa.month_day_nano_interval()
+    table = pa.table({"one": pa.array([(1, 2, 3), None], kind), "more": pa.array([[(4, 5, 6)], []], pa.list_(kind))})
+    for part in table, table.select(["one"]):
+        assert mr.from_arrow(part).collect(mr.Local(workers=1)) == part.to_pylist()
+        assert mr.from_arrow(part).to_arrow() == part
