@@ -255,6 +255,9 @@ class _Parts:
             case "max" if kind == "float":  # NaN exceeds all numbers, but is the result only if there are no others
                 return -self._of("min", -values)
             case "first" | "last":
+                if kind == "json" and not self._is_valid(when(is_null).then(values)):
+                    remedy = f"in a batch job, write unique(KEYS, keep={method!r}); mr.{method}(COLUMN) skips nulls"
+                    raise UsageError(f"{found.name} is not defined for lists and objects: {remedy}")
                 return when(self._of(method, is_null.cast(int)) == 0).then(self._of(method, values))
             case "implode":
                 flags, filled = apart_from_nulls(unfiltered, kind or "")
@@ -305,6 +308,12 @@ class _Parts:
             self._names[key] = name = unused_name(f"value {len(self.inputs) + 1}", self._taken)
             self.inputs[name] = values
         return self._names[key]
+
+    def _is_valid(self, values: Expr) -> bool:
+        try:
+            return self._type_of(values) is not None
+        except UsageError:
+            return False
 
     def _type_of(self, values: Expr) -> str | None:
         if self._schema is None:

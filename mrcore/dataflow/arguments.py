@@ -150,4 +150,13 @@ def function_of(name: str, function: Any) -> Any:
     """
     if not callable(function):
         raise UsageError(f"{name}() needs a function, got {function!r}")
+    refuse_uncalled(function)
     return function
+
+
+def refuse_uncalled(value: Any) -> None:
+    """Refuses a method of an expression that lacks its parentheses, as in ``filter(mr.col("v").is_null)``."""
+    if callable(value) and hasattr(type(getattr(value, "__self__", None)), "_makes_expressions"):
+        from mrcore.dataflow.guesses import CallError
+
+        raise CallError(f"{value.__name__} is a method: write {value.__name__}()")

@@ -254,7 +254,7 @@ class Dataset(Generic[T_co]):
             return self._apply("filter", function)
         from mrcore.dataflow.expressions import all_of, expression_of, is_aggregate
 
-        if function is True and not conditions and not constraints:
+        if function is False or (function is True and not conditions and not constraints):
             raise UsageError("filter() needs an expression, such as mr.col('n') > 1, or a function")
         if not hasattr(function, "unresolved") and not isinstance(function, bool | str | list | tuple):
             function = expression_of(function) if is_aggregate(function) else function_of("filter", function)
@@ -317,7 +317,11 @@ class Dataset(Generic[T_co]):
         return self._transform(nodes.Limit, whole_number(count, 0, "the count of limit()"))
 
     def head(self, n: int = 5) -> Dataset[T_co]:
-        """Keeps the first ``n`` elements, as :meth:`limit` does."""
+        """Keeps the first ``n`` elements, as :meth:`limit` does; if ``n`` is negative, all rows but the last ``-n``."""
+        if type(n) is int and n < 0:
+            from mrcore.dataflow.row_methods import reversed_rows
+
+            return reversed_rows(reversed_rows(self._rows()).slice(-n))
         return self.limit(whole_number(n, 0, "the count of head()"))
 
     def lazy(self) -> Dataset[T_co]:
@@ -897,7 +901,9 @@ class Dataset(Generic[T_co]):
         return sliced(self._rows(), offset, length)
 
     def tail(self, n: int = 5) -> Dataset[dict[str, Any]]:
-        """Keeps the last ``n`` rows. The job reads all of them."""
+        """Keeps the last ``n`` rows; if ``n`` is negative, all but the first ``-n``. The job reads all of them."""
+        if type(n) is int and n < 0:
+            return self.slice(-n)
         return self.slice(-whole_number(n, 0, "the count of tail()"), n)
 
     def top_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]:

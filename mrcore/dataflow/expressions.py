@@ -11,7 +11,14 @@ from typing import Any, NoReturn
 
 import msgspec
 
-from mrcore.dataflow.arguments import explains_calls, explains_methods, missing_name, warn, whole_number
+from mrcore.dataflow.arguments import (
+    explains_calls,
+    explains_methods,
+    missing_name,
+    refuse_uncalled,
+    warn,
+    whole_number,
+)
 from mrcore.dataflow.numbers import NumberMethods, cast_operation
 from mrcore.dataflow.operands import Operand, call
 from mrcore.dataflow.placeholders import (
@@ -75,7 +82,7 @@ class Expr(NumberMethods, Operand):
 
     def __init__(self, made: Expression, name: str | None = None) -> None:
         self._calls = made
-        self._texts: tuple[str, ...] = ()  # that then() and otherwise() got, which Polars would take for columns
+        self._texts: tuple[str, ...] = ()  # that then() and the like got, which Polars would take for columns
         while name is None and isinstance(made, Call):
             made = made.arguments[0]
         self._name = name if name is not None else made.name if isinstance(made, Col) else "literal"
@@ -110,13 +117,14 @@ class Expr(NumberMethods, Operand):
         from mrcore.dataflow.guesses import CallError
 
         remedy = "use str.slice(), str.contains() or is_in(), or list.get() for an element of a list"
+        remedy = remedy if self._rows is None else "to_list() returns the values, and first() the first one"
         raise CallError(f"{show(self._calls)} has no items before the job runs: {remedy}")
 
     def __repr__(self) -> str:
         return f"<Expr {show(self._calls)}>"
 
     def __bool__(self) -> NoReturn:
-        remedy = "use &, | and ~ instead of and, or and not"
+        remedy = "use &, | and ~ instead of and, or and not, with parentheses around each comparison"
         raise UsageError(f"{show(self._calls)} has no truth value before the job runs: {remedy}")
 
     def __add__(self, other: Any) -> Expr:
@@ -358,13 +366,19 @@ class Expr(NumberMethods, Operand):
         return call("upper", self)
 
     def replace(self, old: Any, new: Any = ...) -> Expr:
-        """The string with each ``old`` in it replaced by ``new``. A dict instead maps whole values, of any type."""
+        """The string with each ``old`` in it replaced by ``new``. A dict, numbers or lists map whole values."""
+        if new is not ... and isinstance(old, list | int | float):
+            olds = old if isinstance(old, list) else [old]
+            news = new if isinstance(new, list) else [new] * len(olds)
+            if len(olds) != len(news):
+                raise UsageError(f"replace({old!r}, {new!r}) needs one new value, or one for each old value")
+            old, new = dict(zip(olds, news, strict=True)), ...
         if isinstance(old, dict) and new is ...:
             made = self
             for key, value in old.items():
                 made = call("choose", self.is_null() if key is None else self == key, value, made)
             return made
-        if new is ... or isinstance(old, list | int | float):
+        if new is ...:
             raise UsageError(f"replace({old!r}, ...) needs two strings, or a dict of values such as {{1: 2}}")
         return call("replace", self, old, new)
 
@@ -734,6 +748,7 @@ def _literal(value: Any) -> Lit:
     if type(value).__module__ == "numpy" and getattr(value, "ndim", 1) == 0:
         return _literal(value.item())
     if type(value) not in (bool, int, float, str, type(None)):
+        refuse_uncalled(value)
         raise UsageError(f"{value!r} in an expression: write a number, a str, bytes, a date, True, False or None")
     if type(value) is int and not -INT_MAX - 1 <= value <= INT_MAX:
         raise UsageError(f"int out of int64 range in an expression: {value}: use a float, or a str for uint64")
@@ -759,6 +774,8 @@ def coalesce(*values: Any) -> Expr:
         if isinstance(value, str):
             warn(f"coalesce({value!r}, ...) is always that text: write mr.col({value!r}) for the column")
         made = expression_of(value).fill_null(made)
+    if type(values[-1]) is str:
+        made._texts += (values[-1],)
     return made
 
 

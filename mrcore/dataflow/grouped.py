@@ -170,6 +170,11 @@ class Grouped(Generic[DatasetT]):
         if method in ("sum", "mean", "median") and (texts := [one.name for one in others if not is_number(one)]):
             remedy = f"write agg(mr.col(mr.Int64, mr.Float64).{method}())"
             raise UsageError(f"{method}() needs numbers, and column {texts[0]!r} has none: {remedy}")
+        rows, is_ordered = self._make(self._plan), type(self) is OrderedGroups
+        is_one_row = (type(self) is Grouped and method in ("first", "last")) or (is_ordered and method == "first")
+        if is_one_row and self._plan.is_bounded and any(one.type == "json" for one in others):
+            kept = rows.unique(self._by, keep=method, maintain_order=is_ordered)  # which takes lists and objects
+            return kept.select(*self._by, all_columns().exclude(*self._by))
         return self.agg(getattr(all_columns(), method)())
 
     def head(self, n: int = 5) -> Dataset[dict[str, Any]]:

@@ -16,6 +16,7 @@ class Operand:
     __slots__ = ("_calls", "_name")
     _calls: Expression
     _name: str
+    _makes_expressions = True
 
     def _call(self, operation: str, arguments: tuple[Any, ...]) -> Expr:
         raise NotImplementedError

@@ -55,7 +55,7 @@ _REMEDIES = {
 }  # fmt: skip
 _TYPES = "write types={'id': int, 'price': float}"
 _CSV_REMEDIES = {
-    "sep": "write delimiter=';'", "delim_whitespace": "write delimiter=' ' for single spaces, or use extract()",
+    "sep": "write delimiter=", "delim_whitespace": "write delimiter=' ' for single spaces, or use extract()",
     "names": "write header=['a', 'b'], with skip_lines=1 if the files have a header line",
     "skiprows": "write skip_lines=n", "skip_rows_after_header": "call .with_row_index() and .filter() on the result",
     **dict.fromkeys(("na_values", "nullValue", "keep_default_na"), "write nulls=['NA'] for the texts that mean null"),

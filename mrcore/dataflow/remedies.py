@@ -21,7 +21,7 @@ _DATASET = {
     "nunique": "write select(mr.all().n_unique())",
     "len": "write size(), or select(mr.len())",
     "value_counts count_by_value": f"{_COUNTS}; for words, count()",
-    "sort_values order_by": "write sort('column', descending=True)",
+    "sort_values order_by": "write sort('column'), or sort('column', descending=True)",
     "sort_by_key": "pairs are sorted by key already after count() and reduce_by_key()",
     "nlargest": "write top_k(10, by='column')",
     "nsmallest": "write bottom_k(10, by='column')",

@@ -45,6 +45,8 @@ def pivoted(rows: Rows, on: Any, index: Any, values: Any, function: str | None) 
 
 def unpivoted(rows: Rows, on: Any, index: Any, names: tuple[str, str]) -> Rows:
     """Implements :meth:`mrcore.Dataset.unpivot`."""
+    if not rows.plan.is_bounded:
+        raise UsageError("unpivot() is not available in streams: use flat_map(), or remove follow=True")
     keys = existing_names("unpivot", rows.plan, [] if index is None else [index])
     others = [name for name in rows.columns if name not in keys]
     cells = others if on is None else existing_names("unpivot", rows.plan, [on])

@@ -202,6 +202,12 @@ def sliced(rows: Rows, offset: int, length: int | None) -> Rows:
     return rows.sort_by(number).drop(column(number))
 
 
+def reversed_rows(rows: Rows) -> Rows:
+    """Returns rows from the last to the first."""
+    rows, number = numbered(rows)
+    return rows.sort_by(number, descending=True).drop(column(number))
+
+
 def sampled(rows: Rows, count: int, seed: int) -> Rows:
     """Returns so many rows in random order: those whose positions have the smallest hashes."""
     column_names("sample", rows.plan)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from mrcore.dataflow.arguments import warn
+from mrcore.dataflow.arguments import refuse_uncalled, warn
 from mrcore.dataflow.expressions import Expr, col, expression_of, is_aggregate
 from mrcore.dataflow.placeholders import EACH, Across, Applied, Columns, is_pattern, placeholders_in, with_all_leaves
 from mrcore.engine.expr.expression_types import type_of
@@ -74,12 +74,15 @@ def named_columns(
     schema, given = schema_of(rows) or NO_COLUMNS, list[Expr]()
     for one in flattened(unnamed):
         if not isinstance(one, str | Expr) and not is_aggregate(one):
-            name = next(iter(one), "v") if isinstance(one, Mapping) else "v"
-            remedy = f"write agg(mr.col({name!r}).mean())" if method == "agg" else f"write {method}({name}=...)"
+            refuse_uncalled(one)
+            name, how = next(iter(one.items())) if isinstance(one, Mapping) and one else ("v", "")
+            how = how if isinstance(how, str) and hasattr(Expr, how) else "mean"
+            remedy = f"write agg(mr.col({name!r}).{how}())" if method == "agg" else f"write {method}({name}=...)"
             raise UsageError(f"{method}() needs column names or expressions, got {one!r}: {remedy}")
         given.append(col(one) if isinstance(one, str) else expression_of(one))
     made = [pair for one in given for pair in _expanded(method, rows, one, keys)]
     for name, one in named.items():
+        refuse_uncalled(one)
         if isinstance(one, str) and one in schema:
             warn(f"{name}={one!r} is that text, not the column: write mr.col({one!r}), or mr.lit({one!r}) for the text")
         made += [(name, one)] if callable(one) else _expanded(method, rows, expression_of(one).alias(name), keys)
@@ -134,7 +137,8 @@ def plain_names(method: str, arguments: Sequence[Any]) -> tuple[str, ...]:
 def check_origin(rows: Node, given: Expr) -> None:
     """Refuses ``dataset["name"]`` of other rows, and warns of a text that Polars would take for a column."""
     if given._rows is not None and maker_of(given._rows.plan) != maker_of(rows):
-        raise UsageError(f"{given.output_name!r} is a column of another dataset: write mr.col({given.output_name!r})")
+        name = Expr(given.unresolved).output_name
+        raise UsageError(f"{name!r} is a column of another dataset: join it, or write mr.col({name!r})")
     for text in [one for one in given._texts if one in (schema_of(rows) or NO_COLUMNS)][:1]:
         warn(f"{text!r} is that text, not the column: write mr.col({text!r}), or mr.lit({text!r}) for the text")
 

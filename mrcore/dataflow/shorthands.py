@@ -9,7 +9,7 @@ import functools
 from typing import Any
 
 from mrcore.dataflow.expressions import row_count
-from mrcore.dataflow.row_methods import column, null_of, numbered
+from mrcore.dataflow.row_methods import column, null_of, reversed_rows
 from mrcore.dataflow.summary import is_number
 from mrcore.errors import UsageError
 from mrcore.plan.properties import columns_of
@@ -48,17 +48,12 @@ def _item(rows: Rows) -> Any:
     return next(iter(found[0].values()))
 
 
-def _reverse(rows: Rows) -> Rows:
-    rows, number = numbered(rows)
-    return rows.sort_by(number, descending=True).drop(column(number))
-
-
 _METHODS: dict[str, Callable[..., Any]] = {
     **{name: functools.partial(_of_each, name) for name in ("sum", "mean", "median", "std", "var", "min", "max")},
     "n_unique": lambda rows, subset=None: rows.unique(subset).size(),
     "is_empty": lambda rows: not rows.take(1),
     "item": _item,
-    "reverse": _reverse,
+    "reverse": reversed_rows,
     "rows": lambda rows: [tuple(row.values()) for row in rows.to_dicts()],
     "get_column": lambda rows, name: rows[name],
     "to_series": lambda rows, index=0: rows[rows.columns[index]],

@@ -22,7 +22,10 @@ if TYPE_CHECKING:
 
 def described(rows: Dataset[Any], percentiles: Any, executor: Executor | None) -> Dataset[Any]:
     """Implements :meth:`mrcore.Dataset.describe`."""
-    column_names("describe", rows.plan)
+    if not column_names("describe", rows.plan):
+        raise UsageError("describe() needs columns, and the input has none: declare them with types=")
+    if not rows.plan.is_bounded:
+        raise UsageError("describe() needs all rows, and a stream has no end: remove follow=True")
     percentiles = list(flattened([percentiles]))
     if not all(isinstance(one, int | float) for one in percentiles):
         raise UsageError(f"describe() needs percentiles from 0 to 1, got {percentiles!r}: select() the columns first")

@@ -168,9 +168,13 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
     types, truths = TypesOf(schema), set[str]()
 
     def of_call(call: Call, arguments: list[_Typed]) -> _Typed:
-        for at in _truth_places(call.operation, arguments):
+        is_cast = call.operation in ("to_int", "to_float")
+        for at in [0] if is_cast else _truth_places(call.operation, arguments):
             value, kind = arguments[at]
             if isinstance(value, Col) and kind == "string" and first_text(rows, value.name).lower() in _TRUTHS:
+                if is_cast:
+                    _tell(rows, f"column {value.name!r} is text: to get 1 for true, write cast(bool) before this cast")
+                    continue
                 arguments[at] = _Typed(Call("str.to_bool", (value,)), "bool")
                 truths.add(value.name)
         may_join = call.operation == "add" and all(one.type in ("string", "null", "json") for one in arguments)

@@ -56,7 +56,22 @@ def rows(tmp_path):
     ("rows.top(1)", ValueError, "top_k(1, by='column')"),
     ("rows.filter('v > 1')", ValueError, "mr.col('n') > 1"),
     ("rows.filter(c('key'))", ValueError, "use a comparison"),
-    ("rows.group_by('key').agg({'v': 'sum'})", ValueError, "agg(mr.col('v').mean())"),
+    ("rows.group_by('key').agg({'v': 'sum'})", ValueError, "agg(mr.col('v').sum())"),
+    ("c('v').dt.year == 2024", TypeError, "write year()"),
+    ("2024 < c('v').dt.year", TypeError, "write year()"),
+    ("c('v').dt.hour // 6", TypeError, "write hour()"),
+    ("c('v').dt.month.isin([1])", AttributeError, "write month()"),
+    ("rows.select(c('v').dt.year)", TypeError, "write year()"),
+    ("rows.with_columns(y=c('v').dt.year)", TypeError, "write year()"),
+    ("rows.filter(c('v').is_null)", TypeError, "write is_null()"),
+    ("rows.filter(c('v') > c('v').mean)", TypeError, "write mean()"),
+    ("rows.filter('key' == 'a')", ValueError, "mr.col('n') > 1"),
+    ("rows.filter(c('v') > 1 & c('column') > 1)", ValueError, "parentheses"),
+    ("rows['v'][0]", TypeError, "to_list()"),
+    ("rows.select(c('key').date().cast(int))", ValueError, "dt.epoch()"),
+    ("rows.join(rows.select(ok=c('v') > 2), 'ok')", ValueError, "types={'ok': 'bool'}"),
+    ("rows.with_columns(z=rows.drop('ok')['v'])", ValueError, "join"),
+    ("mr.read_csv(rows.plan.paths, follow=True).describe()", ValueError, "describe() needs all rows"),
     ("rows.group_by('key').agg(c('v') - c('v').min())", ValueError, "mr.col('v').sum()"),
     ("rows.group_by('key').agg(c('v').sum(), c('v').max())", ValueError, "alias()"),
     ("rows.group_by('key').agg(c('v').shift())", ValueError, "use it in with_columns()"),
@@ -110,6 +125,7 @@ def test_no_wrong_argument_ends_in_an_error_of_python(rows, kind, tmp_path):
 @pytest.mark.parametrize(("guess", "said"), [
     ("c('v') != None", "is_not_null()"), ("c('v') == None", "is_null()"), ("mr.coalesce('v', 'column')", "mr.col('v')"),
     ("rows.select(mr.when(c('v') > 2).then('key').alias('a') + 'b')", "mr.col('key')"), ("rows.sample(1)", "n=1"),
+    ("rows.select(mr.coalesce(c('key'), 'ok'))", "mr.col('ok')"),
     ("rows.with_columns(w='v')", "mr.col('v')"), ("mr.read_csv(rows.plan.paths, header=None)", "header=False"),
 ])  # fmt: skip
 def test_what_means_something_else_elsewhere_gets_a_warning_at_the_users_line(rows, guess, said):
@@ -154,3 +170,36 @@ def test_a_column_whose_name_looks_like_a_pattern_is_that_column():
 def test_a_text_column_of_true_and_false_is_a_condition(rows):
     assert rows.filter(c("ok")).field("column").collect(HERE) == [1, 5]
     assert rows.select(c("ok").sum()).collect(HERE) == [{"ok": 2}]
+
+
+def test_a_cast_of_true_and_false_to_numbers_says_what_works(rows, capfd):
+    rows.select(c("ok").cast(mr.Int64))
+    assert "cast(bool)" in capfd.readouterr().err
+    assert rows.select(c("ok").cast(bool).cast(mr.Int64)).field("ok").collect(HERE) == [1, 0, 1]
+
+
+def test_a_wrong_guess_inside_a_function_is_an_error_of_that_function(rows):
+    with pytest.raises(mr.UserCodeError, match="write is_not_null"):
+        rows.map(lambda row: mr.col("v").isNotNull()).collect(mr.Local(workers=1))
+
+
+def test_a_key_that_is_refused_comes_without_frames_of_the_engine(rows):
+    with pytest.raises(mr.UserCodeError, match="a key of type NoneType") as caught:
+        rows.map(lambda row: row["v"]).count().collect(mr.Local(workers=1))
+    assert "run_task" not in "".join(getattr(caught.value, "__notes__", ()))
+
+
+@pytest.mark.parametrize("step", ["head(2)", "unpivot('v', index='key')"])
+def test_a_stream_names_the_method_that_it_lacks(rows, step, tmp_path):
+    with pytest.raises(mr.UsageError, match=re.escape(step.partition("(")[0] + "()")):
+        eval(f"mr.read_csv(rows.plan.paths, follow=True).{step}").write_csv(tmp_path / "out", state=tmp_path / "state")
+
+
+def test_an_error_of_a_private_class_reaches_the_driver_as_its_public_one(rows):
+    def fail(row):
+        from mrcore.kernels.memory import NoRoom
+
+        raise NoRoom("too much text")
+
+    with pytest.raises(mr.BudgetError, match=r"^too much text"):
+        rows.map(fail).collect(mr.Local(workers=1))

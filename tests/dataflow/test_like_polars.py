@@ -213,3 +213,21 @@ def test_decimals_stay_numbers(tmp_path):
     rows = mr.read_csv(path, types={"d": "decimal(2)"})
     assert [row["d"] for row in rows.fill_null(0).collect(mr.Inline())] == [100.25, 0]
     assert [row["value"] for row in rows.unpivot().collect(mr.Inline())] == [9, 2, 100.25, None]
+
+
+@pytest.mark.parametrize("form", ["ndjson", "parquet"])
+@pytest.mark.parametrize("query", [
+    "rows.head(-2)", "rows.tail(-2)", "rows.head(-9)", "rows.select(m.col('n').replace(5, 0))",
+    "rows.select(m.col('n').replace([5, 6], [6, None]))", "rows.select(m.col('key').replace(['a', 'ab'], 'c'))",
+    "rows.group_by('key').first().sort('key')", "rows.group_by('key', maintain_order=True).first()",
+    "rows.group_by('key').last().sort('key')", "rows.filter(m.col('n') > 9)", "rows.filter(m.col('n').is_null())",
+])  # fmt: skip
+def test_rows_with_lists(tmp_path, form, query):
+    pl = pytest.importorskip("polars")
+    frame = pl.DataFrame({"n": [5, 6, None, 7], "key": ["b", "ab", None, "b"], "tags": [None, ["é"], [], ["x", None]]})
+    getattr(frame, f"write_{form}")(tmp_path / "rows")
+    read = mr.read_jsonl if form == "ndjson" else mr.read_parquet
+    found = eval(query, {"m": mr, "rows": read(tmp_path / "rows")}).to_polars(mr.Inline())
+    wanted = eval(query, {"m": pl, "rows": frame})
+    assert (found.columns, found.rows()) == (wanted.columns, wanted.rows())
+    assert found.drop("tags", strict=False).schema == wanted.drop("tags", strict=False).schema

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import functools
 from typing import Any
 
-from mrcore.dataflow.arguments import explains_methods, missing_name
+from mrcore.dataflow.arguments import explains_methods, missing_name, refuse_uncalled
 from mrcore.dataflow.operands import call
 
 TYPE_CHECKING = False
@@ -14,10 +15,31 @@ if TYPE_CHECKING:
 _SPELLED = {"StringMethods": ".str", "TimeMethods": ".dt", "ListMethods": ".list"}
 
 
+class _Method(functools.partial[Any]):
+    """A bound method that is no operand. ``dt.year == 2024`` is right in pandas, and would be silently false here."""
+
+    def _refuse(self, other: object) -> Any:
+        if not callable(other):
+            refuse_uncalled(self.func)
+        return NotImplemented
+
+    __eq__ = __ne__ = __lt__ = __le__ = __gt__ = __ge__ = _refuse
+    __add__ = __sub__ = __rsub__ = __mul__ = __truediv__ = __floordiv__ = __mod__ = _refuse
+    __hash__ = object.__hash__
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_"):
+            return getattr(self.func, name)
+        from mrcore.dataflow.guesses import UnknownNameError
+
+        raise UnknownNameError(f"{self.func.__name__} is a method: write {self.func.__name__}()")
+
+
 class Namespace:
     """Methods that apply to the values of one expression."""
 
     __slots__ = ("_values",)
+    _makes_expressions = True
 
     def __init__(self, values: Expr) -> None:
         self._values = values
@@ -26,6 +48,10 @@ class Namespace:
         explains_methods(cls)
 
     if not TYPE_CHECKING:
+
+        def __getattribute__(self, name):
+            found = object.__getattribute__(self, name)
+            return found if name.startswith("_") else functools.update_wrapper(_Method(found), found)
 
         def __getattr__(self, name):
             raise missing_name(self, _SPELLED[type(self).__name__], name)

@@ -304,6 +304,8 @@ def _fits(found: str, wanted: str) -> bool:
 
 
 def _remedy(found: str, wanted: str) -> str:
+    if found in TIMES and wanted == "plain":
+        return ": dt.epoch() gives a number"
     if found == "binary" and wanted in ("string", "time", "plain"):
         return ": convert it with cast(str)"
     if found in ("string", "bool") and wanted in ("number", "float", "int"):

@@ -8,7 +8,7 @@ from mrcore.errors import UsageError
 from mrcore.formats.csv_header import head_of
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, TableForm
-from mrcore.plan.nodes import Changes, InSessions, InWindows, LateForSessions, Node, Write, walk
+from mrcore.plan.nodes import Changes, InSessions, InWindows, LateForSessions, Limit, Node, Write, walk
 from mrcore.plan.rewrite import keep_types
 from mrcore.plan.rewrite.json_columns import key_json_values
 from mrcore.streaming.planner.change_programs import changes_code
@@ -94,6 +94,8 @@ def _code_of(end: Node) -> StreamCode:
         return changes_code(end)
     if not any(isinstance(node, InWindows | InSessions) for node in nodes):
         source_of(end)  # refuses a join or a union with the message that fits
+        if any(isinstance(node, Limit) for node in nodes):
+            raise UsageError("head() and limit() are not available in streams: remove follow=True")
         raise UsageError(
             "a stream without a window() never has a final result: add changes() after count(), distinct(), "
             "reduce_by_key() or agg(); or run a batch job, with upto(stream.cut())"
