@@ -47,10 +47,14 @@ NAMES = [name for name in dir(errors) if name.endswith("Error")]
 @given(name=st.sampled_from(NAMES), text=st.text(max_size=20))
 @settings(max_examples=30)
 def test_an_error_comes_back_as_the_kind_it_was(name, text):
-    error = error_of(name, text, "where it was raised")
+    error = error_of(name, text, "the engine's frames", "the user's frames")
     assert type(error) is getattr(errors, name)
     assert error.args == (text,)
-    assert error.__notes__ == ["where it was raised"]
+    assert error.__notes__ == ["the user's frames" if name == "UserCodeError" else "the engine's frames"]
+
+
+def test_an_error_of_users_code_never_shows_the_frames_of_the_engine():
+    assert not hasattr(error_of("UserCodeError", "wrong", "the engine's frames"), "__notes__")
 
 
 @each("name", ["", "shown", "TYPE_CHECKING", "NoSuchError", "annotations"])
