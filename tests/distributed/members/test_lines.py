@@ -36,10 +36,11 @@ def test_a_member_that_takes_nothing(monkeypatch):
             loop.soon(lambda: lines.say((address,), bytes(50_000)))
         (line,) = lines._lines.values()
         wait_for(lambda: not loop._calls and line.connection.waiting > QUEUE_BYTES // 2)
+        connection = line.connection
         loop.soon(lines.close)
         time.sleep(0.05)
         os.eventfd_write(go, 1)
-        wait_for(lambda: len(heard) > 10)
+        wait_for(lambda: len(heard) > 10 and connection.end is not None)  # it closes when its queue is empty
         assert loop.is_alive and not lines._lines
     os.close(go)
     loop.close()
