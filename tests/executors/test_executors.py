@@ -44,8 +44,9 @@ class TestThreeWorkers(ExecutorContract):
 NAMES = [name for name in dir(errors) if name.endswith("Error")]
 
 
-@given(name=st.sampled_from(NAMES), text=st.text(max_size=20))
-@settings(max_examples=30)
+@pytest.mark.parametrize("name", NAMES)
+@given(text=st.text(max_size=20))
+@settings(max_examples=5)
 def test_an_error_comes_back_as_the_kind_it_was(name, text):
     error = error_of(name, text, "the engine's frames", "the user's frames")
     assert type(error) is getattr(errors, name)
