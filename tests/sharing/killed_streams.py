@@ -126,7 +126,11 @@ class Observer(threading.Thread):
         self._before, self._last = self._last, max([self._last, *there])
         self.wrong += [f"{name} has vanished" for name in self.seen if name not in there]
         for name, path in there.items():
-            found = {part.name: part.read_bytes() for part in path.iterdir()}
+            try:
+                found = {part.name: part.read_bytes() for part in path.iterdir()}
+            except FileNotFoundError:
+                self.wrong.append(f"{name} has vanished")
+                continue
             if self.seen.setdefault(name, found) != found:
                 self.wrong.append(f"{name} has changed")
             if not all(text.endswith(b"\n") for text in found.values()):

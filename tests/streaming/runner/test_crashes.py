@@ -130,6 +130,13 @@ def test_an_observer_sees_rows_that_came_before_their_journal(tmp_path, observer
     assert observer.wrong != []
 
 
+def test_an_observer_notes_an_epoch_that_vanishes_while_it_looks(tmp_path):
+    (tmp_path / "epoch-1").symlink_to(tmp_path / "gone")  # is listed, and cannot be opened
+    observer = Observer(tmp_path)
+    observer.look()
+    assert observer.wrong == ["epoch-1 has vanished"]
+
+
 @pytest.mark.soak
 @pytest.mark.timeout(7200)
 def test_each_pair_of_actions_at_which_a_stream_dies(tmp_path, record_property):
