@@ -22,7 +22,7 @@ SANITIZE = os.environ.get("MRCORE_SANITIZE", "")
 INNER_LOOPS = {
     "accumulate", "adder", "best", "chain", "codec", "pairs", "flat_rows", "fold", "groups", "hash", "key_index",
     "line_merge", "memory", "merge", "number", "ordered_rows", "output", "postings", "reduce", "rows",
-    "line_rows", "matcher", "regex_functions", "tokenize",
+    "line_rows", "matcher", "regex_functions", "tokenize", "documents", "dedup", "contamination",
 }  # fmt: skip
 SHARED = "memoryviews"  # Cython's code for memoryviews, once: in each kernel it was half of the time to compile
 

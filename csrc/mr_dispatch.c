@@ -4,6 +4,8 @@
 
 static const mr_dispatch scalar = {
     .tokenize = {mr_tokenize_whitespace_scalar, mr_tokenize_ascii_scalar, mr_tokenize_lines_scalar},
+    .document = &mr_document_scalar,
+    .shingles = &mr_shingles_scalar,
     .mask = mr_mask_scalar,
     .mask_json = mr_mask_json_scalar,
     .csv_ends = mr_csv_ends_scalar,
@@ -13,6 +15,8 @@ static const mr_dispatch scalar = {
 #if defined(__aarch64__)
 static const mr_dispatch neon = {
     .tokenize = {mr_tokenize_whitespace_neon, mr_tokenize_ascii_neon, mr_tokenize_lines_neon},
+    .document = &mr_document_scalar,
+    .shingles = &mr_shingles_scalar,
     .mask = mr_mask_neon,
     .mask_json = mr_mask_json_neon,
     .csv_ends = mr_csv_ends_scalar,
@@ -22,6 +26,8 @@ static const mr_dispatch neon = {
 #elif defined(__x86_64__)
 static const mr_dispatch avx2 = {
     .tokenize = {mr_tokenize_whitespace_avx2, mr_tokenize_ascii_avx2, mr_tokenize_lines_avx2},
+    .document = &mr_document_avx2,
+    .shingles = &mr_shingles_avx2,
     .mask = mr_mask_avx2,
     .mask_json = mr_mask_json_avx2,
     .csv_ends = mr_csv_ends_avx2,
@@ -31,6 +37,8 @@ static const mr_dispatch avx2 = {
 };
 static const mr_dispatch avx512 = {
     .tokenize = {mr_tokenize_whitespace_avx512, mr_tokenize_ascii_avx512, mr_tokenize_lines_avx512},
+    .document = &mr_document_avx2,
+    .shingles = &mr_shingles_avx2,
     .mask = mr_mask_avx512,
     .mask_json = mr_mask_json_avx512,
     .csv_ends = mr_csv_ends_avx512,

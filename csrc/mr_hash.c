@@ -1,4 +1,4 @@
-/* XXH3-64 and XXH3-128 in scalar C; the contract is in mr_hash.h.
+/* XXH3-64 and XXH3-128; the contract is in mr_hash.h.
  *
  * Every formula is that of the specification, and a name such as "4 to 8 bytes" is the name of its section. The
  * method depends on the length: up to 16 bytes one expression, up to 240 bytes a sum of independent products, above
@@ -11,6 +11,12 @@
 #include "mr_hash.h"
 
 #include <string.h>
+
+#include "mr_cpu.h"
+
+#if defined(__x86_64__)
+#include <immintrin.h>
+#endif
 
 enum {
     SECRET_SIZE = 192,
@@ -214,6 +220,8 @@ static inline void eat_stripe(uint64_t lane[LANES], const uint8_t *stripe, const
     }
 }
 
+typedef void stripes_fn(uint64_t lane[LANES], const uint8_t *data, size_t stripes, const uint8_t *secret);
+
 /* Stripe n of a block is combined with the secret from its n-th word on. */
 static inline void eat_stripes(uint64_t lane[LANES], const uint8_t *data, size_t stripes, const uint8_t *secret)
 {
@@ -244,7 +252,7 @@ static void derive_secret(uint8_t secret[SECRET_SIZE], uint64_t seed)
 
 /* The last block is not scrambled, even if it is whole. The last stripe is always the last 64 bytes, which may
  * overlap the stripe before. */
-static inline void eat_all(uint64_t lane[LANES], const uint8_t *data, size_t len, const uint8_t *secret)
+static inline void eat_all(uint64_t lane[LANES], const uint8_t *data, size_t len, const uint8_t *secret, stripes_fn eat)
 {
     const uint64_t first[LANES] = {PRIME32_3, PRIME64_1, PRIME64_2, PRIME64_3,
                                    PRIME64_4, PRIME32_2, PRIME64_5, PRIME32_1};
@@ -253,18 +261,18 @@ static inline void eat_all(uint64_t lane[LANES], const uint8_t *data, size_t len
 
     memcpy(lane, first, sizeof first);
     for (; left > BLOCK; left -= BLOCK, data += BLOCK) {
-        eat_stripes(lane, data, BLOCK_STRIPES, secret);
+        eat(lane, data, BLOCK_STRIPES, secret);
         scramble(lane, secret + SECRET_SIZE - STRIPE);
     }
-    eat_stripes(lane, data, (left - 1) / STRIPE, secret);
-    eat_stripe(lane, last_stripe, secret + SECRET_SIZE - STRIPE - 7);
+    eat(lane, data, (left - 1) / STRIPE, secret);
+    eat(lane, last_stripe, 1, secret + SECRET_SIZE - STRIPE - 7);
 }
 
 static uint64_t hash_stripes(const uint8_t *data, size_t len, const uint8_t *secret)
 {
     uint64_t lane[LANES];
 
-    eat_all(lane, data, len, secret);
+    eat_all(lane, data, len, secret, eat_stripes);
     return merge(lane, secret + 11, len * PRIME64_1);
 }
 
@@ -395,19 +403,21 @@ APART static mr_hash128 wide_129_to_240(const uint8_t *data, size_t len)
     return wide_end(sum, len);
 }
 
-APART static mr_hash128 wide_from_241(const uint8_t *data, size_t len)
+APART static mr_hash128 wide_from_241(const uint8_t *data, size_t len, stripes_fn eat)
 {
     uint64_t lane[LANES];
 
-    eat_all(lane, data, len, SECRET);
+    eat_all(lane, data, len, SECRET, eat);
     return (mr_hash128){merge(lane, SECRET + 11, len * PRIME64_1),
                         merge(lane, SECRET + SECRET_SIZE - STRIPE - 11, ~(len * PRIME64_2))};
 }
 
 mr_hash128 mr_hash_xxh3_128(const uint8_t *data, size_t len)
 {
+    if (len > 240)
+        return wide_from_241(data, len, eat_stripes);
     if (len > 16)
-        return len <= 128 ? wide_17_to_128(data, len) : len <= 240 ? wide_129_to_240(data, len) : wide_from_241(data, len);
+        return len <= 128 ? wide_17_to_128(data, len) : wide_129_to_240(data, len);
     if (len > 8)
         return wide_9_to_16(data, len);
     if (len >= 4)
@@ -417,3 +427,24 @@ mr_hash128 mr_hash_xxh3_128(const uint8_t *data, size_t len)
     return (mr_hash128){avalanche_xxh64(load64(SECRET + 64) ^ load64(SECRET + 72)),
                         avalanche_xxh64(load64(SECRET + 80) ^ load64(SECRET + 88))};
 }
+
+#if defined(__x86_64__)
+MR_TARGET_AVX2 static void eat_stripes_avx2(uint64_t lane[LANES], const uint8_t *data, size_t stripes, const uint8_t *secret)
+{
+    for (int first = 0; first < LANES; first += 4) {
+        __m256i sums = _mm256_loadu_si256((const __m256i *)(lane + first)), words = _mm256_setzero_si256();
+        for (size_t n = 0; n < stripes; n++) {
+            __m256i word = _mm256_loadu_si256((const __m256i *)(data + n * STRIPE + first * WORD));
+            __m256i key = _mm256_xor_si256(word, _mm256_loadu_si256((const __m256i *)(secret + n * WORD + first * WORD)));
+            sums = _mm256_add_epi64(sums, _mm256_mul_epu32(key, _mm256_srli_epi64(key, 32)));
+            words = _mm256_add_epi64(words, word);
+        }
+        _mm256_storeu_si256((__m256i *)(lane + first), _mm256_add_epi64(sums, _mm256_shuffle_epi32(words, 0x4E)));
+    }
+}
+
+mr_hash128 mr_hash_xxh3_128_avx2(const uint8_t *data, size_t len)
+{
+    return len > 240 ? wide_from_241(data, len, eat_stripes_avx2) : mr_hash_xxh3_128(data, len);
+}
+#endif

@@ -2,7 +2,7 @@
  *
  * Written from the published specification (xxHash "XXH3 algorithm overview", doc/xxhash_spec.md of the xxHash
  * project). The results equal those of XXH3_64bits_withSeed and XXH3_128bits for every length, whatever the machine's
- * byte order. The code is scalar because keys are short; the xxhash package computes the checksums of large blocks.
+ * byte order. Most code is scalar because keys are short; the xxhash package computes the checksums of large blocks.
  */
 #ifndef MR_HASH_H
 #define MR_HASH_H
@@ -23,5 +23,6 @@ typedef struct {
 
 /* Does the same, with seed 0. */
 mr_hash128 mr_hash_xxh3_128(const uint8_t *data, size_t len);
+mr_hash128 mr_hash_xxh3_128_avx2(const uint8_t *data, size_t len); /* for long texts */
 
 #endif

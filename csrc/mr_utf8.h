@@ -22,6 +22,18 @@ static inline void mr_utf8_put(uint8_t *out, uint32_t point, unsigned size)
     out[0] = (uint8_t)(lead[size] | point);
 }
 
+/* Returns the code point at *at, which must be valid UTF-8, and advances *at. */
+static inline uint32_t mr_utf8_next(const uint8_t **at)
+{
+    const uint8_t *from = *at;
+    if (from[0] < 0x80)
+        return *at += 1, from[0];
+    if (from[0] < 0xE0)
+        return *at += 2, (from[0] & 31u) << 6 | (from[1] & 63u);
+    uint32_t first = (from[0] & 15u) << 12 | (from[1] & 63u) << 6 | (from[2] & 63u);
+    return from[0] < 0xF0 ? (*at += 3, first) : (*at += 4, first << 6 | (from[3] & 63u));
+}
+
 /* Whether this byte may follow the lead byte. The third and fourth byte of a sequence have no further limits. */
 static inline int mr_utf8_second_fits(uint8_t lead, uint8_t second)
 {

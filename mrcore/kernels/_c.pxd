@@ -111,6 +111,8 @@ cdef extern from "mr_dispatch.h" nogil:
     ctypedef uint32_t (*mr_unpack_fn)(const uint8_t *packed, unsigned width, size_t groups, uint32_t *out) noexcept nogil
     ctypedef struct mr_dispatch:
         mr_unpack_fn unpack
+        const void *document
+        const void *shingles
         mr_tokenize_fn *tokenize
         mr_mask_fn mask
         mr_json_mask_fn mask_json
