@@ -12,8 +12,10 @@ from typing import Any
 
 import subjects
 from bench import Bench, Corpus, print_header, print_row, spread
-from measure import HERE, Run, Subject, SubjectError, compile_c, warm
+from measure import HERE, Run, Subject, SubjectError, compile_c
 from race import compare, print_comparison_header
+
+from mrcore.bench.measure import prepare
 
 STARTUP_RUNS = 20
 MIB, GIB = 1 << 20, 1 << 30
@@ -92,7 +94,7 @@ def play_batches(bench: Bench, corpus: Corpus) -> dict[str, Any]:
 def play_ceiling(bench: Bench, corpus: Corpus) -> dict[str, Any]:
     """One process, one core, no engine; what drain.py times, start-up is not in it."""
     python = python_of(bench.options.mrcore)
-    warm(corpus.path)
+    prepare([corpus.path])
     done = subprocess.run([python, HERE / "drain.py", corpus.path], check=True, stdout=subprocess.PIPE, text=True)
     print_header("one core, without an engine", "seconds", "MB/s", "ns a pair")
     seconds = {}
@@ -123,16 +125,14 @@ MEMORY_TITLES = ("peak MiB of all processes", "processes then", "allowed MiB", "
 
 def memory_cells(run: Run, budget_bytes: int) -> list[str]:
     """The cells below MEMORY_TITLES."""
-    assert run.footprint is not None
-    peak, processes = run.footprint.memory_bytes, run.footprint.processes
+    peak, processes = run.memory_bytes, run.processes
     allowed = int(budget_bytes * BUDGET_SHARE) + PROCESS_BYTES * processes
     verdict = f"{(peak - allowed) / MIB:.0f} MiB **over**" if peak > allowed else "within"
     return [f"{peak / MIB:.0f}", f"{processes}", f"{allowed / MIB:.0f}", verdict]
 
 
 def folder_cell(run: Run) -> str:
-    assert run.footprint is not None
-    return f"{run.footprint.folder_bytes / MIB:,.0f}"
+    return f"{run.folder_bytes / MIB:,.0f}"
 
 
 # A stream: random tokens, nearly all distinct, from a pipe; the result is sorted as a whole and goes to /dev/null.

@@ -1,11 +1,7 @@
 """The protocol by which two programs are timed against each other (benchmarks/README.md).
 
-A Subject is a whole process from start to exit that leaves an answer behind. Before every timed run the laboratory
-1. waits until nothing is left to be written to disk, so that nobody pays for another's pages;
-2. touches and frees gigabytes of memory, so that pages which the guest already has are there for everyone;
-3. reads the input once, so that it is in the page cache.
-After the run its answer is read, and all its files are removed. Pairs alternate A B B A, so that a drift of the
-machine's speed falls on both, and the ratio is taken inside each pair.
+A Subject is a whole process from start to exit that leaves an answer behind. mrcore.bench.measure prepares and times
+it, as for ``mrcore bench``. Then its answer is read, and all its files are removed. Ratios are taken inside each pair.
 """
 
 import os
@@ -13,21 +9,20 @@ import signal
 import statistics
 import subprocess
 import tempfile
-import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext, suppress
-from dataclasses import dataclass, field, replace
+from contextlib import contextmanager
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import IO
 
-import memory
 from answers import Answer, AnswerError, Reader
+
+from mrcore.bench.measure import Usage, environment, files_in, interleaved, measure, prepare, tail_of
 
 HERE = Path(__file__).resolve().parent
 CSRC = HERE.parents[1] / "csrc"
-READ_BYTES = 4 << 20
-ERROR_CHARACTERS = 400  # of a failed program's standard error that are shown: its end
+CLOSE_SAMPLING = 0.1  # of a core, in runs whose memory is the result
 
 
 class SubjectError(Exception):
@@ -59,12 +54,9 @@ class Subject:
 
 
 @dataclass(frozen=True, slots=True)
-class Run:
-    seconds: float  # from before the start of the process to after its exit
-    cpu_s: float  # user and system, with the processes that it waited for
-    rss_bytes: int  # of the largest of its processes, at its largest; ours of the moment at least, which it began as
-    answer: Answer | None
-    footprint: memory.Footprint | None = None
+class Run(Usage):
+    answer: Answer | None = None
+    is_watched: bool = False
     feed_cpu_s: float = 0
 
 
@@ -97,19 +89,14 @@ class Laboratory:
 
     def run(self, subject: Subject, idle_s: float = 0) -> Run:
         """One run after the preparations. After ``idle_s`` of idling no memory is touched: idling is to be seen."""
-        os.sync()
-        if not idle_s:
-            subprocess.run([self.programs / "touch_memory", str(self.touch_mib)], check=True)
-        if subject.source is not None:
-            warm(subject.source)
+        prepare(files_in(subject.source) if subject.source else [], 0 if idle_s else self.touch_mib << 20)
         time.sleep(idle_s)
         return self.time(subject)
 
     def pairs(self, a: Subject, b: Subject, count: int, idle_s: float = 0) -> Pairs:
         pairs = Pairs()
-        for index in range(count):
-            for subject in (a, b) if index % 2 == 0 else (b, a):
-                (pairs.a if subject is a else pairs.b).append(self.run(subject, idle_s))
+        for subject, runs in interleaved([(a, pairs.a), (b, pairs.b)], count):
+            runs.append(self.run(subject, idle_s))
         return pairs
 
     def time(self, subject: Subject) -> Run:
@@ -132,38 +119,24 @@ class Laboratory:
             errors.open("wb") as stderr,
             fed(subject) as feed,
         ):
-            start = time.perf_counter()
-            process = subprocess.Popen(
+            used = measure(
                 subject.command(output),
                 stdin=feed.stdin,
                 stdout=stdout,
                 stderr=stderr,
                 cwd=subject.folder or folder,
                 env=environment(folder),
-                start_new_session=True,
+                timeout_s=self.timeout_s,
+                sampling=CLOSE_SAMPLING if subject.is_watched else 0,
+                folders=[folder],
             )
-            feed.hand_over()
-            watched = memory.watch(process.pid, folder) if subject.is_watched else nullcontext()
-            with killed_after(process.pid, self.timeout_s), watched as footprint:
-                _, status, usage = os.wait4(process.pid, 0)
-            seconds = time.perf_counter() - start
-        process.returncode = os.waitstatus_to_exitcode(status)
-        if process.returncode == -signal.SIGKILL and seconds >= self.timeout_s:
+        if used.status == -signal.SIGKILL and used.seconds >= self.timeout_s:
             raise SubjectError(f"{subject.name}: took more than {self.timeout_s:g} s", is_timeout=True)
-        if process.returncode:
-            message = errors.read_text(errors="replace").strip()[-ERROR_CHARACTERS:]
-            text = f"{subject.name}: exit status {process.returncode}: {message}"
-            raise SubjectError(text, status=process.returncode)
+        if used.status:
+            raise SubjectError(f"{subject.name}: exit status {used.status}: {tail_of(errors)}", status=used.status)
         if feed.exit_status:
             raise SubjectError(f"{subject.name}: did not read to the end: {subject.feed} ended with {feed.exit_status}")
-        cpu_s = usage.ru_utime + usage.ru_stime
-        return Run(seconds, cpu_s, usage.ru_maxrss << 10, None, footprint, feed.cpu_s)
-
-
-def environment(folder: Path) -> dict[str, str]:
-    """That of a run. Python may keep compiled modules, since nobody waits for the compiler every time."""
-    known = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
-    return {**known, "TMPDIR": str(folder)}
+        return Run(**asdict(used), is_watched=subject.is_watched, feed_cpu_s=feed.cpu_s)
 
 
 @dataclass(slots=True)
@@ -178,11 +151,6 @@ class Feed:
     def stdin(self) -> IO[bytes] | int:
         return subprocess.DEVNULL if self.process is None else self.process.stdout or subprocess.DEVNULL
 
-    def hand_over(self) -> None:
-        """Closes our copy of the pipe, so that its ends belong to the two programs alone."""
-        if self.process is not None and self.process.stdout is not None:
-            self.process.stdout.close()
-
 
 @contextmanager
 def fed(subject: Subject) -> Iterator[Feed]:
@@ -191,11 +159,11 @@ def fed(subject: Subject) -> Iterator[Feed]:
         yield Feed()
         return
     feed = Feed(subprocess.Popen(subject.feed, stdout=subprocess.PIPE, stdin=subprocess.DEVNULL))
-    assert feed.process is not None
+    assert feed.process is not None and feed.process.stdout is not None
     try:
         yield feed
     finally:
-        feed.hand_over()
+        feed.process.stdout.close()
         _, status, usage = os.wait4(feed.process.pid, 0)
         feed.process.returncode = feed.exit_status = os.waitstatus_to_exitcode(status)
         feed.cpu_s = usage.ru_utime + usage.ru_stime
@@ -209,7 +177,6 @@ def laboratory(parent: Path | None, touch_mib: int, timeout_s: float) -> Iterato
         folder = Path(name).resolve()
         programs = folder / "programs"
         programs.mkdir()
-        compile_c(programs / "touch_memory", HERE / "touch_memory.c")
         compile_c(programs / "sum_lines", HERE / "sum_lines.c", CSRC / "mr_hash.c")
         compile_c(programs / "check_groups", HERE / "check_groups.c")
         compile_c(programs / "compare_rows", HERE / "compare_rows.c", CSRC / "mr_hash.c")
@@ -220,26 +187,3 @@ def compile_c(program: Path, *sources: Path) -> None:
     compiler = os.environ.get("CC", "cc")
     command: list[str | Path] = [compiler, "-std=gnu11", "-D_GNU_SOURCE", "-O2", "-I", CSRC, "-o", program, *sources]
     subprocess.run(command, check=True)
-
-
-@contextmanager
-def killed_after(group: int, seconds: float) -> Iterator[None]:
-    """Kills the process group when the time is up, or when we are interrupted ourselves."""
-    timer = threading.Timer(seconds, os.killpg, (group, signal.SIGKILL))
-    timer.start()
-    try:
-        yield
-    except BaseException:
-        with suppress(ProcessLookupError):
-            os.killpg(group, signal.SIGKILL)
-        raise
-    finally:
-        timer.cancel()
-
-
-def warm(path: Path) -> None:
-    """Reads a file, or all files of a folder, into the page cache."""
-    for file in (found for found in path.rglob("*") if found.is_file()) if path.is_dir() else [path]:
-        with file.open("rb", buffering=0) as source:
-            while source.read(READ_BYTES):
-                pass

@@ -145,5 +145,5 @@ def compare(bench: Bench, a: Subject, b: Subject, idle_s: float = 0) -> dict[str
 def usage(runs: list[Run]) -> str:
     """The median processor time and, of watched runs, the peak private memory of all processes together."""
     cpu = f"{statistics.median(run.cpu_s for run in runs):.2f} CPU s"
-    peaks = [run.footprint.memory_bytes for run in runs if run.footprint]
+    peaks = [run.memory_bytes for run in runs if run.is_watched]
     return f"{cpu}, {max(peaks) >> 20} MiB" if peaks else cpu

@@ -13,6 +13,7 @@ import argparse
 import json
 import os
 import shutil
+import statistics
 import subprocess
 import sys
 from dataclasses import asdict
@@ -20,7 +21,6 @@ from pathlib import Path
 from typing import Any
 
 import environment
-import machine
 from alone import python_of
 from bench import Bench, Corpus, Job
 from jobs import JOBS
@@ -28,10 +28,12 @@ from measure import SubjectError, laboratory
 from race import IDLE_PAIRS
 from subjects import PEERS
 
+from mrcore.bench import machine
+from mrcore.bench.measure import measure, prepare, touchable
+
 ROOT = Path(__file__).resolve().parents[2]
 MAKE_CORPUS = ROOT / "benchmarks" / "corpora" / "make.py"
 SMALL_TEXT_BYTES = 1024
-AVAILABLE_SHARE = 0.8  # of the available memory: more is never touched
 
 
 def main() -> int:
@@ -41,7 +43,7 @@ def main() -> int:
             print(f"{name:20} {job.about}")
         return 0
     here = machine.describe()
-    touch_mib = min(int(options.touch * 1024), int(here.memory_available_bytes * AVAILABLE_SHARE) >> 20)
+    touch_mib = touchable(int(options.touch * 2**30)) >> 20
     settings = {
         "pairs": options.pairs,
         "touch_mib": touch_mib,
@@ -159,7 +161,9 @@ def describe(corpus: Corpus) -> float | None:
     if corpus.path.is_dir():
         print(".\n", flush=True)
         return None
-    speed = machine.line_count_bytes_per_s(corpus.path)
+    prepare([corpus.path])
+    runs = [measure(["wc", "-l", corpus.path], stdout=subprocess.DEVNULL) for _ in range(3)]
+    speed = corpus.size_bytes / statistics.median(run.seconds for run in runs)
     print(f", which `wc -l` reads at {speed / 1e9:.2f} GB/s.\n", flush=True)
     return speed
 

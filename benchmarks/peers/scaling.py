@@ -9,28 +9,25 @@ generators of the corpora. The exit status is 1 if a job fails or its output dep
 """
 
 import argparse
-import ctypes
 import json
 import os
-import resource
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 import answers
-import machine
 from alone import MIB, python_of
 from bench import print_header, print_row
-from measure import HERE, compile_c, environment, warm
+from measure import HERE, compile_c
 from run import default_mrcore
 from subjects import GROUP
 
-PR_SET_CHILD_SUBREAPER = 36
+from mrcore.bench import machine
+from mrcore.bench.measure import environment, measure, prepare
+
 CSV_ROW_BYTES = 20.16  # the mean of rows.c
 
 
@@ -81,8 +78,6 @@ WORKLOADS = {
 
 def main() -> int:
     options = parse_options()
-    # Workers that outlive the driver become children of this process, so that their processor time counts.
-    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     print(f"- machine: {machine.describe()}\n")
     print_header(
         "workload", "MiB", "workers", "tasks by phase", "seconds", "CPU s", "driver, CPU s", "phases of one task, s",
@@ -135,7 +130,6 @@ def play(name: str, options: argparse.Namespace) -> bool:
 def generate(workload: Workload, mib: int, work: Path) -> Path:
     program, is_csv = work / workload.generator, workload.generator == "rows"
     compile_c(program, HERE.parent / "corpora" / f"{workload.generator}.c")
-    compile_c(work / "touch_memory", HERE / "touch_memory.c")
     size = ["csv", f"{mib * MIB / CSV_ROW_BYTES:.0f}"] if is_csv else [f"{mib * MIB}"]
     source = work / ("input.csv" if is_csv else "input.txt")
     with source.open("wb") as out:
@@ -144,30 +138,14 @@ def generate(workload: Workload, mib: int, work: Path) -> Path:
 
 
 def profile(workload: Workload, options: argparse.Namespace, source: Path, workers: int) -> Profile:
-    os.sync()
-    warm(source)
-    if options.touch:
-        subprocess.run([source.with_name("touch_memory"), str(options.touch * 1024)], check=True)
+    prepare([source], options.touch << 30)
     with tempfile.TemporaryDirectory(dir=source.parent) as name:
         folder, command = Path(name), workload.command(options.mrcore, source, str(workers))
-        before_s, start = children_cpu_s(), time.perf_counter()
-        with subprocess.Popen(command, cwd=folder, env=environment(folder) | {"XDG_STATE_HOME": name}) as driver:
-            os.waitid(os.P_PID, driver.pid, os.WEXITED | os.WNOWAIT)  # leaves its times in /proc
-            seconds = time.perf_counter() - start
-            user, system = Path(f"/proc/{driver.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
-        if driver.returncode:
-            raise SystemExit(f"scaling.py: exit status {driver.returncode}: {' '.join(map(str, command))}")
-        with suppress(ChildProcessError):
-            while True:
-                os.wait()
-        driver_cpu_s = (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+        used = measure(command, cwd=folder, env=environment(folder) | {"XDG_STATE_HOME": name})
+        if used.status:
+            raise SystemExit(f"scaling.py: exit status {used.status}: {' '.join(map(str, command))}")
         digest = answers.read_bytes(folder, folder / workload.output, source).hash_sum
-        return Profile(seconds, children_cpu_s() - before_s, driver_cpu_s, *read_phases(folder), digest)
-
-
-def children_cpu_s() -> float:
-    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return usage.ru_utime + usage.ru_stime
+        return Profile(used.seconds, used.cpu_s, used.root_cpu_s, *read_phases(folder), digest)
 
 
 def read_phases(state: Path) -> tuple[float, list[tuple[str, int]]]:

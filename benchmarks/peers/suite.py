@@ -17,7 +17,9 @@ from typing import Any
 
 from answers import Answer, parts, run_program
 from bench import Bench, Corpus, print_header, print_row
-from measure import HERE, Run, Subject, SubjectError, warm
+from measure import HERE, Run, Subject, SubjectError
+
+from mrcore.bench.measure import files_in, prepare
 
 OURS, THREADS = "mrcore", 2
 SCRIPTS = {"duckdb": "ask_duckdb.py", "polars": "ask_polars.py", "pyspark": "ask_pyspark.py", OURS: "ask_mrcore.py"}
@@ -94,7 +96,7 @@ class Contest:
     def play(self) -> "Contest":
         room = self.bench.laboratory
         for table in self.tables.values():
-            warm(table)
+            prepare(files_in(table))
         self._prepare()
         try:
             for name in (*self.peers, OURS):

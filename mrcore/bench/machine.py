@@ -1,18 +1,15 @@
-"""What a figure has to name: the machine, how busy it is, and how fast it reads."""
+"""Describes the machine on which a benchmark runs."""
 
 import os
 import platform
-import statistics
-import subprocess
-import time
 from dataclasses import dataclass
 from pathlib import Path
-
-import measure
 
 
 @dataclass(frozen=True, slots=True)
 class Machine:
+    """Hardware, kernel and load."""
+
     cpu: str
     cores: int  # that this process may use
     memory_bytes: int
@@ -29,9 +26,10 @@ class Machine:
 
 
 def describe() -> Machine:
+    """Returns this machine as it is now."""
     memory = dict(line.split(":", 1) for line in Path("/proc/meminfo").read_text().splitlines())
     return Machine(
-        cpu=cpu_name(),
+        cpu=_cpu_name(),
         cores=len(os.sched_getaffinity(0)),
         memory_bytes=int(memory["MemTotal"].split()[0]) << 10,
         memory_available_bytes=int(memory["MemAvailable"].split()[0]) << 10,
@@ -40,20 +38,9 @@ def describe() -> Machine:
     )
 
 
-def cpu_name() -> str:
+def _cpu_name() -> str:
     for line in Path("/proc/cpuinfo").read_text().splitlines():
         key, _, value = line.partition(":")
         if key.strip() == "model name":
             return value.strip()
     return platform.machine()
-
-
-def line_count_bytes_per_s(path: Path, runs: int = 3) -> float:
-    """Bytes a second of ``wc -l`` on a warm file: one core, hardly any work but reading."""
-    seconds = []
-    for _ in range(runs):
-        measure.warm(path)
-        start = time.perf_counter()
-        subprocess.run(["wc", "-l", path], check=True, stdout=subprocess.DEVNULL)
-        seconds.append(time.perf_counter() - start)
-    return path.stat().st_size / statistics.median(seconds)

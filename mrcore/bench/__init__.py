@@ -1,0 +1,1 @@
+"""Benchmarks of whole processes: ``mrcore bench``, and the measuring code of the scripts in ``benchmarks/``."""
