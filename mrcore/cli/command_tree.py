@@ -22,7 +22,7 @@ KINDS = {
     **dict.fromkeys(("N", "K", "SIZE", "SECONDS", "TIME", "N[-M]", "PHASE/N", "A:B"), OTHER),
     **dict.fromkeys(("HOST", "A,B,C", "HOST[:PORT]", "PORT", "PIN", "KEY", "NAME[:PORT]", "URL", "WORDS"), OTHER),
     **dict.fromkeys(("COLUMN", "CHAR", "TEXT", "AGGREGATE", "NAME", "NAMES", "COLUMN=TYPE"), OTHER),
-    **dict.fromkeys(("CONDITION", "COLUMN[:desc]"), OTHER),
+    **dict.fromkeys(("CONDITION", "COLUMN[:desc]", "LIST", "NAME=COMMAND"), OTHER),
 }  # fmt: skip
 WORDS = {"SIZE|file": ("file",)}  # fixed words among the values of kind OTHER
 

@@ -22,6 +22,7 @@ COMMANDS = {
     "jobs": {
         "run": "run a batch job written in Python",
         "jobs": "list, inspect and cancel jobs",
+        "bench": "benchmark a job on your own data",
         "trace": "export a job's timeline, spans or log",
     },
     "streams and views": {

@@ -1,0 +1,130 @@
+"""The input of a benchmark: its files, their digest, and copies of a fraction of them."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+
+import xxhash
+
+from mrcore.bench.measure import BLOCK_BYTES
+from mrcore.errors import UsageError, shown
+from mrcore.formats.inputs import Input, find_inputs
+from mrcore.formats.paths import Paths, like
+from mrcore.formats.registry import SUFFIXES
+from mrcore.storage.files import reading, writing
+from mrcore.storage.remote_files import host_and_place
+from mrcore.urls import refuse_url
+
+
+@dataclass(frozen=True, slots=True)
+class Content:
+    """What some files hold when they are concatenated."""
+
+    size: int
+    lines: int
+    digest: str
+
+
+def content_of(files: Iterable[Path]) -> Content:
+    """Reads the files once."""
+    digest, size, lines = xxhash.xxh3_64(), 0, 0
+    for path in files:
+        is_open = False
+        with reading(bytes(path)), path.open("rb", buffering=0) as file:
+            while block := file.read(BLOCK_BYTES):
+                digest.update(block)
+                size, lines, is_open = size + len(block), lines + block.count(b"\n"), not block.endswith(b"\n")
+        lines += is_open
+    return Content(size, lines, digest.hexdigest())
+
+
+class Corpus:
+    """Local files, found as the job's reader finds them.
+
+    Args:
+        has_roles: the paths are different inputs, like the sides of a join, so a fraction is taken of each.
+        has_lines: the records of plain files end with a newline.
+
+    Raises:
+        InputError, UsageError: a path is missing, remote, or readable only once.
+    """
+
+    def __init__(self, paths: Paths, *, has_roles: bool = False, has_lines: bool = True) -> None:
+        self._model, self._has_roles, self._has_lines = paths, has_roles, has_lines
+        self.paths = [os.fsdecode(path) for path in paths]
+        self._found = {path: self._find(path) for path in self.paths}
+        named = [one for path in self.paths for one in self._found[path]]
+        self.inputs = named if has_roles else list({one.path: one for one in named}.values())
+        self.files = [_path_of(one) for one in self.inputs]
+
+    def _find(self, path: str) -> list[Input]:
+        refuse_url(path, "the input of a benchmark")
+        if path != "-" and host_and_place(os.fsencode(path)) is None:
+            found = find_inputs(like(self._model, [path]), look=True)
+            if not any(one.is_stream for one in found):
+                return found
+        name = "standard input" if path == "-" else shown(path)
+        raise UsageError(f"a benchmark reads local files several times, so it cannot read {name}: name a file")
+
+    def expanded_paths(self) -> list[str]:
+        """Returns absolute paths for another program, with the matching files in the place of a pattern."""
+        groups = [[Path(path)] if os.path.exists(path) else [*map(_path_of, self._found[path])] for path in self.paths]
+        return [str(path.absolute()) for group in groups for path in group]
+
+    def is_table(self) -> bool:
+        """Whether most bytes are in files whose names say that they hold rows."""
+        return 2 * _size_of(filter(_format_of, self.inputs)) > _size_of(self.inputs)
+
+    def is_plain(self, source: Input) -> bool:
+        """Whether a file consists of uncompressed lines. A ``.json`` file may be one document."""
+        is_text = not source.packing and not source.content and _format_of(source) in ("", "csv", "jsonl")
+        return self._has_lines and is_text and not source.path.endswith(b".json")
+
+    def fraction(self, share: float, folder: Path) -> Corpus:
+        """Copies the beginning of the corpus into a folder. Only plain files are cut; others are taken whole or not."""
+        paths, wanted, copied = [], int(share * _size_of(self.inputs)), 0
+        for index, path in enumerate(self.paths):
+            found, place = self._found[path], folder / str(index)
+            if self._has_roles:
+                wanted, copied = int(share * _size_of(found)), 0
+            fixed = path if os.path.exists(path) else os.path.dirname(re.split(r"[*?[]", path)[0])
+            names = [os.path.abspath(_path_of(one)) for one in found]
+            root = Path(os.path.commonpath([os.path.abspath(fixed), *names]))
+            for source, name in zip(found, names, strict=True):
+                size, is_plain = source.size or 0, self.is_plain(source)
+                if not copied or wanted - copied > (0 if is_plain else size / 2):
+                    target = place / root.name / Path(name).relative_to(root)
+                    copied += _copy(source, target, max(1, wanted - copied) if is_plain else size)
+            paths += [str(place / root.name)] * place.exists()
+        return Corpus(like(self._model, paths), has_lines=self._has_lines)
+
+
+def _copy(source: Input, target: Path, size: int) -> int:
+    """Copies so many bytes and the rest of their last record, which in CSV may span lines. Returns the bytes copied."""
+    is_csv, quotes, block = _format_of(source) == "csv", 0, b""
+    with reading(source.path), open(source.path, "rb") as file, writing(bytes(target)):
+        target.parent.mkdir(parents=True, exist_ok=True)
+        with target.open("wb") as copy:
+            while (left := size - copy.tell()) > 0 or quotes % 2 or not block.endswith(b"\n"):
+                if not (block := file.read(min(left, BLOCK_BYTES)) if left > 0 else file.readline(BLOCK_BYTES)):
+                    break
+                copy.write(block)
+                quotes += block.count(b'"') if is_csv else 0
+            return copy.tell()
+
+
+def _path_of(source: Input) -> Path:
+    return Path(os.fsdecode(source.path))
+
+
+def _size_of(inputs: Iterable[Input]) -> int:
+    return sum(one.size or 0 for one in inputs)
+
+
+def _format_of(source: Input) -> str:
+    name = os.path.splitext(source.path)[0] if source.packing else source.path
+    return SUFFIXES.get(os.path.splitext(name)[1].lower(), "")

@@ -1,0 +1,80 @@
+"""Benchmarks a Python function that runs a job. Each run is a new interpreter, which gets the function as a pickle."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from collections.abc import Callable, Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+
+import cloudpickle
+import msgspec
+
+from mrcore.bench.corpus import Corpus
+from mrcore.bench.report import Setting
+from mrcore.bench.sweep import checked_options, run_sweep
+from mrcore.errors import SerializationError, shown
+from mrcore.formats.paths import copied_paths
+from mrcore.kernels.process import memfd_create
+from mrcore.notes import note
+
+if TYPE_CHECKING:
+    from mrcore.runtime.results import JobResult
+
+_PROGRAM = """\
+import json, os, pickle, sys
+report = os.dup(1)
+os.dup2(2, 1)
+path, arguments, sys.path[:] = json.loads(sys.argv[1])
+try:
+    with open(path, "rb") as file:
+        job = pickle.load(file)
+    result = job(*arguments)
+except Exception as error:
+    sys.exit(f"mrcore: {type(error).__name__}: {error}")
+with open(report, "w") as file:
+    json.dump({"counters": result.counters, "seconds": result.seconds, "tmp": {"peak": result.used["tmp_peak"]}}, file)
+"""
+
+
+def bench_function(
+    job: Callable[[str, int, int | None], JobResult], inputs: Iterable[str | bytes], path: str | os.PathLike[str], *,
+    name: str = "dataset", workers: int | Iterable[int] = (), memory: int | str | Iterable[int | str] = (),
+    cache: str | Iterable[str] = "warm", repeat: int = 5, peers: Mapping[str, str] | None = None,
+    baseline: str | os.PathLike[str] | None = None, overwrite: bool = False,
+) -> dict[str, Any]:  # fmt: skip
+    """Times ``job(output_dir, workers, memory)``, and writes the reports into the folder ``path``.
+
+    The job reads ``inputs``, and gets its budget in bytes, or None. The options are those of ``mrcore bench``.
+
+    Returns:
+        The content of ``bench.json``. Its ``warnings`` and ``failures`` are also printed.
+
+    Raises:
+        SerializationError: the job cannot be pickled.
+        MrcoreError: a run failed, the input changed, or an argument is unusable.
+    """
+    options = checked_options(_several(workers), _several(memory), (), _several(cache), repeat)
+    with open(memfd_create("mrcore-bench"), "wb") as pickled:
+        try:
+            cloudpickle.dump(job, pickled)
+        except Exception as error:  # the user's classes decide which
+            raise SerializationError(f"the job cannot be pickled: {error}: use 'mrcore bench -- run JOB.py'") from error
+        pickled.flush()
+
+        def command(paths: list[str], output: str, setting: Setting) -> list[str]:
+            request = f"/proc/{os.getpid()}/fd/{pickled.fileno()}", (output, setting.workers, setting.memory), sys.path
+            return [sys.executable, "-P", "-c", _PROGRAM, json.dumps(request, default=str)]
+
+        report = run_sweep(
+            {shown(name): command}, peers or {}, Corpus(copied_paths(inputs)), options, output=os.fsdecode(path),
+            overwrite=overwrite, baseline=None if baseline is None else os.fsdecode(baseline), tmp=None, progress=note,
+        )  # fmt: skip
+    for text in (*report.warnings, *report.failures):
+        note(text)
+    return dict(msgspec.to_builtins(report))
+
+
+def _several(value: object) -> list[Any]:
+    return list(value) if isinstance(value, Iterable) and not isinstance(value, str) else [value]

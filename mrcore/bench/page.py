@@ -1,0 +1,141 @@
+"""Lays out ``bench.html``: one file, without scripts or external resources."""
+
+from __future__ import annotations
+
+import math
+import statistics
+from collections.abc import Callable, Iterator
+from html import escape
+
+from msgspec.structs import replace
+
+from mrcore.bench.plots import bar_plot, colours_of, legend, line_plot
+from mrcore.bench.report import Report, Result, Spread, number
+from mrcore.bench.table import by_job, label_of, table_of
+from mrcore.config import show_size
+
+_HEAD = """\
+<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
+<title>mrcore benchmark</title>
+<style>
+:root { color-scheme: light dark; --line: #8b949e55 }
+body { font: 15px/1.45 system-ui, sans-serif; max-width: 74rem; margin: auto; padding: 1rem; overflow-wrap: anywhere }
+h2 { font: bold 1.15rem ui-monospace, monospace; margin-top: 2.5rem }
+dl { display: grid; grid-template-columns: max-content 1fr; gap: .2rem 1rem }
+dd { margin: 0 }
+dt, small, text { opacity: .75 }
+.warning, .failure { padding: .5rem .8rem; border-left: 4px solid #e08a1e; background: #e08a1e22 }
+.failure { border-color: #d1503c; background: #d1503c22 }
+.plots { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(20rem, 100%), 1fr)); gap: 1rem }
+figure { margin: 0; padding: .8rem; border: 1px solid var(--line); border-radius: 6px }
+small { display: block; margin-bottom: .5rem }
+svg { display: block; width: 100%; max-height: 18rem }
+text { font-size: 12px; fill: currentColor }
+polyline, path { fill: none }
+polyline { stroke-width: 2 }
+.grid { stroke: var(--line) }
+.bar, .legend { display: flex; gap: 0 1rem; margin-top: .5rem; font-size: 13px }
+.bar :last-child { margin-left: auto; white-space: nowrap }
+.legend { flex-wrap: wrap }
+i { display: inline-block; width: .75em; height: .75em; margin-right: .4em }
+.plots, .table { margin-top: 1rem; overflow-x: auto }
+table { border-collapse: collapse; width: 100%; font-size: 13px; font-variant-numeric: tabular-nums }
+th, td { padding: .3rem .5rem; border-bottom: 1px solid var(--line); text-align: right; white-space: nowrap }
+tr > :first-child { text-align: left; white-space: normal; min-width: 9rem }
+td:last-child { font-family: ui-monospace, monospace }
+</style>
+<h1>mrcore benchmark</h1>"""
+_PATHS_SHOWN = 3
+_OUTSIDE = "start-up and exit"
+_AXES: dict[str, tuple[str, str, Callable[[Result], tuple[float, str]]]] = {  # two titles; a result's place and tick
+    "workers": ("Speed by workers", "workers", lambda one: (one.setting.workers or 0, str(one.setting.workers))),
+    "memory": (
+        "Time by memory budget", "budget (log scale)",
+        lambda one: (math.log2(one.setting.memory or 1), show_size(one.setting.memory or 1)),
+    ),
+    "fraction": ("Time by input size", "MB of input", lambda one: (one.input_bytes, number(one.input_bytes / 1e6))),
+}  # fmt: skip
+
+
+def page_of(report: Report) -> str:
+    """Returns the page."""
+    corpus, repeat = report.corpus, report.options.repeat
+    paths = ", ".join(corpus.paths[:_PATHS_SHOWN] + ["..."] * (len(corpus.paths) > _PATHS_SHOWN))
+    files = f"{corpus.files:,} {'file' if corpus.files == 1 else 'files'}"
+    facts = {
+        "Corpus": f"{paths} ({corpus.bytes:,} bytes in {files}, XXH3 {corpus.digest})",
+        "Machine": str(report.machine),
+        "Versions": ", ".join(f"{name} {version}" for name, version in report.versions.items()),
+        "Started": report.started,
+        "Figures": f"median (range) of {repeat} interleaved runs" if repeat > 1 else "one run of each setting",
+    }
+    parts = [_HEAD, "<dl>", *[f"<dt>{name}</dt><dd>{escape(text)}</dd>" for name, text in facts.items()], "</dl>"]
+    for kind, texts in ("failure", report.failures), ("warning", report.warnings):
+        parts += [f'<p class="{kind}"><b>{kind.title()}:</b> {escape(text)}</p>' for text in texts]
+    for job, results in by_job(report).items():
+        parts.append(f"<h2>{escape(job)}</h2>")
+        colours = colours_of(map(_program, results))
+        rows = "".join(_sweeps(results, colours)), _peers(results, colours) + _stages(results)
+        parts += [*[f'<div class="plots">{row}</div>' for row in rows if row], _table(results)]
+    return "\n".join([*parts, "</html>\n"])
+
+
+def _program(result: Result) -> str:
+    return f"{result.setting.peer} (peer)" if result.setting.peer else "mrcore"
+
+
+def _along(results: list[Result], *free: str) -> list[Result]:
+    """Returns the results whose other settings have the last value of their sweep: the largest, or the warm cache."""
+    *_, last = [one.setting for one in results if not one.setting.peer]
+    fixed = [name for name in (*_AXES, "cache") if name not in free]
+    return [one for one in results if all(getattr(one.setting, name) in (None, getattr(last, name)) for name in fixed)]
+
+
+def _sweeps(results: list[Result], colours: dict[str, str]) -> Iterator[str]:
+    for axis, (title, x_title, place) in _AXES.items():
+        chosen = [one for one in _along(results, axis) if getattr(one.setting, axis)]
+        if len(ticks := dict(map(place, chosen))) < 2:
+            continue
+        metric, y_title = ("mb_per_s", "MB/s") if axis == "workers" else ("seconds", "seconds")
+        series: dict[str, list[tuple[float, Spread]]] = {}
+        for one in chosen:
+            series.setdefault(_program(one), []).append((place(one)[0], one.summary[metric]))
+        if axis == "workers":
+            fewest, speed = series["mrcore"][0]
+            series["ideal scaling"] = [(count, Spread.of([speed.median * count / fewest])) for count in ticks]
+        others = replace(chosen[0].setting, **{axis: 1 if axis == "fraction" else None}).flags()
+        plot = line_plot(series, colours, ticks, x_title, y_title)
+        yield _figure(title, f"with {others or 'the default budget'}", plot)
+
+
+def _peers(results: list[Result], colours: dict[str, str]) -> str:
+    times = [(one, one.summary["seconds"]) for one in _along(results, "workers")]
+    bars = [(label_of(one), {_program(one): time.median}, time) for one, time in times]
+    return _figure("Peers", "wall time; shorter is faster", bar_plot(bars, colours)) if len(colours) > 1 else ""
+
+
+def _stages(results: list[Result]) -> str:
+    own = [one for one in _along(results, "workers", "memory", "cache") if not one.setting.peer]
+    colours, bars = colours_of(name for one in own for run in one.runs for name in run.stages), []
+    for one in own:
+        segments = {name: statistics.median(run.stages.get(name, 0) for run in one.runs) for name in colours}
+        segments[_OUTSIDE] = max(0, one.summary["seconds"].median - sum(segments.values()))
+        bars.append((one.setting.flags(), segments, one.summary["seconds"]))
+    return _figure("Time by stage", "wall time", bar_plot(bars, colours) + legend([*colours, _OUTSIDE], colours))
+
+
+def _figure(title: str, subtitle: str, plot: str) -> str:
+    return f"<figure><figcaption><b>{title}</b><small>{escape(subtitle)}</small></figcaption>{plot}</figure>"
+
+
+def _table(results: list[Result]) -> str:
+    titles, rows = table_of(results)
+    lines = ["".join(f"<th>{title}</th>" for title in (*titles, "output digest"))]
+    for row, result in zip(rows, results, strict=True):
+        digest, *others = {run.digest for run in result.runs}
+        lines.append("".join(f"<td>{escape(cell)}</td>" for cell in (*row, "varies" if others else digest)))
+    return f'<div class="table" tabindex="0"><table>{"".join(f"<tr>{line}</tr>" for line in lines)}</table></div>'

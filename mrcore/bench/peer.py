@@ -1,0 +1,48 @@
+"""Turns a peer's shell command into an argument list, in which no path can become shell code."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Sequence
+
+from mrcore.errors import UsageError, shown
+
+_PLACEHOLDER = r"(?<!\$)\{(input|output|workers)\}"
+
+
+def placeholders(template: str) -> set[str]:
+    """Returns the names of the placeholders in a command."""
+    return set(re.findall(_PLACEHOLDER, template))
+
+
+def peer_command(name: str, template: str, inputs: Sequence[str], output: str, workers: int | None) -> list[str]:
+    """Returns the command with its placeholders filled. The shell gets the paths as parameters.
+
+    Quoted text may be code in any language, such as SQL or a second shell's, so only harmless paths are put there.
+
+    Raises:
+        UsageError: a placeholder in quotes stands for a path with special characters.
+    """
+
+    def fill(found: re.Match[str]) -> str:
+        if found[1] == "workers":
+            return str(workers)
+        paths, parameter = (inputs, '"$@"') if found[1] == "input" else ([output], '"$mrcore_output"')
+        if not _ends_in_quotes(template[: found.start()]):
+            return parameter
+        for path in paths:
+            if re.search(r"[^\w@%+=:,./-]", path):
+                what = f"{found[0]} is inside quotes, and {shown(path)} has special characters"
+                raise UsageError(f"peer {shown(name)}: {what}: move it out of the quotes, or use another path")
+        return " ".join(paths)
+
+    return ["/bin/sh", "-c", f"mrcore_output=$1; shift; {re.sub(_PLACEHOLDER, fill, template)}", "sh", output, *inputs]
+
+
+def _ends_in_quotes(text: str) -> bool:
+    try:
+        shlex.split(text)
+    except ValueError:
+        return True
+    return False

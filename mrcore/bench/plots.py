@@ -1,0 +1,86 @@
+"""Draws plots as inline SVG. Names are HTML beside them, so that they wrap at any length and width."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping, Sequence
+from html import escape
+
+from mrcore.bench.report import Spread, number
+
+_COLOURS = ("#2a7fc9", "#e08a1e", "#2a9d75", "#c9568f", "#8468d1", "#d1503c", "#45b5cf", "#9a9a26", "#96674a")
+_GREY = "#8b949e"
+_LEFT, _RIGHT, _TOP, _BOTTOM = 48, 330, 26, 190
+_CHARACTER_WIDTH = 7.5
+
+Points = Sequence[tuple[float, Spread]]
+
+
+def colours_of(names: Iterable[str]) -> dict[str, str]:
+    """Returns a colour for each distinct name."""
+    return {name: _COLOURS[index % len(_COLOURS)] for index, name in enumerate(dict.fromkeys(names))}
+
+
+def line_plot(
+    series: Mapping[str, Points], colours: Mapping[str, str], ticks: Mapping[float, str], x_title: str, y_title: str
+) -> str:
+    """Plots medians with their ranges over two or more ticks. A series without a colour is a dashed reference line."""
+    highest = max(spread.max for points in series.values() for _, spread in points) or 1
+    power = 10 ** math.floor(math.log10(highest / 5))
+    step = next(factor * power for factor in (1, 2, 5, 10, 20) if factor * power * 5 >= highest)
+    steps = math.ceil(highest / step)
+
+    def x_of(value: float) -> float:
+        return round(_LEFT + 12 + (value - min(ticks)) / (max(ticks) - min(ticks)) * (_RIGHT - _LEFT - 24), 1)
+
+    def y_of(value: float) -> float:
+        return round(_BOTTOM - value / float(steps * step) * (_BOTTOM - _TOP), 1)
+
+    parts = [_text(0, 12, y_title, "start"), _text((_LEFT + _RIGHT) / 2, _BOTTOM + 36, x_title)]
+    for value in (index * step for index in range(steps + 1)):
+        parts.append(f'<path class="grid" d="M{_LEFT} {y_of(value)}H{_RIGHT}"/>')
+        parts.append(_text(_LEFT - 5, y_of(value) + 4, f"{value:g}", "end"))
+    free = 0.0  # where the previous label ends
+    for value, label in sorted(ticks.items()):
+        if x_of(value) - (half := (len(label) + 1) * _CHARACTER_WIDTH / 2) >= free:
+            parts.append(_text(x_of(value), _BOTTOM + 18, label))
+            free = x_of(value) + half
+    for name, points in series.items():
+        colour, dashes = colours.get(name, _GREY), "none" if name in colours else "5 4"
+        line = " ".join(f"{x_of(x)},{y_of(spread.median)}" for x, spread in points)
+        parts.append(f'<polyline points="{line}" stroke="{colour}" stroke-dasharray="{dashes}"/>')
+        parts += [
+            f'<path d="M{x_of(x)} {y_of(spread.min)}h-4h8h-4V{y_of(spread.max)}h-4h8" stroke="{colour}"/>'
+            f'<circle cx="{x_of(x)}" cy="{y_of(spread.median)}" r="3.5" fill="{colour}">'
+            f"<title>{escape(f'{name}: {spread} {y_title}')}</title></circle>"
+            for x, spread in points if name in colours
+        ]  # fmt: skip
+    svg = f'<svg viewBox="0 0 350 232" role="img" aria-label="{y_title} by {x_title}">{"".join(parts)}</svg>'
+    return svg + legend(series, colours)
+
+
+def bar_plot(bars: Sequence[tuple[str, Mapping[str, float], Spread]], colours: Mapping[str, str]) -> str:
+    """Plots stacked bars. Each has a label, the seconds of its segments, and its total."""
+    longest, parts = max(sum(segments.values()) for _, segments, _ in bars), []
+    for label, segments, total in bars:
+        parts.append(f'<div class="bar"><span>{escape(label)}</span><span>{escape(str(total))} s</span></div>')
+        parts.append(f'<svg height="14" role="img" aria-label="{escape(label)}">')
+        start = 0.0
+        for name, seconds in segments.items():
+            parts.append(
+                f'<rect x="{start / longest:.2%}" width="{seconds / longest:.2%}" height="14" '
+                f'fill="{colours.get(name, _GREY)}"><title>{escape(f"{name}: {number(seconds)} s")}</title></rect>'
+            )
+            start += seconds
+        parts.append("</svg>")
+    return "".join(parts)
+
+
+def legend(names: Iterable[str], colours: Mapping[str, str]) -> str:
+    """Returns the names with their colours."""
+    keys = [f'<span><i style="background:{colours.get(name, _GREY)}"></i>{escape(name)}</span>' for name in names]
+    return f'<div class="legend">{"".join(keys)}</div>'
+
+
+def _text(x: float, y: float, text: str, anchor: str = "middle") -> str:
+    return f'<text x="{x}" y="{y}" text-anchor="{anchor}">{escape(text)}</text>'

@@ -1,0 +1,129 @@
+"""The content of ``bench.json``, which docs/reference/formats/bench.md specifies."""
+
+from __future__ import annotations
+
+import os
+import statistics
+from collections.abc import Iterable
+from typing import Literal
+
+import msgspec
+from msgspec import Struct
+
+from mrcore.bench.machine import Machine
+from mrcore.config import show_size
+from mrcore.errors import InputError, shown
+from mrcore.storage.files import reading
+
+
+class Options(Struct, frozen=True):
+    """What to sweep, and how to run. A memory budget of None is mrcore's default."""
+
+    workers: list[int]
+    memory: list[int | None]
+    fraction: list[float]
+    cache: list[str]
+    repeat: int
+    touch_bytes: int
+
+
+class Setting(Struct, frozen=True):
+    """One program at one point of the sweep. A peer has no budget, and no workers unless its command takes them."""
+
+    job: str
+    peer: str | None
+    workers: int | None
+    memory: int | None
+    fraction: float
+    cache: str
+
+    def __str__(self) -> str:
+        return ", ".join(filter(None, [self.peer or self.job, self.flags()]))
+
+    def flags(self) -> str:
+        """Returns the point of the sweep, without defaults."""
+        parts = (
+            self.workers and f"-j {self.workers}", self.memory and show_size(self.memory),
+            self.fraction != 1 and f"fraction {self.fraction:g}", self.cache == "cold" and "cold",
+        )  # fmt: skip
+        return ", ".join(str(part) for part in parts if part)
+
+
+class Run(Struct):
+    """The measurements of one run."""
+
+    seconds: float
+    cpu_s: float
+    other_cpu_s: float
+    memory_bytes: int
+    tmp_bytes: int
+    mb_per_s: float
+    documents: int | None
+    documents_per_s: float | None
+    stages: dict[str, float]
+    output_bytes: int
+    digest: str
+
+
+class Spread(Struct):
+    """A median and its range."""
+
+    median: float
+    min: float
+    max: float
+
+    @classmethod
+    def of(cls, values: Iterable[float]) -> Spread:
+        """Returns that of one or more values."""
+        ordered = sorted(values)
+        return cls(statistics.median(ordered), ordered[0], ordered[-1])
+
+    def __str__(self) -> str:
+        return number(self.median) + f" ({number(self.min)}-{number(self.max)})" * (self.min < self.max)
+
+
+class Result(Struct):
+    """All runs of a setting."""
+
+    setting: Setting
+    input_bytes: int
+    runs: list[Run]
+    summary: dict[str, Spread]
+
+
+class CorpusFacts(Struct):
+    """Identifies the input."""
+
+    paths: list[str]
+    files: int
+    bytes: int
+    digest: str
+
+
+class Report(Struct):
+    """A whole benchmark."""
+
+    format: Literal["mrcore-bench"]
+    version: Literal[1]
+    started: str
+    machine: Machine
+    versions: dict[str, str]
+    options: Options
+    corpus: CorpusFacts
+    results: list[Result]
+    warnings: list[str]
+    failures: list[str]
+
+
+def number(value: float) -> str:
+    """Returns a number with three significant digits, or all those before the point."""
+    return f"{value:,.0f}" if value >= 99.95 or not value else f"{value:#.3g}" if value >= 0.001 else "<0.001"
+
+
+def read_report(path: str) -> Report:
+    """Returns an earlier report, or raises InputError."""
+    with reading(os.fsencode(path)), open(path, "rb") as file:
+        try:
+            return msgspec.json.decode(file.read(), type=Report)
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+            raise InputError(f"not a report of version 1: {shown(path)}: {error}: name a bench.json") from error

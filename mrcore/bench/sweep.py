@@ -1,0 +1,152 @@
+"""Runs a benchmark: every job and peer at every point of the sweep, interleaved. Writes its reports."""
+
+from __future__ import annotations
+
+import os
+import platform
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import product
+from pathlib import Path
+
+import msgspec
+
+from mrcore import resources
+from mrcore.bench import machine
+from mrcore.bench.conclusions import check_baseline, conclude
+from mrcore.bench.corpus import Content, Corpus, content_of
+from mrcore.bench.measure import interleaved, prepare, touchable
+from mrcore.bench.page import page_of
+from mrcore.bench.peer import placeholders
+from mrcore.bench.report import CorpusFacts, Options, Report, Result, Setting, read_report
+from mrcore.bench.trial import Job, Trial
+from mrcore.config import parse_size
+from mrcore.errors import OutputExistsError, UsageError, shown
+from mrcore.formats.inputs import check_unchanged
+from mrcore.storage.files import replace_file, writing
+from mrcore.storage.removal import remove_tree
+from mrcore.urls import refuse_url
+from mrcore.version import __version__
+
+_FILES = ("bench.json", "bench.html")
+
+
+def checked_options(
+    workers: Sequence[int], memory: Sequence[int | str], fraction: Sequence[float], cache: Sequence[str], repeat: int,
+    touch: str = "0",
+) -> Options:  # fmt: skip
+    """Returns the options with each sweep in ascending order; an empty one has its default. Raises UsageError."""
+    budgets = sorted({parse_size(str(size)) for size in memory})
+    for name, wrong, remedy in (
+        ("workers", [one for one in workers if not isinstance(one, int) or one < 1], "whole numbers from 1"),
+        ("memory", [one for one in budgets if not one], "sizes such as 256MiB"),
+        ("fraction", [one for one in fraction if not 0 < one <= 1], "numbers above 0 and up to 1"),
+        ("cache", [one for one in cache if one not in ("warm", "cold")], "warm or cold"),
+        ("repeat", [repeat] * (not isinstance(repeat, int) or repeat < 1), "a whole number from 1"),
+    ):
+        if wrong:
+            raise UsageError(f"invalid {name}: {wrong[0]!r}: write {remedy}")
+    return Options(
+        sorted({*workers}) or [resources.cores()], [*budgets] or [None], sorted({*fraction}) or [1.0],
+        sorted({*cache}) or ["warm"], repeat, touchable(parse_size(touch)),
+    )  # fmt: skip
+
+
+def run_sweep(
+    jobs: Mapping[str, Job], peers: Mapping[str, str], corpus: Corpus, options: Options, *, output: str | None,
+    overwrite: bool, baseline: str | None, tmp: str | None, progress: Callable[[str], None],
+) -> Report:  # fmt: skip
+    """Returns the report, which is also written to the folder ``output``.
+
+    Args:
+        jobs, peers: by name. Peers are shell commands, and need a single job.
+        baseline: the path of an earlier report.
+
+    Raises:
+        MrcoreError: a run failed, the input changed, or an argument is unusable.
+    """
+    tmp = tmp or tempfile.gettempdir()
+    _check_folder("the temporary directory", tmp, corpus)
+    if output is not None:
+        _check_folder("the report directory", output, corpus)
+        if not overwrite and any(os.path.lexists(Path(output, name)) for name in _FILES):
+            raise OutputExistsError(f"a report exists: {shown(output)}: name another directory, or set --overwrite")
+    earlier = None if baseline is None else read_report(baseline)
+    progress("reading the corpus")
+    content = content_of(corpus.files)
+    report = _empty_report(corpus, content, options)
+    with writing(os.fsencode(tmp)), tempfile.TemporaryDirectory(prefix="mrcore-bench-", dir=tmp) as name:
+        work = Path(name).absolute()
+        trials = list(_trials(jobs, peers, _fractions(corpus, content, options.fraction, work), options))
+        for trial in trials:
+            trial.command(work)  # refuses a bad command before the first run
+            report.results.append(Result(trial.setting, trial.content.size, [], {}))
+        if earlier is not None:
+            check_baseline(report, earlier, str(baseline))
+        cold = {one.corpus.files[0] for one in trials if one.setting.cache == "cold" and one.corpus.files}
+        if any(resources.file_system_type(str(path)) in ("tmpfs", "ramfs") for path in cold):
+            report.warnings.append("cold runs were warm: their input is on a file system in memory: put it on a disk")
+        for count, index in enumerate(interleaved(range(len(trials)), options.repeat), 1):
+            trial = trials[index]
+            progress(f"run {count} of {len(trials) * options.repeat}: {trial.setting}")
+            prepare(trial.corpus.files, options.touch_bytes, is_cold=trial.setting.cache == "cold")
+            (work / "run").mkdir()
+            report.results[index].runs.append(trial.run(work / "run"))
+            remove_tree(str(work / "run"))
+            check_unchanged(trial.corpus.inputs)
+    conclude(report, earlier)
+    if output is not None:
+        _write(report, output)
+    return report
+
+
+def _check_folder(what: str, folder: str, corpus: Corpus) -> None:
+    refuse_url(folder, what)
+    place = Path(os.path.realpath(folder))
+    for path in corpus.paths:
+        if any((place / name).is_relative_to(os.path.realpath(path)) for name in _FILES):
+            raise UsageError(f"{what} {shown(folder)} would change the input {shown(path)}: name one outside it")
+    nearest = next(one for one in (place, *place.parents) if os.path.lexists(one))
+    if not nearest.is_dir() or not os.access(nearest, os.W_OK | os.X_OK):
+        raise OutputExistsError(f"cannot write: {shown(str(nearest))} is no writable directory: change {what}")
+
+
+def _empty_report(corpus: Corpus, content: Content, options: Options) -> Report:
+    return Report(
+        "mrcore-bench", 1, time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()), machine.describe(),
+        {"mrcore": __version__, "python": platform.python_version()}, options,
+        CorpusFacts([*map(shown, corpus.paths)], len(corpus.files), content.size, content.digest), [], [], [],
+    )  # fmt: skip
+
+
+def _fractions(corpus: Corpus, whole: Content, shares: list[float], work: Path) -> dict[float, tuple[Corpus, Content]]:
+    made, by_size = {1.0: (corpus, whole)}, {whole.size: 1.0}
+    for share in [share for share in shares if share < 1]:
+        part = corpus.fraction(share, work / f"fraction-{share}")
+        made[share] = part, (content := content_of(part.files))
+        if (same := by_size.setdefault(content.size, share)) != share:
+            why = "only files of uncompressed lines can be cut: use more files, or other fractions"
+            raise UsageError(f"the fractions {share:g} and {same:g} are the same {content.size:,} bytes: {why}")
+    return made
+
+
+def _trials(
+    jobs: Mapping[str, Job], peers: Mapping[str, str], inputs: Mapping[float, tuple[Corpus, Content]], options: Options
+) -> Iterator[Trial]:
+    """Yields the trials of one round. Peers follow the trial with which they are compared."""
+    for job, cache, share, workers in product(jobs, options.cache, options.fraction, options.workers):
+        for memory in options.memory:
+            yield Trial(Setting(job, None, workers, memory, share, cache), jobs[job], *inputs[share])
+        for name, template in peers.items():
+            theirs = workers if "workers" in placeholders(template) else None
+            if theirs or workers == options.workers[-1]:
+                yield Trial(Setting(job, shown(name), theirs, None, share, cache), template, *inputs[share])
+
+
+def _write(report: Report, folder: str) -> None:
+    texts = msgspec.json.format(msgspec.json.encode(report), indent=1) + b"\n", page_of(report).encode()
+    with writing(os.fsencode(folder)):
+        Path(folder).mkdir(parents=True, exist_ok=True)
+    for name, text in zip(_FILES, texts, strict=True):
+        replace_file(bytes(Path(folder, name)), text)

@@ -1,0 +1,99 @@
+"""Makes the jobs of ``mrcore bench`` from command lines, which the verbs' own parsers check."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shlex
+import sys
+from collections.abc import Sequence
+
+from mrcore.bench.corpus import Corpus
+from mrcore.bench.report import Setting
+from mrcore.bench.trial import Job
+from mrcore.cli.overview import COMMANDS
+from mrcore.cli.parser import below
+from mrcore.cli.parsing import parse
+from mrcore.errors import UsageError, shown
+from mrcore.formats.paths import copied_paths, table_paths
+from mrcore.urls import without_secrets
+
+_STANDARD = ("wordcount", "dedup", "dedup --near", "quality --rules gopher")
+_REFUSED = {
+    **dict.fromkeys(("workers", "parallel"), "write -j before --"),
+    **dict.fromkeys(("memory", "buffer_size"), "write --memory before --"),
+    "tmp": "write --tmp before --",
+    "output": "remove it; outputs are discarded, and -o before -- names the report",
+    **dict.fromkeys(("resume", "dry_run", "follow", "skipped", "check", "files0_from", "store"), "remove it"),
+}
+
+
+class _Word(str):
+    """A word with an identity, which tells an input path from an option's value with the same text."""
+
+    __slots__ = ()
+
+
+def jobs_of(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpus]:
+    """Returns the jobs by name, and their input."""
+    paths = [] if arguments.paths == ["-"] else arguments.paths
+    if bool(paths) == bool(arguments.job_arguments):
+        raise UsageError("bench takes either paths or a command: write 'bench corpus/' or 'bench -- wordcount corpus/'")
+    if paths:
+        return _standard_jobs(arguments)
+    if arguments.field is not None:
+        raise UsageError("--field before -- is for the standard jobs: make it an option of the command")
+    name, job, parsed = _job_of(arguments.job_arguments)
+    given = vars(parsed)
+    paths_of = table_paths if "format" in given and "field" not in given else copied_paths
+    return {name: job}, Corpus(
+        paths_of(map(str, parsed.paths), all_files=given.get("all_files", False)),
+        has_roles=parsed.verb in ("join", "run"),
+        has_lines=not given.get("record_size") and not given.get("zero_terminated"),
+    )  # fmt: skip
+
+
+def _standard_jobs(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpus]:
+    first = arguments.paths[0]
+    if not os.path.lexists(first) and any(first in verbs for verbs in COMMANDS.values()):
+        raise UsageError(f"{first} is a command, not a path: put -- before it")
+    if arguments.peer:
+        raise UsageError("--peer needs one job to compare with: name it, as in '-- wordcount corpus/'")
+    corpus = Corpus(copied_paths(arguments.paths))
+    field = [f"--field={arguments.field or 'text'}"] if arguments.field or corpus.is_table() else []
+    return dict(_job_of([*words.split(), *field, *corpus.paths])[:2] for words in _STANDARD), corpus
+
+
+def _job_of(given: Sequence[str]) -> tuple[str, Job, argparse.Namespace]:
+    """Returns the name, the job and the arguments of a command line. The name has no inputs and no secrets."""
+    words: list[str] = [_Word(word) for word in given]
+    parsed = parse(words)
+    _check(parsed, words[0])
+    inputs = {id(path) for path in parsed.paths}
+    places = [index for index, word in enumerate(words) if id(word) in inputs]
+    if not places:
+        raise UsageError(f"{words[0]} has no input, and a benchmark cannot read standard input: name a file")
+    others = [word for word in words if id(word) not in inputs]
+    at = places[-1] + 1 - len(places)
+    has_output = "-o" in below(parsed.parser)[parsed.verb]._option_string_actions
+    slash = "/" if parsed.verb == "sort" and parsed.reducers else ""  # which asks sort for part files
+
+    def command(paths: list[str], output: str, setting: Setting) -> list[str]:
+        own = ["--json", "-j", str(setting.workers), *["-o", output + slash] * has_output]
+        own += ["--memory", str(setting.memory)] * bool(setting.memory)
+        return [sys.executable, "-P", "-m", "mrcore", others[0], *own, *others[1:at], *paths, *others[at:]]
+
+    hidden = len(getattr(parsed, "job_arguments", ()))
+    name = shlex.join([*map(without_secrets, others[: len(others) - hidden]), *["..."] * hidden])
+    return shown(name), command, parsed
+
+
+def _check(parsed: argparse.Namespace, verb: str) -> None:
+    given = vars(parsed)
+    if not {"paths", "workers", "memory", "json"} <= given.keys() or "action" in given or verb == "submit":
+        raise UsageError(f"{shown(verb)} runs no batch job here: name a command such as wordcount, sort or run")
+    if given.get("executor", "local") != "local":
+        raise UsageError(f"a benchmark measures only this machine: remove --executor {parsed.executor} and its options")
+    for name, remedy in _REFUSED.items():
+        if given.get(name) is not None and given[name] is not False:
+            raise UsageError(f"the job of a benchmark cannot have --{name.replace('_', '-')}: {remedy}")
