@@ -84,7 +84,7 @@ def run_sweep(
             report.results.append(Result(trial.setting, trial.content.size, [], {}))
         if earlier is not None:
             check_baseline(report, earlier, str(baseline))
-        cold = {one.corpus.files[0] for one in trials if one.setting.cache == "cold" and one.corpus.files}
+        cold = [one.corpus.files[0] for one in trials if one.setting.cache == "cold" and one.corpus.files]
         if any(resources.file_system_type(str(path)) in ("tmpfs", "ramfs") for path in cold):
             report.warnings.append("cold runs were warm: their input is on a file system in memory: put it on a disk")
         for count, index in enumerate(interleaved(range(len(trials)), options.repeat), 1):

@@ -67,6 +67,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.bench.table import by_job, table_of
     from mrcore.cli.bench_jobs import jobs_of
     from mrcore.cli.tables import table
+    from mrcore.notes import note
 
     options = checked_options(
         _list(arguments, "workers", int), _list(arguments, "memory", str), _list(arguments, "fraction", float),
@@ -76,13 +77,15 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     report = run_sweep(
         jobs, _peers(arguments.peer), corpus, options, output=arguments.output, overwrite=arguments.overwrite,
         baseline=arguments.baseline, tmp=arguments.tmp,
-        progress=lambda text: None if arguments.quiet else write_note(f"mrcore: {text}"),
+        progress=lambda text: None if arguments.quiet else note(text),
     )  # fmt: skip
     with contextlib.suppress(BrokenPipeError):  # which must not turn a failure into a success
         write_out("\n\n".join("\n".join([job, *table(*table_of(results))]) for job, results in by_job(report).items()))
     if arguments.output is not None and not arguments.quiet:
-        write_note(f"mrcore: wrote {shown(os.path.join(arguments.output, 'bench.html'))} and bench.json")
-    for text in (*[f"warning: {text}" for text in report.warnings], *report.failures):
+        note(f"wrote {os.path.join(arguments.output, 'bench.html')} and bench.json")
+    for text in report.warnings:
+        note(text)
+    for text in report.failures:
         write_note(f"mrcore: {text}")
     return int(bool(report.failures))
 

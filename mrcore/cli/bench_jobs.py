@@ -29,9 +29,9 @@ _REFUSED = {
 
 
 class _Word(str):
-    """A word with an identity, which tells an input path from an option's value with the same text."""
+    """A word that can be marked after parsing, since an option's value may have the same text as a path."""
 
-    __slots__ = ()
+    is_input = False
 
 
 def jobs_of(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpus]:
@@ -66,14 +66,16 @@ def _standard_jobs(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpu
 
 def _job_of(given: Sequence[str]) -> tuple[str, Job, argparse.Namespace]:
     """Returns the name, the job and the arguments of a command line. The name has no inputs and no secrets."""
-    words: list[str] = [_Word(word) for word in given]
+    words = [_Word(word) for word in given]
     parsed = parse(words)
     _check(parsed, words[0])
-    inputs = {id(path) for path in parsed.paths}
-    places = [index for index, word in enumerate(words) if id(word) in inputs]
+    for path in parsed.paths:
+        if isinstance(path, _Word):
+            path.is_input = True
+    places = [index for index, word in enumerate(words) if word.is_input]
     if not places:
         raise UsageError(f"{words[0]} has no input, and a benchmark cannot read standard input: name a file")
-    others = [word for word in words if id(word) not in inputs]
+    others = [word for word in words if not word.is_input]
     at = places[-1] + 1 - len(places)
     has_output = "-o" in below(parsed.parser)[parsed.verb]._option_string_actions
     slash = "/" if parsed.verb == "sort" and parsed.reducers else ""  # which asks sort for part files

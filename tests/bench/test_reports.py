@@ -65,7 +65,7 @@ def test_a_baseline_that_does_not_apply_is_no_success(bench, capsys):
 
 def test_a_busy_machine_is_a_warning(bench, capsys):
     assert bench(others=10_000)[0] == 0
-    assert "warning: the machine was busy" in capsys.readouterr().err
+    assert "note: the machine was busy" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(("options", "plots"), [

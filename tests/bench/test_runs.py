@@ -131,7 +131,7 @@ def test_an_interrupt_leaves_no_process_and_no_file():
     os.mkfifo("started")
     peer = "p=touch {output}; setsid sleep 1000 & echo $$ $! >started; wait"
     program = "import os, signal, mrcore.cli.entry as e; os.sync = int; signal.signal(2, signal.SIG_DFL); e.entry()"
-    command = [sys.executable, "-c", program, "bench", "-q", "-j1", "-o", "r", "--peer", peer, "--", "sort", "in/a"]
+    command = [sys.executable, "-P", "-c", program, "bench", "-qj1", "-o", "r", "--peer", peer, "--", "sort", "in/a"]
     with subprocess.Popen(command, stderr=subprocess.PIPE) as process:
         pids = Path("started").read_text().split()
         process.send_signal(signal.SIGINT)
