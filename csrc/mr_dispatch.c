@@ -1,5 +1,6 @@
 #include "mr_dispatch.h"
 
+#include "mr_quality_text.h"
 #include "mr_vector.h"
 
 static const mr_dispatch scalar = {
@@ -11,6 +12,7 @@ static const mr_dispatch scalar = {
     .csv_ends = mr_csv_ends_scalar,
     .unpack = mr_unpack_scalar,
     .vector = &mr_vector_scalar,
+    .quality = &mr_quality_scalar,
 };
 #if defined(__aarch64__)
 static const mr_dispatch neon = {
@@ -22,6 +24,7 @@ static const mr_dispatch neon = {
     .csv_ends = mr_csv_ends_scalar,
     .unpack = mr_unpack_scalar,
     .vector = &mr_vector_scalar,
+    .quality = &mr_quality_scalar,
 };
 #elif defined(__x86_64__)
 static const mr_dispatch avx2 = {
@@ -34,6 +37,7 @@ static const mr_dispatch avx2 = {
     .vector = &mr_vector_avx2,
     .csv_numbers = mr_csv_numbers_avx2,
     .unpack = mr_unpack_avx2,
+    .quality = &mr_quality_avx2,
 };
 static const mr_dispatch avx512 = {
     .tokenize = {mr_tokenize_whitespace_avx512, mr_tokenize_ascii_avx512, mr_tokenize_lines_avx512},
@@ -45,6 +49,7 @@ static const mr_dispatch avx512 = {
     .vector = &mr_vector_avx512,
     .csv_numbers = mr_csv_numbers_avx2,
     .unpack = mr_unpack_avx2,
+    .quality = &mr_quality_avx2,
 };
 #endif
 

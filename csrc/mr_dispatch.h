@@ -26,6 +26,7 @@ typedef struct {
     mr_csv_numbers_fn csv_numbers; /* may be NULL */
     const struct mr_vector *vector;
     mr_unpack_fn unpack;
+    const struct mr_quality_path *quality;
 } mr_dispatch;
 
 const mr_dispatch *mr_dispatch_at(mr_cpu_level level);

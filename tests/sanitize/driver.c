@@ -38,6 +38,7 @@ int main(void)
         {"distribute", check_distribute},
         {"buckets", check_buckets},
         {"group_shuffle", check_group_shuffle},
+        {"quality", check_quality},
     };
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         checks[i].run();

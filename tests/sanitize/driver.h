@@ -119,5 +119,6 @@ void check_line_key(void);
 void check_distribute(void);
 void check_buckets(void);
 void check_group_shuffle(void);
+void check_quality(void);
 
 #endif
