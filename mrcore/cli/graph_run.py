@@ -94,7 +94,7 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
         form = "tabs" if form == "tsv" else form or target.format or "csv"
     text = target.text_options(form, escape_formulas=arguments.escape_formulas)
     if form in COLUMNAR:
-        _refuse_terminal(sink, COLUMNAR[form].title)
+        refuse_terminal(sink, COLUMNAR[form].title)
     return write_of(
         elements, form, columns or (), single=sink.ordered, reducers=arguments.reducers, by=by, text=text,
         plain_types=arguments.plain_types,
@@ -129,7 +129,8 @@ def _of_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tup
     return Apply(pairs, "map", CountRow(key)), form
 
 
-def _refuse_terminal(sink: Sink, what: str) -> None:
+def refuse_terminal(sink: Sink, what: str) -> None:
+    """Raises ``UsageError`` if binary output would go to a terminal."""
     from mrcore.runtime.sinks.single import DescriptorSink
 
     if isinstance(sink, DescriptorSink) and os.isatty(sink.fd):
@@ -202,7 +203,7 @@ def sink_of(arguments: argparse.Namespace, stdout: int = 1) -> Sink | None:
     if isinstance(sink, DescriptorSink):
         sink.is_raw = arguments.raw_control_chars
     if target.compression:
-        _refuse_terminal(sink, f"{target.compression} data")
+        refuse_terminal(sink, f"{target.compression} data")
     return sink
 
 
@@ -235,9 +236,10 @@ def _say(result: JobResult, tokens: str) -> None:
     counters, seconds = result.counters, result.seconds
     what = f"{counters['tokens']:,} {tokens}" if "tokens" in counters else f"{counters['records_in']:,} records"
     rate = counters["bytes_in"] / 1e6 / max(seconds["total"], 1e-9)
+    phases = [name for name in seconds if name not in ("plan", "map", "reduce", "commit", "total")] or ["map", "reduce"]
+    times = ", ".join([f"{name} {seconds.get(name, 0):.3f}" for name in phases])
     write_note(
         f"mrcore: {what}, {counters['records_out']:,} lines; {counters['bytes_in']:,} bytes in "
-        f"{seconds['total']:.3f} s ({rate:,.1f} MB/s): map {seconds.get('map', 0):.3f}, "
-        f"reduce {seconds.get('reduce', 0):.3f}; {counters['spills']:,} spills, "
+        f"{seconds['total']:.3f} s ({rate:,.1f} MB/s): {times}; {counters['spills']:,} spills, "
         f"{result.used['tmp_peak']:,} bytes of intermediate files"
     )

@@ -299,7 +299,7 @@ def _read_manifest(path: bytes) -> list[dict[str, Any]]:
         if not isinstance(parts, list):
             raise ValueError("parts is not a list")
         for index, part in enumerate(parts):
-            if wrong := _wrong_with(part):
+            if wrong := _wrong_with(part, version):
                 raise ValueError(f"part {index}: {wrong}")
     except (ValueError, KeyError, TypeError, RecursionError) as error:
         what = f"no {error}" if isinstance(error, KeyError) else str(error)
@@ -308,14 +308,14 @@ def _read_manifest(path: bytes) -> list[dict[str, Any]]:
     return parts
 
 
-def _wrong_with(part: object) -> str:
+def _wrong_with(part: object, version: int) -> str:
     """Returns why an entry of a manifest is not a valid part; an empty string if it is."""
-    from mrcore.storage.manifest import PART
+    from mrcore.storage.manifest import PART, is_relative
 
     if not isinstance(part, dict):
         return "not an object"
     name = part.get("file")
-    if not isinstance(name, str) or ("/" in name and not PART.fullmatch(name)):
+    if not isinstance(name, str) or ("/" in name and not (PART.fullmatch if version < 6 else is_relative)(name)):
         return "file is not a valid file name"
     if "\0" in name or name in ("", ".", ".."):
         return "file is not a valid file name"

@@ -19,6 +19,13 @@ COMMANDS = {
         "join": "join two tables on a key",
         "convert": "convert between file formats",
     },
+    "corpora": {
+        "quality": "filter documents by quality rules",
+        "dedup": "remove exact or near duplicates",
+        "decontaminate": "remove documents that contain test examples",
+        "stats": "count documents, words and tokens",
+        "shuffle": "put records in random order",
+    },
     "jobs": {
         "run": "run a batch job written in Python",
         "jobs": "list, inspect and cancel jobs",
@@ -72,7 +79,7 @@ Run 'mrcore help COMMAND' for the examples and options of a command."""
 def overview() -> str:
     """Returns the help page, without a final newline."""
     lists = [
-        "".join([f"{subject}:\n", *[f"  {name:<13}{summary}\n" for name, summary in commands.items()]])
+        "".join([f"{subject}:\n", *[f"  {name:<15}{summary}\n" for name, summary in commands.items()]])
         for subject, commands in COMMANDS.items()
     ]
     return _PAGE.format(about=ABOUT, commands="\n".join(lists))

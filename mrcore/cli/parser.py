@@ -32,6 +32,7 @@ class Parser(argparse.ArgumentParser):
         summary: one line, for the list of commands.
         examples: shell lines. By default, the first example of each subcommand.
         common: takes the options that are listed first.
+        optional_numbers: options whose number may be left out, each with its default.
         parse_words: parses the words after the command's name, if argparse's rules do not apply to them.
     """
 
@@ -39,6 +40,7 @@ class Parser(argparse.ArgumentParser):
         formatter = functools.partial(argparse.RawDescriptionHelpFormatter, width=WIDTH, max_help_position=26)
         super().__init__(formatter_class=formatter, allow_abbrev=False, add_help=False, **settings)
         self.summary = self.examples = ""
+        self.optional_numbers: tuple[tuple[str, str], ...] = ()
         self.parse_words: Callable[[Parser, Sequence[str]], argparse.Namespace] | None = None
         self._titled: dict[str, argparse._ArgumentGroup] = {}
         self.common: argparse._ActionsContainer = self.group("common") if is_grouped else self

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import importlib
+import re
 import sys
 
 from mrcore.cli.output import write_out
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 _VERBS = {verb: verb for verbs in COMMANDS.values() for verb in verbs} | {"top": "wordcount", "help": "help_verb"}
+_VERBS |= dict.fromkeys(COMMANDS["corpora"], "corpus")
 """The module of each verb."""
 _NEED_ALL = ("completion", "help")  # verbs that tell of all others
 
@@ -56,7 +58,7 @@ def parse(given: Sequence[str]) -> argparse.Namespace:
             arguments.verb, arguments.parser = given[0], parser
             return _with_executor(arguments)
         # argparse puts all paths before the first option into `paths`, and does not recognise those after it.
-        arguments, more = parser.parse_known_args(given[:cut])
+        arguments, more = parser.parse_known_args(_with_numbers(parser, given[:cut]))
         chosen = parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))
         _check_unknown(chosen, arguments, [*more, *([] if "paths" in arguments else given[cut + 1 :])])
     except SystemExit:  # argparse has printed the help or the version
@@ -74,6 +76,16 @@ def parse(given: Sequence[str]) -> argparse.Namespace:
     if "run" not in arguments:  # only `mrcore` or `mrcore jobs`
         arguments.run = lambda arguments, closed: print_help(chosen)
     return _with_executor(arguments)
+
+
+def _with_numbers(parser: Parser, words: Sequence[str]) -> list[str]:
+    """Gives an option with an optional number its default if none follows, so that it takes no path."""
+    named = below(parser).get(words[0]) if words else None
+    defaults = dict(named.optional_numbers if named else ())
+    return [
+        f"{word}={defaults[word]}" if word in defaults and not re.fullmatch(r"-?\d*[.,]?\d+%?", following) else word
+        for word, following in zip(words, [*words[1:], ""], strict=False)
+    ]
 
 
 def _with_executor(arguments: argparse.Namespace) -> argparse.Namespace:

@@ -25,6 +25,7 @@ from mrcore.dataflow.arguments import (
     warn,
     whole_number,
 )
+from mrcore.dataflow.corpus_methods import CorpusMethods
 from mrcore.dataflow.executors import Executor, options_of
 from mrcore.dataflow.sink import Sink, explain_end, in_memory, place_at
 from mrcore.engine.expr.expressions import Col
@@ -133,7 +134,7 @@ class WriteOptions(NamedTuple):
 
 
 @explains_methods
-class Dataset(Generic[T_co]):
+class Dataset(CorpusMethods, Generic[T_co]):
     """A lazy, immutable collection of elements, created by a source such as ``mr.read_text()`` or ``mr.from_items()``.
 
     A *transformation*, such as :meth:`map` or :meth:`count`, returns a new dataset and runs nothing. An *action*, such

@@ -54,6 +54,7 @@ from mrcore.formats.time_formats import checked_format
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
+    from os import PathLike
 
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.namespaces.lists import ListMethods
@@ -344,6 +345,16 @@ class Expr(NumberMethods, Operand):
     def length(self) -> Expr:
         """The length of a string in characters, or of a binary value in bytes."""
         return call("length", self)
+
+    def tokens(self, tokenizer: str | PathLike[str]) -> Expr:
+        """The number of a string's tokens, without truncation, padding or special tokens. It needs the ``tokens`` extra.
+
+        Args:
+            tokenizer: a ``tokenizer.json`` or its folder, or the name of a model such as ``openai-community/gpt2``.
+        """
+        from mrcore.formats.token_counts import definition_of, digest_of, tokenizer_name
+
+        return call("text.token_count", self, name := tokenizer_name(tokenizer), digest_of(definition_of(name)))
 
     def substr(self, start: Any, length: Any = INT_MAX) -> Expr:
         """The substring that starts at character ``start``, counted from 1 as in SQL."""

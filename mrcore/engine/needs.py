@@ -16,6 +16,7 @@ import msgspec
 from mrcore.engine.spec import (
     NO_DOCUMENT,
     CallFunctions,
+    CorpusTask,
     ElementSource,
     IndexKeys,
     RowSource,
@@ -56,6 +57,11 @@ def _needs(spec: TaskSpec) -> Iterator[Need]:
             yield Need(operator.code.name)
         elif isinstance(operator, IndexKeys) and operator.documents:
             yield Need(operator.documents)
+        elif isinstance(operator, CorpusTask):
+            found: dict[bytes, int] = {}
+            for _, names, partition in operator.reads:
+                found |= {name: WHOLE if name in found else partition for name in names}
+            yield from (Need(*one) for one in found.items())
     source = spec.source
     if isinstance(source, RunSource):
         partition = WHOLE if source.whole else spec.partition

@@ -318,6 +318,18 @@ class CopyText(msgspec.Struct, frozen=True, array_like=True, tag="copy"):
     payload: int = 0
 
 
+class CorpusTask(msgspec.Struct, frozen=True, array_like=True, tag="corpus"):
+    """Runs a function of :mod:`mrcore.corpus.tasks`, which decodes the arguments.
+
+    Attributes:
+        reads: its inputs beside the source: a name, files in the job's folder, and their partition, or -1 for all.
+    """
+
+    function: str
+    arguments: bytes
+    reads: tuple[tuple[str, tuple[bytes, ...], int], ...]
+
+
 # ---- where the result goes --------------------------------------------------------------------
 
 
@@ -384,7 +396,8 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
     Attributes:
         form: ``lines``: text; ``keyed lines`` or ``elements``: a run file, which can be merged with others by key;
             ``csv``, ``tabs``, ``jsonl`` or ``typed lines``: rows, as :mod:`mrcore.kernels.columns` writes them;
-            ``records``: merged counts or states of groups (``csrc/mr_record.h``), one after the other.
+            ``records``: merged counts or states of groups (``csrc/mr_record.h``), one after the other;
+            ``files``: a list of the files of a corpus task.
         head: text before the first row.
         is_result: the file is a part of the job's result, not an intermediate file.
         top: write only so many counted keys, the largest counts first; None: all.
@@ -416,6 +429,11 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
     partition_by: tuple[str, ...] = ()
 
     @property
+    def is_list(self) -> bool:
+        """Whether the task's output only lists its files (:mod:`mrcore.storage.part_list`)."""
+        return bool(self.folders) or self.form == "files"
+
+    @property
     def piece(self) -> PartWrite:
         """The target of a task that writes a piece of this part, which a later task joins with the others."""
         return PartWrite(self.form, columns=self.columns, measures_text=self.measures_text)
@@ -434,7 +452,7 @@ class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
 Source = TextSource | ElementSource | RowSource | RunSource
 Operator = (
     CountKeys | IndexKeys | SortLines | GroupRows | FindSessions | FindRows | CallFunctions | CopyText | MergeLines
-    | WriteRows | BuildTable | GroupPartitions
+    | WriteRows | BuildTable | GroupPartitions | CorpusTask
 )  # fmt: skip
 Target = ShuffleWrite | PartWrite | SketchWrite | NumberOnly
 
@@ -525,7 +543,7 @@ class TaskResult(msgspec.Struct, frozen=True):
     left_out: SkipReport | None = None  # which rows and records they were
     row_ranges: tuple[RowRange, ...] = ()  # of the spans of text rows that are only parts of their files
     doubt: str = ""  # why the task has stopped, if a wrong guess of the driver, such as its first row, may be the cause
-    folder: str = ""  # of the job's output in which the file belongs; only the driver sets it
+    folder: str = ""  # of the job's output in which the file belongs, or its name without a last /; set by the driver
     pruned: int = 0  # row groups that it did not read, because no row in them could be wanted
     raw_bytes: int = 0  # bytes of shuffled pairs, or of the values in a column file, before they were compressed
     findings: tuple[Finding, ...] = ()  # what the user is told about the data that it read

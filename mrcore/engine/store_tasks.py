@@ -103,7 +103,7 @@ def expect_chunks(
 
 def _upload(spec: TaskSpec, result: TaskResult, env: TaskEnv) -> TaskResult:
     whole = FolderPart(os.path.basename(env.output), "", result.records_out, result.bytes_out, result.check)
-    parts = read_list(env.output) if getattr(spec.target, "folders", ()) else [whole]
+    parts = read_list(env.output) if getattr(spec.target, "is_list", False) else [whole]
 
     def upload(part: FolderPart) -> FolderPart:
         return upload_part(beside(env.output, part), part, spec.upload)

@@ -86,6 +86,8 @@ def modules_of(
     names = [*EVERY_JOB]
     for packing in sorted(_DECOMPRESSORS.keys() & packings):
         names += ["engine.scan.pieces", _DECOMPRESSORS[packing]]
+    if graph.stages[0].corpus is not None:
+        return (*names, "corpus.scan", "storage.run_index", *[PYARROW, "corpus.tables"] * needs_pyarrow)
     if any(isinstance(read, Text) and read.keys.tokenizer.startswith(REGEX) for read in graph.inputs):
         names += ["engine.text.regex"]
     if any(isinstance(read, Text) and read.keys.ngrams for read in graph.inputs):

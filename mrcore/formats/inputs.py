@@ -28,6 +28,7 @@ from mrcore.formats.paths import Operands, options_of
 from mrcore.formats.skipping import INCLUDE, Skipping, check_unversioned, some_of
 from mrcore.storage import standard_input
 from mrcore.storage.files import read_error, reading
+from mrcore.storage.manifest import REPORTS
 from mrcore.storage.mapped import GROWS, STDIN, FileState, changed, open_input, read_unchanged, shown_name, state_of
 from mrcore.storage.remote_files import (
     check_remote,
@@ -69,11 +70,12 @@ UNREADABLE = "unreadable"
 
 OUTPUT_MARKER, OUTPUT_MANIFEST, OUTPUT_IDENTITY, OUTPUT_WORK = b"_SUCCESS", b"_manifest.json", b"_identity", b"_work"
 OUTPUT_SKIPPED, OUTPUT_RECEIPT = b"_skipped.jsonl", b"_receipt.json"
-OUTPUT_VERSION = 5  # the version in the manifest of an output folder: docs/reference/formats/output.md
+OUTPUT_VERSION = 6  # the version in the manifest of an output folder: docs/reference/formats/output.md
 OUTPUT_STREAM, OUTPUT_STAGED, OUTPUT_MERGED = b"_stream", b"_staged", b"_merged"  # of a stream, which may still run
 OUTPUT_EXTRAS = (
     OUTPUT_MARKER, OUTPUT_MANIFEST, OUTPUT_IDENTITY, OUTPUT_SKIPPED, OUTPUT_RECEIPT, OUTPUT_WORK, OUTPUT_STREAM,
     OUTPUT_STAGED, OUTPUT_MERGED, CURRENT, REPLACED, OUTPUT_MARKER + NEW, OUTPUT_STREAM + NEW, CURRENT + NEW,
+    *[name.encode() for name in REPORTS],
 )  # fmt: skip
 OUTPUT_SIGNS = (OUTPUT_MARKER, OUTPUT_STREAM, OUTPUT_STREAM + NEW)
 """A folder with one of these is an output of mrcore's, so the extras in it are no input."""

@@ -139,7 +139,7 @@ class TableFile:
         return [path for path in paths if not any(path[:size] in paths for size in range(1, len(path)))]
 
     def _arrays(self, group: RowGroup, path: Path) -> Iterator[Any]:
-        return (_array_at(batch, path) for batch in self.batches(group, [path]))
+        return (array_at(batch, path) for batch in self.batches(group, [path]))
 
     def is_null(self, path: Path) -> bool:
         """Whether a column has no value, so that it fits every type."""
@@ -191,7 +191,7 @@ class TableFile:
     def columns_of(self, batch: Batch, columns: Sequence[Column], rows: Sequence[int] | None = None) -> list[Any]:
         """Returns the arrays of columns as the file has them, or only some of their rows."""
         arrow, paths = self._arrow, map(self.path_of, columns)
-        arrays = [_array_at(batch, path) if path else arrow.nulls(batch.num_rows) for path in paths]
+        arrays = [array_at(batch, path) if path else arrow.nulls(batch.num_rows) for path in paths]
         if rows is None:
             return arrays
         taken = arrow.array(rows, arrow.int64())
@@ -267,7 +267,8 @@ class TableFile:
         return addresses_of(made), made
 
 
-def _array_at(batch: Batch, path: Path) -> Any:
+def array_at(batch: Batch, path: Path) -> Any:
+    """Returns a column of a batch, or a field of a struct."""
     array = batch.column(batch.schema.get_field_index(path[0]))
     for name in path[1:]:
         array = array.flatten()[array.type.get_field_index(name)]  # which is null where the struct is

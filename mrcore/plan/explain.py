@@ -138,7 +138,7 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return _show_io("read", file_format(node.form).name, _show_paths(node.paths) + given)
     if isinstance(node, nodes.Where):
         return f"where({show(node.condition, most)})"
-    if isinstance(node, nodes.Explode):
+    if isinstance(node, nodes.Explode | nodes.Curate | nodes.CorpusEnd):
         return str(node.step)
     if isinstance(node, nodes.Order):
         return f"sort_by({', '.join([f'-{name}' if descends else name for name, descends in node.by])})"
@@ -328,7 +328,7 @@ def _show_name(code: Any) -> str:
 
 def show_stages(graph: StageGraph) -> str:
     """Returns the physical plan: the tier of each stage, its map side and, after an exchange, its reduce side."""
-    lines = []
+    lines = ["before     the corpus steps run as a job of their own, whose output is stored"] * bool(graph.prepare)
     for index, stage in enumerate(graph.stages):
         told = told_stage(stage)
         lines += [f"stage {index}    {told['tier']}", *[f"  map      {text}" for text in told["maps"]]]
@@ -348,6 +348,9 @@ def show_stages(graph: StageGraph) -> str:
 
 def told_stage(stage: Stage, sources_max: int | None = None) -> dict[str, Any]:
     """Returns the texts of :func:`show_stages` for a stage, and the numbers of the stages that it reads."""
+    if stage.corpus is not None:
+        *names, end = stage.corpus.operators
+        return {"tier": "native", "maps": [" ▸ ".join(names)], "reduce": None, "emit": end, "reads": []}
     return {
         "tier": _show_tier(stage),
         "maps": [_show_source(source, stage.fold) for source in stage.sources[:sources_max]],

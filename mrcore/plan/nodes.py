@@ -294,6 +294,13 @@ class Sample(Step, frozen=True, eq=False):
     seed: int
 
 
+class Curate(Step, frozen=True, eq=False):
+    """Removes or reorders documents by a step of :mod:`mrcore.corpus.steps`, which also lowers the plan."""
+
+    step: Any
+    against: Node | None = None  # the reference documents
+
+
 class Group(Step, frozen=True, eq=False):
     """Groups pairs by key, sorted by key. Without ``aggregate`` and ``combine``, a key keeps all of its values.
 
@@ -574,6 +581,12 @@ class Collect(End, frozen=True, eq=False):
 
     limit: int | None = None
     columns: tuple[Column, ...] = ()  # the schema, if rows have no other columns; set by state_columns()
+
+
+class CorpusEnd(End, frozen=True, eq=False):
+    """Copies records or computes their statistics. ``step`` is as in :class:`Curate`."""
+
+    step: Any
 
 
 class Size(End, frozen=True, eq=False):

@@ -19,6 +19,7 @@
 ``rows_late`` are rows that came too late for all of their windows, ``rows_untimed`` those without an event time,
 and ``rows_repeated`` duplicate events.
 ``row_groups_skipped`` are Parquet row groups that predicate pushdown skipped.
+``documents_removed`` and ``documents_changed`` count what corpus steps removed, and the texts that lost lines.
 ``adaptive_broadcasts`` are joins that became broadcast hash joins at run time.
 Each kind of :mod:`findings <mrcore.findings>` adds to the counter that it names.
 """
@@ -29,7 +30,7 @@ from mrcore.findings import Findings
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from mrcore.engine.skipped_rows import SkipReport
     from mrcore.engine.spec import TaskResult
@@ -85,6 +86,11 @@ class Counters:
     def add_broadcast_join(self) -> None:
         """Counts a join that became a broadcast hash join at run time."""
         self._add("adaptive_broadcasts", 1)
+
+    def add_own(self, counters: Mapping[str, int]) -> None:
+        """Adds what the driver has counted."""
+        for name, value in counters.items():
+            self._add(name, value)
 
     def add_reduces(self, parts: Sequence[TaskResult], *, native: bool) -> None:
         """Counts the reduce tasks of a stage."""

@@ -80,6 +80,8 @@ def run_ends(
     uploads = any(sink is not None and sink.is_resumable and sink.is_final for sink in sinks)
     options = _with_skips_of_cuts(graph, options)._replace(uploads=uploads)
     with control.heeded(), SkippedFile(options) as file, contextlib.ExitStack() as copies:
+        if graph.prepare is not None:
+            graph = copies.enter_context(graph.prepare(options, control, sinks))
         if any(stage.line_order is not None for stage in graph.stages):
             from mrcore.runtime.spooled_inputs import spooled
 
@@ -216,7 +218,7 @@ def _known(
     made = iter(_run_ends(graph.only(missing), options, left, control, None, Snapshots()) if missing else ())
     return JobResults(
         next(made) if found is None else JobResult(
-            tuple(os.fsdecode(os.path.join(found.path, part.file.encode())) for part in found.parts), found.counters,
+            tuple(os.path.join(os.fsdecode(found.path), part.file) for part in found.parts), found.counters,
             clock.seconds(), {"memory_peak": 0, "tmp_peak": 0}, sizing,
             readers_of(graph.stages[end], [part.types for part in found.parts]), was_complete=True,
             skipped=read_skipped(found.path),
@@ -300,7 +302,7 @@ class _Driver:
 
             python = PythonStages(self.steps)
         native = groups = None
-        if any(stage.is_native and stage.grouping is None for stage in stages):
+        if any(stage.is_native and stage.grouping is None and stage.corpus is None for stage in stages):
             from mrcore.runtime.stages.native_stages import NativeStages
 
             native = NativeStages(self.steps)
@@ -320,9 +322,12 @@ class _Driver:
             self.steps.read = self._read_later()
         for index, stage in enumerate(stages):
             with self.steps.running(index):
-                self.parts.append(self._runner(stage, native, groups, python).run(index))
+                if stage.corpus is None:
+                    self.parts.append(self._runner(stage, native, groups, python).run(index))
+                else:
+                    self.parts.append(stage.corpus.run(self.steps))
             self.steps.left.let_go(index)
-            self.steps.clock.lap("reduce")
+            self.steps.clock.lap("reduce" if stage.corpus is None else "commit")
         for delivery in self.steps.deliveries.values():
             delivery.finish()
 
@@ -354,7 +359,7 @@ class _Driver:
 
     def _tasks_most(self, python: PythonStages | None) -> int:
         """Returns the most tasks that can run at a time. The job needs no more processes than that."""
-        if len(self._graph.stages) > 1:
+        if len(self._graph.stages) > 1 or self._graph.stages[0].corpus is not None:
             return 1 << 20
         sizing = self.steps.sizing
         maps = [len(splits.tasks) for splits in sizing.splits.values()]
@@ -364,5 +369,7 @@ class _Driver:
 
 def _halves(stage: Stage) -> int:
     """Returns 1 for a stage with map tasks or reduce tasks alone, and 2 for a stage with both."""
+    if stage.corpus is not None:
+        return int(stage.corpus.phases)
     is_merge = stage.is_native and isinstance(stage.sources[0].read, Shuffled)
     return 1 if is_merge or stage.is_sketched or isinstance(stage.emit, Runs) else 2

@@ -14,6 +14,7 @@ from mrcore.errors import OutputExistsError, shown
 from mrcore.formats.inputs import OUTPUT_IDENTITY
 from mrcore.notes import note
 from mrcore.runtime.sinks.group import resumable
+from mrcore.storage.manifest import REPORTS
 from mrcore.storage.remote_files import local_copy
 from mrcore.storage.workdir import default_tmp
 from mrcore.tuples import NamedTuple
@@ -96,6 +97,7 @@ def _find(sink: Sink, identity: Callable[[], Identity]) -> Finished | None:
     if changed is not None:
         raise cannot_resume(sink.path, changed, sink.spelling.overwrite)
     is_outdated = older and len(kept_stages(known, now)) < len(now.stages)
+    parts = [part for part in parts if part.file not in REPORTS]
     return Finished(sink.path, parts, known.counters, older if is_outdated else "")
 
 

@@ -135,7 +135,7 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
                 parts.append(fingerprint_of(read.items))
             parts += [made[side.stage] for side in source.sides]
         if stage.is_native:
-            parts.append(repr(stage.fold and stage.fold.aggregate))
+            parts.append(repr(stage.corpus or (stage.fold and stage.fold.aggregate)))
         elif (text := _operators_text(stage)) is not None:
             parts.append(text)
         else:

@@ -121,6 +121,8 @@ def readers_of(stage: Stage, types: Iterable[tuple[str | None, ...]]) -> tuple[R
     Args:
         types: column types of each file; empty for a native stage.
     """
+    if stage.corpus is not None:
+        return tuple(stage.corpus.read for _ in types)
     if stage.lines is not None and stage.lines.folders:
         plain = msgspec.structs.replace(stage, emit=msgspec.structs.replace(stage.lines, folders=()))
         return tuple(functools.partial(_read_folder, one, stage.lines.folders) for one in readers_of(plain, types))

@@ -6,7 +6,6 @@ programs have files called ``part-00000`` too.
 
 from __future__ import annotations
 
-import json
 import os
 import re
 import stat
@@ -16,14 +15,16 @@ from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
 T = TypeVar("T")
 
 FORMAT = "mrcore-output"
-VERSIONS = (1, 2, 3, 4, 5)
+VERSIONS = (1, 2, 3, 4, 5, 6)
 PART = re.compile(r"(?:[^/\0=]+=[^/\0]*/)*part-[0-9]{5,}(?:\.[a-z][a-z0-9]*){0,2}")
 """The name of a part: in folders, if columns name some, and with the endings of its format and its compression."""
+REPORTS = ("_removed.jsonl", "_report.json", "_contaminated.jsonl", "_unchecked.jsonl")
+"""Of corpus jobs. Readers of a manifest return them behind the parts, because they are the job's files too."""
 
 BYTES_MAX = 64 << 20  # a manifest of as many parts as there may be takes a hundredth of this
 
@@ -38,9 +39,17 @@ class Part(NamedTuple):
     types: tuple[str | None, ...]  # types of the columns, in the lines of a Python job
 
 
-def version_of(ending: str) -> int:
+def is_relative(name: str) -> bool:
+    """Whether a path stays below a folder, and outside ``_work``. From version 6 on, a part may have any such name."""
+    folders = name.split("/")
+    return "\0" not in name and folders[0] != "_work" and {"", ".", ".."}.isdisjoint(folders)
+
+
+def version_of(ending: str, names: Sequence[str] = ()) -> int:
     """Returns the version for a manifest whose parts have this ending: the oldest one that can describe them."""
-    return 5 if ending.endswith((".gz", ".zst", ".bz2", ".xz", ".lz4")) else 4
+    if not all(map(PART.fullmatch, names)):
+        return 6
+    return 5 if any(name.endswith((".gz", ".zst", ".bz2", ".xz", ".lz4")) for name in (ending, *names)) else 4
 
 
 def read_parts(path: bytes) -> list[Part] | None:
@@ -76,6 +85,8 @@ def _read(path: bytes, take: Callable[[Any], T | None]) -> T | None:
 
 
 def _parse(data: bytes, take: Callable[[Any], T | None]) -> T | None:
+    import json
+
     try:
         return take(json.loads(data))
     except (ValueError, KeyError, TypeError, RecursionError):
@@ -87,6 +98,7 @@ def _parts_in(manifest: Any) -> list[Part] | None:
         return None
     parts = [
         Part(part["file"], int(part["records"]), int(part["bytes"]), str(part["xxh3"]), tuple(part.get("types", ())))
-        for part in manifest["parts"]
+        for part in (*manifest["parts"], *manifest.get("reports", ()))
     ]
-    return parts if all(PART.fullmatch(part.file) for part in parts) else None
+    is_valid = PART.fullmatch if manifest["version"] < 6 else is_relative
+    return parts if all(type(part.file) is str and is_valid(part.file) for part in parts) else None

@@ -21,7 +21,7 @@ LAYERS = {
     "executors": 8,
     "distributed": 9,
     "runtime": 10,
-    "streaming": 11, "bench": 11,
+    "streaming": 11, "bench": 11, "corpus": 11,
     "dataflow": 12,
     "testing": 13, "service": 13,
     "client": 14,

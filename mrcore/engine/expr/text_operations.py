@@ -1,4 +1,4 @@
-"""The operation ``text.tokens``, which lists the words or n-grams of a string. ``words()`` of rows is made of it."""
+"""``text.tokens`` lists the words or n-grams of a string, for ``words()``; ``text.token_count`` uses a model's."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from mrcore.engine.spec import KeyExtraction
 from mrcore.engine.text.keys import folded_stop_words
 from mrcore.engine.text.splitter import splitter
 from mrcore.errors import UsageError
+from mrcore.formats.token_counts import named_counter
 from mrcore.kernels.text_functions import CUT_CHARACTER
 
 TYPE_CHECKING = False
@@ -50,4 +51,7 @@ def _tokens(text: object, *options: Any) -> list[str]:
 
 
 _OPTIONS = ("string", "bool", "int", "int", "bool", "bool", "string")
-OPERATIONS = {"tokens": Operation(("string", *_OPTIONS), "json", _tokens, options=len(_OPTIONS))}
+OPERATIONS = {
+    "tokens": Operation(("string", *_OPTIONS), "json", _tokens, options=len(_OPTIONS)),
+    "token_count": Operation(("string",) * 3, "int", lambda text, *of: named_counter(*of)(text), native=False),
+}

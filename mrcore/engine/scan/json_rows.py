@@ -124,24 +124,28 @@ class JsonRows:
         )
 
     def _line(self, fd: int, span: Span, at: int) -> str:
-        """Returns the file, and the number of the line at an offset; of a document that of the row.
+        return line_at(fd, span, at, self._form.has_documents)
 
-        The text before a piece of compressed input is read again, which is not possible of a pipe.
-        """
-        name, is_changed = name_of(span.path), False
-        lines = count_byte(fd, LF, span.start if span.packing else 0, at)
-        if span.packing == STREAM:
-            return name if span.start else f"{name}, {'row' if self._form.has_documents else 'line'} {1 + lines}"
-        if span.packing and (span.start or self._form.has_documents):
-            with open_input(span.original) as packed:
-                read = text_reader(reader_of(packed), span.packing, span.path)
-                if self._form.has_documents:
-                    changed = LinesOfDocuments(read, span.path, is_whole=False)
-                    read = changed.readinto
-                for start in range(0, span.start + 1, _PIECE):
-                    lines += read_up_to(read, min(_PIECE, span.start + 1 - start)).count(LF, 0, span.start - start)
-                is_changed = self._form.has_documents and changed.is_document
-        return f"{name}, {'row' if is_changed else 'line'} {1 + lines}"
+
+def line_at(fd: int, span: Span, at: int, has_documents: bool) -> str:
+    """Returns the file, and the number of the line at an offset; of a document that of the row.
+
+    The text before a piece of compressed input is read again, which is not possible of a pipe.
+    """
+    name, is_changed = name_of(span.path), False
+    lines = count_byte(fd, LF, span.start if span.packing else 0, at)
+    if span.packing == STREAM:
+        return name if span.start else f"{name}, {'row' if has_documents else 'line'} {1 + lines}"
+    if span.packing and (span.start or has_documents):
+        with open_input(span.original) as packed:
+            read = text_reader(reader_of(packed), span.packing, span.path)
+            if has_documents:
+                changed = LinesOfDocuments(read, span.path, is_whole=False)
+                read = changed.readinto
+            for start in range(0, span.start + 1, _PIECE):
+                lines += read_up_to(read, min(_PIECE, span.start + 1 - start)).count(LF, 0, span.start - start)
+            is_changed = has_documents and changed.is_document
+    return f"{name}, {'row' if is_changed else 'line'} {1 + lines}"
 
 
 def _value_in(text: bytes) -> bytes:

@@ -8,6 +8,7 @@ TAOCP volume 3, section 5.4.9: the short merges come first). Runs of unsorted bu
 
 from __future__ import annotations
 
+import itertools
 import os
 from typing import NamedTuple
 
@@ -151,6 +152,7 @@ class Merging:
         name: the intermediate files are called ``name.merge-N``.
         states: what the records of kind ``states`` consist of.
         keeps_first: of records with equal keys, only the first is kept.
+        numbers: for ``N``, if a task has several merges at once.
 
     Attributes:
         bytes_in: of the runs that it was given.
@@ -158,13 +160,13 @@ class Merging:
 
     def __init__(
         self, runs: list[RunSegment], limits: Limits, name: bytes, *, kind: str = "sum", disk: DiskBudget | None = None,
-        states: States | None = None, keeps_first: bool = False,
+        states: States | None = None, keeps_first: bool = False, numbers: Iterator[int] | None = None,
     ) -> None:  # fmt: skip
         self.runs, self.limits, self.kind, self._states, self._keeps_first = runs, limits, kind, states, keeps_first
         self.passes = 1
         self.merged_bytes = self.memory_peak = 0
         self.name, self.disk = name, disk
-        self._made = 0
+        self._numbers = numbers or itertools.count()
         self._temporary: dict[bytes, int] = {}  # path -> bytes
         self._readers: dict[bytes, RunReader] = {}  # the open files
         self.bytes_in = sum(run.size for run in runs)
@@ -236,8 +238,7 @@ class Merging:
 
     def next_path(self) -> bytes:
         """Returns an unused name for an intermediate file, of the kind that is removed after a crash."""
-        self._made += 1
-        return b"%s.merge-%d" % (self.name, self._made - 1)
+        return b"%s.merge-%d" % (self.name, next(self._numbers))
 
     def _merge_to_file(self, group: list[RunSegment]) -> list[RunSegment]:
         """Returns the merged run; none if the runs had no record in their key range."""

@@ -54,6 +54,8 @@ def describe_folders(stage: Stage) -> dict[str, object]:
 
 
 def _describe_native(stage: Stage) -> dict[str, object]:
+    if stage.corpus is not None:
+        return dict(stage.corpus.describe())
     (source,) = stage.sources
     if (grouping := stage.grouping) is not None:
         aggregates = [
@@ -131,6 +133,8 @@ def operators_of(graph: StageGraph, index: int, phase: str = "") -> str:
     The text has names of methods alone: no path, column or value.
     """
     stage = graph.stages[index]
+    if stage.corpus is not None:
+        return ", ".join(stage.corpus.operators)
     sources = dict.fromkeys([tuple(_of_source(source)) for source in stage.sources[:: -1 if stage.join else 1]])
     before = [name for names in sources for name in names]
     shuffle, emit = _of_shuffle(stage), _of_emit(stage, is_end=index in graph.ends)

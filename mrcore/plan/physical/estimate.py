@@ -23,7 +23,9 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
     """
     lines = [*_show_inputs(graph, sizing)]
     for index, stage in enumerate(graph.stages):
-        if stage.is_native:
+        if stage.corpus is not None:
+            lines += stage.corpus.explain()
+        elif stage.is_native:
             lines += _show_native(stage, index, sizing)
     here = f"{sizing.workers or 'none: in this process'}"
     there = f"those of the cluster; the tasks above assume {sizing.slots}"
@@ -37,7 +39,8 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
     most = "intermediate files of unknown size"
     if sizing.tmp_estimate is not None:
         unknown = " plus those for streams" if sizing.has_streams else ""
-        most = f"at most {show_size(sizing.tmp_estimate)} of intermediate files{unknown}"
+        bound = "at most" if graph.stages[0].corpus is None else "about"
+        most = f"{bound} {show_size(sizing.tmp_estimate)} of intermediate files{unknown}"
     lines.append(f"tmp        {most}, {limit}")
     return "\n".join(lines)
 
@@ -55,7 +58,8 @@ def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
         bound = "about" if splits.is_equal else "at most"
         size = f"{bound} {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
         source, made = graph.stages[index].sources[number], _show_made(graph.stages[index])
-        lines.append(f"map        {_tasks(len(splits.tasks))}, {size}: {_show_files(source)}{made}")
+        what = _show_files(source) + made if graph.stages[index].corpus is None else "documents"
+        lines.append(f"map        {_tasks(len(splits.tasks))}, {size}: {what}")
         if splits.scan is not None:
             lines.append(f"scan       {_show_scan(splits.scan, len(splits.inputs))}")
     return lines

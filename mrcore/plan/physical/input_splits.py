@@ -147,10 +147,10 @@ def find_source(
     return Splits(inputs, [], 0, size, is_known, found, density=density, logs=tuple(logs))
 
 
-def with_scan(found: Splits, source: Source) -> Splits:
+def with_scan(found: Splits, source: Source, *, is_native: bool = True) -> Splits:
     """Adds to the inputs of a source how they are read, if they are columnar."""
     assert isinstance(source.read, Text | Rows)
-    if not isinstance(source.read.form, Parquet):
+    if not (is_native and isinstance(source.read.form, Parquet)):
         return found._replace(needs_pyarrow=isinstance(source.read.form, Columnar))
     from mrcore.plan.physical.parquet_scans import plan_scan
 

@@ -70,6 +70,9 @@ def graph_of(
         memory: the user's limit in bytes; None if not given.
         attachments: the job's variables and data files, on which cached elements may depend.
     """
+    for node in walk(plan):
+        if isinstance(node, nodes.Curate | nodes.CorpusEnd):
+            return node.step.graph_of(plan, name, memory, attachments)  # type: ignore[no-any-return]
     graph = lower(prepare(choose_cells(plan, attachments), memory))
     if not name and (len(graph.stages) > 1 or not graph.stages[0].is_native):
         from mrcore.plan.explain import show_steps

@@ -126,7 +126,7 @@ def size_graph(
         at: with_scan(find_source(
             read, options, is_index=is_index(stage), where=conditions_on(source), snapshots=snapshots,
             order=stage.line_order,
-        ), source)
+        ), source, is_native=stage.corpus is None)
         for at, stage, source, read in _file_sources(graph)
     }  # fmt: skip
     _check_streams(splits)
@@ -144,6 +144,9 @@ def size_for_cluster(graph: StageGraph, options: Options, sizing: Sizing, cluste
 def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int], Splits], slots: int) -> Sizing:
     splits, small = dict(inputs), _is_small(inputs)
     for at, stage, source, read in _file_sources(graph):
+        if stage.corpus is not None:
+            splits[at] = stage.corpus.split(splits[at], read.form, options.split, max(1, slots))
+            continue
         splits[at] = split_inputs(
             splits[at], read, options.split, None if slots == LEGACY or _has_visible_splits(graph, at[0]) else slots,
             is_native=is_read_natively(stage, source), is_index=is_index(stage), in_order=source.is_in_order,
@@ -348,6 +351,8 @@ def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits, pa
         all_splits, parts: all inputs of the job, and the part files that they make unless the user says how many.
     """
     stage, read = graph.stages[index], _read_bytes(graph, index, sizing)
+    if stage.corpus is not None:
+        return read + int(stage.corpus.task_least(sizing.splits[index, 0].inputs))
     if stage.is_native:
         least = _native_least(stage, sizing.splits.get((graph.maps_of(index), 0), all_splits), sizing.partitions[index])
         if stage.lines is not None and stage.lines.grouped is not None:
@@ -414,6 +419,8 @@ def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing) -> int:
     stage, maps = graph.stages[index], graph.maps_of(index)
     splits, partitions = _splits_of(graph, index, sizing.splits), sizing.partitions[index]
     fixed = 2 * STEP * max(1, sizing.workers) + FILE_BYTES * (len(splits.tasks) + partitions + 2)
+    if stage.corpus is not None:
+        return fixed + int(stage.corpus.tmp_bytes(splits))
     if stage.is_sketched:
         return fixed + (len(splits.tasks) << 14)
     if stage.grouping is not None:

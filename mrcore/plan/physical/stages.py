@@ -317,6 +317,7 @@ class Stage(msgspec.Struct, frozen=True):
         kept: its output stays on disk until the job is done.
         cell: takes over the output when the job is done; see :class:`mrcore.plan.nodes.Cache`.
         why_python: why the stage is not native; empty: it is native.
+        corpus: a :class:`mrcore.corpus.job.CorpusJob`, which splits the sources and runs in place of all else.
     """
 
     sources: tuple[Source, ...]
@@ -328,6 +329,7 @@ class Stage(msgspec.Struct, frozen=True):
     kept: bool = False
     cell: Any = None
     why_python: str = ""
+    corpus: Any = None
 
     @property
     def is_native(self) -> bool:
@@ -425,6 +427,7 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
     ends: tuple[int, ...]  # the stages that make results
     verify: bool = False  # test whether aggregates and combiners keep their promises
     name: str = ""  # of the job, for people; a single native stage is called by its verb instead
+    prepare: Any = None  # stores what the job reads, and yields the graph to run instead; see mrcore.corpus.planning
 
     @property
     def inputs(self) -> list[Text | Rows]:

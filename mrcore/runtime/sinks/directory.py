@@ -31,7 +31,7 @@ from mrcore.runtime.sinks.separation import regular_file, regular_files
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
 from mrcore.storage.files import write_error, writing
 from mrcore.storage.locks import lock_file
-from mrcore.storage.manifest import FORMAT, PART, Part, read_parts, version_of
+from mrcore.storage.manifest import FORMAT, PART, REPORTS, Part, read_parts, version_of
 from mrcore.storage.output_guard import check_output, claim_output, is_job_running, job_is_running
 from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write, why_not_own
 from mrcore.storage.partfile import PartWriter, copy_part
@@ -204,6 +204,12 @@ class DirectorySink:
                 how = f"move it away, or {self._remedies.elsewhere}"
                 raise foreign(self._in(name), "no mrcore manifest lists it", how)
 
+    def check_free(self, names: Iterable[str]) -> None:
+        """Does the same for the files of a corpus job, which may have any names."""
+        for name in names:
+            if name not in self._known and os.path.lexists(path := self._in(os.fsencode(name))):
+                raise foreign(path, "no mrcore manifest lists it", f"move it away, or {self._remedies.elsewhere}")
+
     def _may_replace(self, name: bytes) -> bool:
         """Whether the file of this name is ours, or is not in the way."""
         is_part = PART.fullmatch(os.fsdecode(name)) is not None
@@ -360,7 +366,7 @@ class DirectorySink:
         if self._mode is not None:
             with writing(self.path):
                 os.chmod(self.path, self._mode)
-        return tuple(outputs)
+        return tuple([path for path, (name, _) in zip(outputs, named, strict=True) if name not in REPORTS])
 
     def settle(self) -> None:
         """Makes the commit final; see :class:`mrcore.runtime.sinks.base.Sink`."""
@@ -385,7 +391,7 @@ class DirectorySink:
                 check_output(self.path)
             self._check_in_the_way(present)
         parts = [os.fsencode(name) for name in sorted(self._known)]
-        wanted = (*BESIDE, *parts, OUTPUT_MANIFEST)
+        wanted = (*BESIDE, *[name for name in parts if not os.path.isdir(self._in(name))], OUTPUT_MANIFEST)
         self._publication.put_aside([name for name in wanted if os.path.lexists(self._in(name))])
 
     def undo(self) -> None:
@@ -416,7 +422,11 @@ def files_beside(
         | ({"types": part.types} if part.types else {})
         for name, part in named
     ]
-    manifest: dict[str, object] = {"format": FORMAT, "version": version_of(ending), "job": job, "parts": listed}
+    version = version_of(ending, [name for name, _ in named])
+    parts = [one for one in listed if one["file"] not in REPORTS]
+    manifest: dict[str, object] = {"format": FORMAT, "version": version, "job": job, "parts": parts}
+    if reports := [one for one in listed if one["file"] in REPORTS]:
+        manifest["reports"] = reports
     more = {} if identity is None else {OUTPUT_IDENTITY: identity}
     if skipped is not None and skipped.total:
         manifest["skipped"] = skipped.total

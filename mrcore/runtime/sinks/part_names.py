@@ -12,9 +12,10 @@ if TYPE_CHECKING:
 
 
 def with_names(parts: Iterable[TaskResult], ending: str) -> list[tuple[str, TaskResult]]:
-    """Returns the parts in the order of their names, each behind its own."""
+    """Returns the parts in the order of their names, each behind its own. Those of a corpus job have theirs."""
     found = sorted(parts, key=lambda part: (part.folder, part.task))
     folders = itertools.groupby(found, lambda part: part.folder)
     return [
-        (f"{folder}part-{number:05d}{ending}", part) for folder, some in folders for number, part in enumerate(some)
-    ]
+        (f"{folder}part-{number:05d}{ending}" if folder[-1:] in ("", "/") else folder, part)
+        for folder, some in folders for number, part in enumerate(some)
+    ]  # fmt: skip

@@ -11,7 +11,7 @@ import json
 import os
 import stat
 
-from mrcore.formats.inputs import OUTPUT_MANIFEST
+from mrcore.formats.inputs import OUTPUT_IDENTITY, OUTPUT_MANIFEST, OUTPUT_MARKER, OUTPUT_SKIPPED
 from mrcore.storage.files import publish, sync_directory, writing
 from mrcore.storage.mapped import sample
 from mrcore.storage.work_files import MOVES, OLD, foreign
@@ -20,6 +20,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+_NAMED = (OUTPUT_MARKER, OUTPUT_MANIFEST, OUTPUT_IDENTITY, OUTPUT_SKIPPED)  # keep their names when put aside
 SYNCS_MAX = 100  # folders that are synced one by one; with more, a sync of all file systems takes less time
 
 
@@ -46,7 +47,7 @@ class Publication:
         """
         with writing(self._folder):
             for name in names:
-                aside = OLD + (b"part-%05d" % len(self._replaced) if b"part-" in name else name)
+                aside = OLD + (name if name in _NAMED else b"part-%05d" % len(self._replaced))
                 self._check_folders(name)
                 os.rename(self._in(name), os.path.join(self._work, aside))
                 self._replaced.append((name, aside))

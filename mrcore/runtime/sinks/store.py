@@ -31,7 +31,7 @@ from mrcore.runtime.sinks.directory import BESIDE, check_flags, files_beside
 from mrcore.runtime.sinks.part_names import with_names
 from mrcore.storage.files import writing
 from mrcore.storage.locks import lock_file
-from mrcore.storage.manifest import BYTES_MAX, PART, parse_parts
+from mrcore.storage.manifest import BYTES_MAX, PART, REPORTS, parse_parts
 from mrcore.storage.output_guard import guard_url, job_is_running
 from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write
 from mrcore.storage.part_list import FolderPart
@@ -294,7 +294,7 @@ class StoreSink:
                 raise self._lease.lost() from None
             raise
         self._is_committed = True
-        return tuple([self._in(name) for name, _ in named])
+        return tuple([self._in(name) for name, _ in named if name not in REPORTS])
 
     def _publish(self, named: Mapping[str, TaskResult], beside: Mapping[str, bytes]) -> None:
         present = self._list()

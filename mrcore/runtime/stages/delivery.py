@@ -45,7 +45,7 @@ class Delivery:
     """
 
     def __init__(self, stage: Stage, sink: Sink | None, disk: DiskBudget) -> None:
-        self._stage, self._sink, self._disk = stage, sink, disk
+        self._stage, self.sink, self._disk = stage, sink, disk
         emit = stage.emit.then if isinstance(stage.emit, Top) else stage.emit
         self.limit = stage.limit
         self.elements: list[Any] = []
@@ -60,7 +60,7 @@ class Delivery:
         if sink is not None and stage.lines is not None:
             sink.ending = stage.lines.ending
         self._parse: Callable[[bytes], Any] | None = None
-        if stage.is_native and isinstance(emit, Elements):
+        if stage.is_native and isinstance(emit, Elements) and stage.corpus is None:
             from mrcore.plan.functions.native_lines import reader_of
 
             self._parse = reader_of(stage)
@@ -68,12 +68,12 @@ class Delivery:
     @property
     def is_ordered(self) -> bool:
         """Whether the parts become one whole, in their order."""
-        return self._sink is None or self._sink.ordered
+        return self.sink is None or self.sink.ordered
 
     @property
     def upload(self) -> str:
         """The URL of the folder into which tasks upload the parts; empty: they write files."""
-        return "" if (sink := resumable(self._sink)) is None else sink.upload
+        return "" if (sink := resumable(self.sink)) is None else sink.upload
 
     @property
     def is_passed_on(self) -> bool:
@@ -86,7 +86,7 @@ class Delivery:
         Args:
             fetch: brings them here, if the sink needs one after all.
         """
-        stage, sink = self._stage, self._sink
+        stage, sink = self._stage, self.sink
         is_whole = stage.is_native or stage.grouping is not None or not stage.ordered  # else this process merges them
         if sink is None or sink.ordered or not is_whole or self._lines is None or self._lines.folders:
             return False
@@ -123,8 +123,8 @@ class Delivery:
         if self._parse is not None:
             with open(part.output, "rb") as file:
                 self._keep(file)
-        elif self._sink is not None:
-            self._sink.take(part)
+        elif self.sink is not None:
+            self.sink.take(part)
             self.types.append(part.types)
         if self.is_ordered:
             remove_file(part.output, self._disk)
@@ -134,7 +134,7 @@ class Delivery:
         from mrcore.engine.rows.folder_parts import check_number
         from mrcore.storage.part_list import beside, read_list
 
-        assert self._sink is not None
+        assert self.sink is not None
         if part.uploaded is None:
             listed = [(beside(part.output, one), one) for one in read_list(part.output)]
         else:
@@ -143,7 +143,7 @@ class Delivery:
             listed = [(one.name, one) for one in read_receipt(part.output)]
         for path, one in listed:
             self.types.append(() if one.folder else part.types)
-            self._sink.take(replace(
+            self.sink.take(replace(
                 part, output=path, bytes_out=one.size, records_out=one.records, check=one.check, folder=one.folder,
                 types=self.types[-1],
             ))  # fmt: skip
@@ -167,19 +167,19 @@ class Delivery:
     def take_number(self, number: int) -> None:
         """Delivers the number that the stage computes."""
         self.number, self.records = number, 1
-        if self._sink is not None:
+        if self.sink is not None:
             self.write(iter((b"%d\n" % number,)), 1)
 
     def write(self, blocks: Iterator[bytes], records: int) -> None:
         """Gives the sink text that this process makes."""
-        assert self._sink is not None
+        assert self.sink is not None
         self.begin()
         if self.file is not None:
             self.file.write(blocks)
             return
         if self._lines is not None and self._lines.text is not None:  # the only part of a directory
             blocks = TextEncoder(self._lines.text).encode(blocks)
-        self.bytes += self._sink.write(blocks, records)
+        self.bytes += self.sink.write(blocks, records)
 
     def begin(self) -> None:
         """Gives an ordered sink what the text begins with, before anything else."""

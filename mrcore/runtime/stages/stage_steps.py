@@ -61,7 +61,7 @@ class StageSteps:
         for end, sink in zip(graph.ends, sinks, strict=True):
             lines = graph.stages[end].lines
             is_plain = lines is None or (lines.table is None and lines.text is None)
-            if not isinstance(sink, FileSink | DescriptorSink):
+            if not isinstance(sink, FileSink | DescriptorSink) or graph.stages[end].corpus is not None:
                 continue
             is_plain = is_plain and not sink.compression
             if not is_plain or self.can_copy_into(sink):
@@ -100,7 +100,7 @@ class StageSteps:
 
     def run(
         self, stage: int, step: Step, take: Callable[[TaskResult], None] | None = None, *, is_resumed: bool = True,
-        may_guess: bool = False,
+        may_guess: bool = False, phase: str = "map",
     ) -> tuple[list[TaskResult], list[TaskResult]]:  # fmt: skip
         """Runs a step; returns the results of both halves, in task order.
 
@@ -111,6 +111,7 @@ class StageSteps:
             take: called with each result of the last half, in task order and as early as possible.
             is_resumed: False: a resumed run repeats the whole step, which is among the last ones of its stage.
             may_guess: the caller verifies where the rows of CSV begin. Otherwise steps before this one find that.
+            phase: the name under which the time of the first half is reported.
         """
         if not may_guess and any(spec.unaligned_rows is not None for spec in step.tasks):
             step = step._replace(tasks=self._aligner(stage).aligned(step.tasks))
@@ -133,7 +134,7 @@ class StageSteps:
                 if half == 0 and unpacker is not None:
                     unpacker.release(result.task)
                 if half == 0 and len(halves[0]) == len(step.tasks) and not copies:
-                    self.clock.lap("map")
+                    self.clock.lap(phase)
                     self.check_skipped(halves[0])
                     self._check_inputs(step)
                 if take is None or half != (step.merge is not None):

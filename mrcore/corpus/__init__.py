@@ -1,0 +1,1 @@
+"""Corpus jobs: deduplication, quality filters, decontamination, statistics and shuffling of untouched records."""

@@ -1,0 +1,199 @@
+"""A corpus job as the one stage of a graph: what it is called, how its input is split, and what it needs."""
+
+from __future__ import annotations
+
+import itertools
+import os
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from mrcore.config import GIB, MIB
+from mrcore.corpus.steps import Decontaminate, Dedup, Filter, Shuffle, Stats, Step, Write, share_found
+from mrcore.engine.scan.splits import plan_splits
+from mrcore.errors import UsageError
+from mrcore.formats.compressed import READABLE, kind_of
+from mrcore.formats.compression import ENDINGS, MEMORY
+from mrcore.formats.row_form import Columnar, JsonLines, RowForm, file_format
+from mrcore.storage.mapped import open_input
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from mrcore.engine.spec import Span
+    from mrcore.formats.inputs import Input
+    from mrcore.plan.physical.input_splits import Splits
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+FRAME = MIB  # compressed frames end before the first record from each multiple of this offset of the input on
+SPLIT_LEAST, SPLIT_MOST, FILE_MOST = 4 * MIB, 256 * MIB, 16 * GIB
+TASKS_MAX = 1 << 16  # each has a partition of the verdicts
+TASK_LEAST, TOKENIZER_BYTES = 16 * MIB, 128 * MIB
+_SAMPLED_FILES, _SAMPLED_BYTES = 4, 256 << 10
+
+
+class CorpusJob(msgspec.Struct, frozen=True):
+    """The ``corpus`` of a :class:`mrcore.plan.physical.stages.Stage`.
+
+    The first source of its stage is the corpus, which has ``form``. The others are the reference documents of the
+    steps that have some.
+    """
+
+    form: RowForm
+    filters: tuple[Filter, ...]
+    shuffle: Shuffle | None
+    end: Write | Stats
+
+    @property
+    def mark(self) -> str:
+        """The key for verdicts, if nothing is removed."""
+        return self.end.mark if isinstance(self.end, Write) else ""
+
+    @property
+    def steps(self) -> tuple[Step, ...]:
+        """All steps, in order."""
+        return (*self.filters, *filter(None, [self.shuffle]), self.end)
+
+    @property
+    def operators(self) -> list[str]:
+        """The names of the methods."""
+        return [f"read_{file_format(self.form).method}", *[step.name for step in self.steps]]
+
+    @property
+    def phases(self) -> int:
+        """How many sets of tasks run one after the other, if the memory is ample."""
+        count = 1 + bool(self.shuffle) * (1 + bool(self.filters))
+        for step in self.filters:
+            if isinstance(step, Dedup):
+                count += (5 if step.near else 2) + bool(step.against_field)
+            elif isinstance(step, Decontaminate):
+                count += 4 + 2 * bool(step.ignore_common)
+        return count
+
+    def describe(self) -> dict[str, object]:
+        """Returns the verb and its options; of a chain, those of each step."""
+        ending = {"mark": self.mark or None, "by": self.end.by or None}
+        *others, last = self.steps[:-1] if isinstance(self.end, Write) and self.steps[1:] else self.steps
+        if not others:
+            return {"verb": last.name, **({} if isinstance(last, Write) else last.options), **ending}
+        steps = [{"verb": step.name, **step.options} for step in (*others, last)]
+        return {"verb": "run", "name": ".".join(self.operators), "steps": steps, **ending}
+
+    def explain(self) -> list[str]:
+        """Returns lines for ``--dry-run``."""
+        lines = []
+        for step in self.steps:
+            lines += [] if isinstance(step, Write) else [f"step       {step}"]
+            if isinstance(step, Dedup) and step.near:
+                tenths = [number / 10 for number in range(max(1, min(5, round(10 * step.near) - 2)), 10)]
+                curve = [f"{share_found(one, step.bands, step.rows):.1%} at {one}" for one in tenths]
+                lines.append(f"minhash    {step.bands} bands of {step.rows} rows find {', '.join(curve)}")
+        return lines
+
+    def compression_of(self, source: Input) -> str:
+        """Returns that of the output for an input."""
+        if isinstance(self.form, Columnar) or not isinstance(self.end, Write):
+            return ""
+        if self.end.compression is not None:
+            return self.end.compression
+        kind = kind_of(source.packing)
+        return kind if kind in ENDINGS else "zstd" * (kind in READABLE)
+
+    def split(self, found: Splits, form: RowForm, split: int | None, slots: int) -> Splits:
+        """Divides inputs among tasks. Pieces have to be joined, so a file is cut only if workers would be idle."""
+        from mrcore.formats.packed_blocks import find_entries
+
+        share = max(SPLIT_LEAST, -(-found.size // (2 * slots if slots > 1 else 1)))
+        size = split or max(min(share, SPLIT_MOST), 4 * found.size // TASKS_MAX)
+        if getattr(self.end, "compression", ""):
+            size += -size % FRAME
+        if found.size // size > TASKS_MAX:
+            raise UsageError(f"too many map tasks: splits of {size:,} bytes: write a larger --split")
+        largest = found.size if split == 0 else split or min(share + share // 2, FILE_MOST)
+        tasks, first = list[tuple["Span", ...]](), 0
+        for large, group in itertools.groupby(found.inputs, lambda one: one.bytes > largest and one.path):
+            inputs = list(group)
+            can_enter = kind_of(inputs[0].packing) in READABLE and not form.encoding
+            planned = plan_splits(
+                inputs, size, per_file=split == 0, whole=not large,
+                entries_of=find_entries if can_enter else lambda source: (),
+            )  # fmt: skip
+            tasks += filter(None, [tuple(_aligned(spans, first)) for spans in planned])
+            first += len(inputs)
+        return found._replace(tasks=tasks, split_bytes=0 if split == 0 else size, is_equal=split is None)
+
+    def task_least(self, inputs: Sequence[Input]) -> int:
+        """Returns the least memory of a task, without that for reading."""
+        writer = max([MEMORY[self.compression_of(source)] for source in inputs], default=0)
+        return (
+            TASK_LEAST + 2 * MIB * len(self.filters) + writer + TOKENIZER_BYTES * bool(getattr(self.end, "tokens", ""))
+        )
+
+    def tmp_bytes(self, found: Splits, steps: Sequence[Step] | None = None) -> int:
+        """Estimates the intermediate files of some steps, by default all, from the beginnings of a few inputs."""
+        steps = self.steps if steps is None else steps
+        dedups = [step for step in steps if isinstance(step, Dedup)]
+        documents, lines = _estimate_counts(found, self.form) if dedups else (0, 0)
+        return (self.shuffle in steps) * found.text_bytes + sum(
+            documents * (16 + step.bands * (18 + 2 * step.rows)) if step.near
+            else 32 * (lines if step.of == "lines" else documents)
+            for step in dedups
+        )  # fmt: skip
+
+    def run(self, steps: StageSteps) -> int:
+        """Runs the job, and returns the number of its output files."""
+        from mrcore.corpus.passes import Passes
+
+        return Passes(self, steps).run()
+
+    def read(self, path: str) -> Iterator[Any]:
+        """Yields the rows or lines of an output file."""
+        import json
+
+        from mrcore.formats.inputs import find_inputs
+        from mrcore.formats.text_encoder import plain_copy
+
+        (source,) = find_inputs([path], look=True) if not isinstance(self.form, Columnar) else [None]
+        if source is None:
+            with open_input(name := os.fsencode(path)) as fd:
+                for batch in file_format(self.form).open(fd, name).all_batches():
+                    yield from batch.to_pylist()
+        elif source.packing:
+            with plain_copy(source.path, kind_of(source.packing)) as copy:
+                yield from self.read(os.fsdecode(copy))
+        else:
+            with open(path, "rb") as lines:
+                for line in lines:
+                    yield json.loads(line, strict=False) if isinstance(self.form, JsonLines) else line[:-1]
+
+
+def _aligned(spans: Sequence[Span], first: int) -> Iterator[Span]:
+    """Yields the spans with the numbers of their inputs, and with pieces that begin where a frame does."""
+    for span in spans:
+        piece = span.piece and tuple([end if end < 0 else end + -end % FRAME for end in span.piece])
+        if span.size and (not piece or piece[0] != piece[1]):
+            yield replace(span, document=first + span.document, piece=piece)
+
+
+def _estimate_counts(found: Splits, form: RowForm) -> tuple[int, int]:
+    """Returns about how many documents there are, and how many lines their texts have at least."""
+    from mrcore.formats.decompression import open_start
+    from mrcore.formats.inputs import spread
+    from mrcore.formats.json_documents import read_up_to
+    from mrcore.formats.parquet_footer import open_footer
+    from mrcore.formats.row_form import Parquet
+
+    size = documents = lines = 0
+    for source in spread([one for one in found.inputs if one.size and not one.is_stream], _SAMPLED_FILES):
+        if isinstance(form, Parquet):
+            with open_input(source.path) as fd:
+                documents += sum(group.rows for group in open_footer(fd, source.path).row_groups)
+            size += source.bytes
+        elif not isinstance(form, Columnar) and not form.encoding:
+            with open_start(source, _SAMPLED_BYTES) as read:
+                text = read_up_to(read, _SAMPLED_BYTES)
+            size, documents = size + len(text), documents + text.count(b"\n")
+            lines += text.count(b"\\n") - text.count(b"\\n\\n")
+    return documents * found.size // max(1, size), (documents + lines) * found.size // max(1, size)

@@ -1,0 +1,82 @@
+"""Names the files of a corpus, and their outputs, by their paths below what the user has typed."""
+
+from __future__ import annotations
+
+import os
+import re
+
+from mrcore.errors import OutputExistsError, shown
+from mrcore.formats.compressed import READABLE, has_packed_name, kind_of
+from mrcore.formats.compression import ENDINGS
+from mrcore.formats.inputs import OUTPUT_EXTRAS
+from mrcore.formats.row_form import TextLines, file_format
+from mrcore.storage.manifest import is_relative
+from mrcore.storage.mapped import STDIN, shown_name
+from mrcore.urls import is_url
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from mrcore.formats.inputs import Input
+    from mrcore.formats.row_form import RowForm
+
+PIPE = b"mrcore-pipe"  # the name of a pipe's copy
+
+
+def part_name(number: int, form: RowForm, compression: str) -> str:
+    """Returns the name of a file that has no name of the user's."""
+    suffix = "txt" if isinstance(form, TextLines) else file_format(form).name
+    return f"part-{number:05d}.{suffix}{ENDINGS.get(compression, '')}"
+
+
+def relative_names(paths: Iterable[str | bytes], inputs: Sequence[Input], form: RowForm) -> list[str]:
+    """Returns the path of each input below its folder, or below the fixed folders of its pattern; else its name."""
+    given = [os.fsencode(path) for path in paths]
+    roots = {path.rstrip(b"/") + b"/" for path in given}
+    patterns = filter(
+        None, [re.match(rb"([^*?\[]*/|)[^/]*[*?\[]", path) for path in {*given} - {s.path for s in inputs}]
+    )
+    roots |= {found[1] for found in patterns}
+    names = []
+    for number, source in enumerate(inputs):
+        path = (
+            source.path.partition(b"?")[0] if source.path.startswith(b"http") and is_url(source.path) else source.path
+        )
+        below = [path[end:] for end in (0, *[found.end() for found in re.finditer(b"/", path)]) if path[:end] in roots]
+        name = next(
+            filter(is_relative, map(os.path.normpath, map(os.fsdecode, below))), os.fsdecode(os.path.basename(path))
+        )
+        is_unnamed = shown_name(path) == STDIN or path.endswith(PIPE) or not is_relative(name)
+        names.append(part_name(number, form, kind_of(source.packing)) if is_unnamed else name)
+    return names
+
+
+def with_compression(name: str, source: Input, compression: str) -> str:
+    """Returns the name of an input for an output with this compression."""
+    if compression == (kind if (kind := kind_of(source.packing)) in READABLE else ""):
+        return name
+    return (os.path.splitext(name)[0] if has_packed_name(os.fsencode(name)) else name) + ENDINGS.get(compression, "")
+
+
+def stored_name(number: int, source: Input, form: RowForm) -> str:
+    """Returns a name that sorts by number, and has the Hive partitions of an input."""
+    folders = [folder for folder in os.fsdecode(source.path).split("/")[:-1] if "=" in folder]
+    return "/".join([f"{number:09d}", *folders, part_name(number, form, "")])
+
+
+def check_distinct(names: Sequence[str], inputs: Sequence[Input]) -> None:
+    """Raises ``OutputExistsError`` if two outputs would have one name, or one a name of mrcore's own."""
+    owners = dict(zip(names, inputs, strict=True))
+    for name, source in zip(names, inputs, strict=True):
+        if os.fsencode(name.partition("/")[0]) in OUTPUT_EXTRAS:
+            raise OutputExistsError(
+                f"mrcore uses the name of this input in its output: {shown(source.path)}: rename it"
+            )
+        while name:
+            if owners.get(name, source) is not source:
+                raise OutputExistsError(
+                    f"two inputs would both be written to {shown(name)}: {shown(source.path)} and "
+                    f"{shown(owners[name].path)}: name a directory above both or a quoted pattern, or rename one"
+                )
+            name = os.path.dirname(name)

@@ -1,0 +1,222 @@
+"""Gives the sink of a corpus job its files under their names: joins pieces, and the lists of all tasks."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+from typing import Any
+
+import msgspec
+
+from mrcore import config
+from mrcore.corpus import names
+from mrcore.corpus.lines import LineWriter
+from mrcore.corpus.report import Report
+from mrcore.corpus.scan import REMOVED, SUMMARY
+from mrcore.corpus.steps import Write
+from mrcore.engine.spec import TaskResult
+from mrcore.errors import UsageError, shown
+from mrcore.formats.compressed import kind_of
+from mrcore.formats.compression import Compressor
+from mrcore.formats.row_form import Columnar
+from mrcore.notes import note
+from mrcore.runtime.sinks.directory import DirectorySink
+from mrcore.runtime.stages.left_parts import remove_file
+from mrcore.storage.manifest import REPORTS
+from mrcore.storage.mapped import open_input
+from mrcore.storage.part_list import beside, read_list
+from mrcore.storage.partfile import PartWriter, pieces_of_part
+from mrcore.storage.remote_files import local_copy
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from mrcore.corpus.job import CorpusJob
+    from mrcore.engine.spec import Span
+    from mrcore.formats.inputs import Input
+    from mrcore.kernels.documents import Places
+    from mrcore.runtime.stages.stage_steps import StageSteps
+    from mrcore.storage.part_list import FolderPart
+
+_REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED = REPORTS
+
+
+def listed_parts(result: TaskResult) -> list[tuple[bytes, FolderPart]]:
+    """Returns the files that a task has listed, each with its path or URL."""
+    if result.uploaded is None:
+        return [(beside(result.output, part), part) for part in read_list(result.output)]
+    from mrcore.engine.store_tasks import read_receipt
+
+    return [(part.name, part) for part in read_receipt(result.output)]
+
+
+class Output:
+    """Takes the results of the tasks that write, in their order.
+
+    Args:
+        relative: the names of the inputs.
+        stack: closes its files after an error.
+
+    Attributes:
+        parts: the number of a shuffle's files.
+        compressions: of each output.
+    """
+
+    def __init__(
+        self, job: CorpusJob, steps: StageSteps, inputs: Sequence[Input], relative: Sequence[str],
+        stack: contextlib.ExitStack,
+    ) -> None:  # fmt: skip
+        self._job, self._steps, self._inputs, self._delivery = job, steps, inputs, steps.deliveries[0]
+        self._sink: Any = self._delivery.sink
+        end = job.end if isinstance(job.end, Write) else Write(single=True)
+        self.report, self.is_single = Report(job), end.single
+        self._has_reports = not (end.single or end.is_stored) and bool(job.filters or end.by or not job.shuffle)
+        self.parts = end.reducers or config.reducers(steps.sizing.splits[0, 0].text_bytes)
+        self.compressions = [job.compression_of(source) for source in inputs]
+        self._names = self._choose_names(end, relative)
+        self._files, self._joined = (
+            stack.enter_context(contextlib.ExitStack()),
+            stack.enter_context(contextlib.ExitStack()),
+        )
+        self._lists: dict[str, PartWriter] = {}
+        self._records: dict[str, int] = {}  # of each file that has been begun
+        self._writer: Any = None
+        self._numbers = itertools.count()
+
+    def _choose_names(self, end: Write, relative: Sequence[str]) -> list[str]:
+        inputs, form = self._inputs, self._job.form
+        changed = [
+            one for one, new in zip(inputs, self.compressions, strict=True) if new and new != kind_of(one.packing)
+        ]
+        if changed and end.compression is None:
+            note(
+                f"mrcore cannot write {kind_of(changed[0].packing)}, so the output of {shown(changed[0].path)} is zstd"
+            )
+        for compression in set(filter(None, self.compressions)):
+            Compressor(compression)  # its library may be missing
+        if end.single:
+            return [""]
+        if not self._sink.is_resumable:
+            raise UsageError(
+                f"corpus jobs write no cluster dataset: {shown(self._sink.path)}: name a directory or a URL"
+            )
+        if self._job.shuffle:
+            self.compressions = [next(filter(None, self.compressions), "")] * self.parts
+            found = [names.part_name(number, form, one) for number, one in enumerate(self.compressions)]
+        elif end.is_stored:
+            found = [names.stored_name(number, source, form) for number, source in enumerate(inputs)]
+        else:
+            found = list(map(names.with_compression, relative, inputs, self.compressions))
+            names.check_distinct(found, inputs)
+        if isinstance(self._sink, DirectorySink):
+            self._sink.check_free([*found, *REPORTS])
+        return found
+
+    def form_of(self, span: Span) -> tuple[str, bool]:
+        """Returns the compression of what a task writes for a span, and whether that is only a piece of a file."""
+        return self.compressions[span.document], self.is_single or bool(
+            span.piece
+        ) or span.stop - span.start < span.size
+
+    def common_layout(self) -> bytes:
+        """Returns the encoded layout that all inputs must have if their rows are mixed; no bytes for lines."""
+        return msgspec.msgpack.encode(self._layout(0)) if isinstance(self._job.form, Columnar) else b""
+
+    def _layout(self, number: int) -> Any:
+        from mrcore.corpus.tables import open_table
+
+        with open_input(path := self._inputs[number].path) as fd:
+            return open_table(fd, path, self._job.form)[1]
+
+    def take(self, result: TaskResult, places: Places | None = None, *, are_pieces: bool) -> None:
+        """Takes the files of a task."""
+        for path, part in listed_parts(result):
+            if part.folder == SUMMARY:
+                with local_copy(path, must_exist=True) as copy:
+                    self.report.add(b"".join(pieces_of_part(copy)))
+            elif part.folder == REMOVED:
+                if part.size and places is not None:
+                    self._add_removed(path, places)
+            elif are_pieces:
+                self._begin(number := 0 if self.is_single else int(part.folder))
+                self._writer.append(path)
+                self._records[self._names[number]] += part.records
+            else:
+                self._records[name := self._names[int(part.folder)]] = part.records
+                self._publish(name, path, part.size, part.check, result.uploaded)
+            if self.is_single:
+                remove_file(path, self._steps.execution.disk)
+
+    def _add_removed(self, path: bytes, places: Places) -> None:
+        rest = b""
+        with local_copy(path, must_exist=True) as copy:
+            for piece in pieces_of_part(copy):
+                lines, rest = places.complete(rest + piece)
+                self._list(_REMOVED, lines)
+
+    def add_examples(self, count: int, found: TaskResult, unchecked: TaskResult) -> None:
+        """Takes the lists of a decontamination with so many examples."""
+        self.report.add_examples(count, found.records_out, unchecked.records_out)
+        for name, result in (_CONTAMINATED, found), (_UNCHECKED, unchecked):
+            for piece in itertools.chain([b""], pieces_of_part(result.output)):
+                self._list(name, piece)
+
+    def _list(self, name: str, lines: bytes) -> None:
+        if self._has_reports:
+            if name not in self._lists:
+                self._lists[name], self._records[name] = self._files.enter_context(self._file(name)), 0
+            self._lists[name].write(lines)
+            self._records[name] += lines.count(b"\n")
+
+    def _begin(self, number: int) -> None:
+        """Makes this process the writer of an output, unless that has been begun."""
+        if (name := self._names[number]) in self._records:
+            return
+        self._end()
+        self._records[name] = 0
+        write = self._send if self.is_single else self._joined.enter_context(self._file(name)).write
+        if isinstance(self._job.form, Columnar):
+            from mrcore.corpus.tables import TableWriter
+
+            self._writer = TableWriter(write, self._layout(number), self._job)
+        else:
+            self._writer = LineWriter(write, self.compressions[number])
+        self._joined.callback(self._writer.abandon)
+
+    def _send(self, data: bytes | memoryview) -> None:
+        self._delivery.bytes += self._sink.write([bytes(data)], 0)
+
+    def _end(self) -> None:
+        if self._writer is not None:
+            self._writer.close()
+        self._writer = None
+        self._joined.close()
+
+    @contextlib.contextmanager
+    def _file(self, name: str) -> Iterator[PartWriter]:
+        path = self._steps.execution.work.file(f"merged-{next(self._numbers)}")
+        with contextlib.suppress(FileNotFoundError):  # left by the run that this one resumes
+            os.unlink(path)
+        with PartWriter(path) as file:
+            yield file
+        self._publish(name, path, file.size, file.check)
+
+    def _publish(self, name: str, path: bytes, size: int, check: str, uploaded: int | None = None) -> None:
+        self._sink.take(TaskResult(0, path, 0, size, 0, self._records[name], check, folder=name, uploaded=uploaded))
+        self._delivery.bytes += size * (name not in REPORTS)
+
+    def finish(self) -> int:
+        """Writes the outputs of empty inputs and the report; returns the number of outputs."""
+        for number in range(len(self._names)):
+            self._begin(number)
+        self._end()
+        self._delivery.records = sum(self._records[name] for name in self._names)
+        if not self._job.mark:
+            self._list(_REMOVED, b"")
+        self._list(_REPORT, self.report.encode())
+        self._files.close()
+        self.report.warn()
+        self._steps.counters.add_own(self.report.counters())
+        return len(self._names)

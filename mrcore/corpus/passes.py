@@ -1,0 +1,341 @@
+"""The driver's side of a corpus job: the order of its passes over the input and of the shuffles between them.
+
+Every run of a job asks for the same steps, so each can be resumed. ``docs/internals/design/corpus.md`` lists them.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+from typing import Any
+
+import msgspec
+
+from mrcore import config
+from mrcore.corpus.names import relative_names
+from mrcore.corpus.output import Output, listed_parts
+from mrcore.corpus.scan import check_groups
+from mrcore.corpus.steps import Decontaminate, Dedup, Stats, Write
+from mrcore.corpus.tasks import FIRST, LOG, OWN, Arguments
+from mrcore.engine.needs import WHOLE
+from mrcore.engine.spec import CorpusTask, ElementSource, PartWrite, RowSource, ShuffleWrite, TaskSpec
+from mrcore.errors import BudgetError, DiskFullError, InputError, UsageError, shown
+from mrcore.executors.base import Step
+from mrcore.kernels.documents import POSITION_BITS, Places
+from mrcore.plan.physical.describe import describe_inputs
+from mrcore.storage.partfile import read_part
+from mrcore.storage.sealed import read_sealed, write_sealed
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.corpus.job import CorpusJob
+    from mrcore.engine.spec import TaskResult
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+    Results = Sequence[TaskResult]
+    Read = tuple[str, tuple[bytes, ...], int]
+
+NODE_BYTES = 16  # of a document in union-find
+TABLE_SHARE, TABLE_MAX = 4, 16 * config.GIB  # of a task's memory, for union-find or an index
+PARTITION_BYTES, PARTITIONS_MAX = config.GIB, 4096  # of input for each partition of a shuffle
+_NOTHING = ElementSource(())
+
+
+def _read(name: str, results: Results, partition: int) -> Read:
+    return name, tuple([os.path.basename(one.output) for one in results if one.records_out]), partition
+
+
+class Passes:
+    """One run of a job."""
+
+    def __init__(self, job: CorpusJob, steps: StageSteps) -> None:
+        self._job, self._steps, self._work = job, steps, steps.execution.work
+        self._sources: list[Any] = [source.read for source in steps.graph.stages[0].sources]
+        self._splits = [steps.sizing.splits[0, number] for number in range(len(self._sources))]
+        self._names = [
+            relative_names(one.paths, found.inputs, one.form)
+            for one, found in zip(self._sources, self._splits, strict=True)
+        ]
+        self._tasks, slots = len(self._splits[0].tasks), steps.sizing.slots
+        self._partitions = min(PARTITIONS_MAX, slots * (1 + steps.sizing.input_bytes // PARTITION_BYTES // slots))
+        self._compress = steps.sizing.compresses_buckets(steps.options)
+        self._spans: list[tuple[int, int, bytes]] = []  # for Places
+        self._rows: dict[tuple[int, int], int] = {}  # so far, by source and input
+        self._places: Read = "places", (), WHOLE
+        self._step, self._logged, self._reference = 0, -1, 0
+        self._log: Results = ()  # the last pass
+        self._verdicts: dict[int, Callable[[int], Read]] = {}  # of a task, by filter
+        self._scanned: list[TaskResult] = []  # of all passes
+        self._output: Output
+
+    def run(self) -> int:
+        """Runs all steps, and returns the number of output files."""
+        job = self._job
+        self._check()
+        with contextlib.ExitStack() as stack:
+            self._output = Output(job, self._steps, self._splits[0].inputs, self._names[0], stack)
+            for self._step, step in enumerate(job.filters):
+                if isinstance(step, Dedup):
+                    self._deduplicate(step)
+                elif isinstance(step, Decontaminate):
+                    self._decontaminate(step)
+            self._step = len(job.filters)
+            if isinstance(job.end, Stats):
+                self._measure(job.end)
+                return 0
+            if job.shuffle is not None:
+                self._shuffle()
+                self._step += 1
+            if job.shuffle is None or job.filters or job.end.by:
+                self._write()
+            return self._output.finish()
+
+    def _check(self) -> None:
+        """Refuses what is known not to work."""
+        job, found, options = self._job, self._splits[0], self._steps.options
+        if not found.inputs:
+            raise InputError(f"no input files: {self._paths(0)}: name the files of the corpus")
+        if getattr(options.cluster, "verify_tasks", 0):
+            raise UsageError("the tasks of corpus jobs cannot be verified: remove --verify-tasks")
+        if self._steps.execution.is_resumed or options.cluster is not None:
+            return
+        least = job.tmp_bytes(found, job.steps[:1]) // (4 if self._compress else 2)  # it is an estimate
+        if options.tmp_limit is not None and least > options.tmp_limit:
+            sizes = map(config.show_size, (job.tmp_bytes(found), options.tmp_limit))
+            raise BudgetError(
+                "intermediate files would take about {}, but the limit is {}: raise --tmp-limit".format(*sizes)
+            )
+        keeps_all = isinstance(job.end, Write) and (job.mark or not job.filters) and job.end.compression is None
+        output = sum(one.size or 0 for one in found.inputs) if keeps_all and not options.uploads else 0
+        disk = os.statvfs(self._work.path)
+        if disk.f_blocks and least + output > (free := disk.f_bavail * disk.f_frsize):
+            what = (
+                f"the job needs about {config.show_size(job.tmp_bytes(found) + output)}, and {config.show_size(free)}"
+            )
+            raise DiskFullError(f"not enough space: {shown(self._work.path)}: {what} are free: write to another disk")
+
+    def _paths(self, source: int) -> str:
+        return shown(", ".join(describe_inputs([self._sources[source]])))
+
+    def _table_bytes(self) -> int:
+        """Returns the memory for a table. It decides the steps, so a resumed run keeps the number of the first."""
+        path = self._work.file("data-table")
+        if (data := read_sealed(path)) is None:
+            write_sealed(path, data := b"%d" % min(TABLE_MAX, self._steps.grant.memory // TABLE_SHARE))
+        return int(data)
+
+    def _share(self, name: str, data: bytes) -> Read:
+        """Writes a file for tasks."""
+        write_sealed(path := self._work.file(f"data-{name}-{self._step}"), data)
+        return name, (os.path.basename(path),), WHOLE
+
+    # ---- steps
+
+    def _runs(self, partitions: int) -> ShuffleWrite:
+        return ShuffleWrite(max(1, partitions), compress=self._compress)
+
+    def _spec(self, name: str, task: int, source: Any, reads: Sequence[Read], target: Any, **more: Any) -> TaskSpec:
+        operator = CorpusTask(name, msgspec.msgpack.encode(Arguments(self._job, self._step, **more)), tuple(reads))
+        is_synced = getattr(target, "is_result", False)  # a resumed run checks the others, and makes them again
+        return TaskSpec(task, source, (operator,), target, self._steps.grant.memory, is_synced)
+
+    def _run(self, specs: Sequence[TaskSpec], take: Callable[[TaskResult], None] | None = None, **how: Any) -> Results:
+        if not specs:
+            return []
+        operator, stays = specs[0].operator, not getattr(specs[0].target, "is_list", False)
+        assert isinstance(operator, CorpusTask)
+        return self._steps.run(0, Step(operator.function, specs, stays=stays, **how), take, phase=operator.function)[0]
+
+    def _reduce(
+        self, name: str, reads: Sequence[Sequence[Read]], target: Any, *, is_interim: bool = False,
+        take: Callable[[TaskResult], None] | None = None, **more: Any,
+    ) -> Results:  # fmt: skip
+        """Runs a task for each list of inputs."""
+        specs = [self._spec(name, task, _NOTHING, some, target, **more) for task, some in enumerate(reads)]
+        results = self._run(specs, take, is_interim=is_interim)
+        self._steps.counters.add_reduces(results, native=True)
+        return results
+
+    def _each(self, results: Results, first: int = 0) -> list[list[Read]]:
+        return [[_read("runs", results, first + partition)] for partition in range(self._partitions)]
+
+    def _scan(
+        self, name: str, target: Any, columns: Sequence[str] = (), reads: Sequence[Read] = (), *, source: int = 0,
+        take: Callable[[TaskResult], None] | None = None, **more: Any,
+    ) -> Results:  # fmt: skip
+        """Runs a pass.
+
+        Args:
+            target: None: the output files.
+            columns: that some document must have.
+        """
+        steps, specs, is_first = self._steps, [], bool(source) or self._logged < 0
+        more |= {"first_task": self._first_task(source), "logged": -1 if source else self._logged}
+        for task, spans in enumerate(self._splits[source].tasks):
+            rows = RowSource(spans, self._sources[source].form, (), skips=steps.options.retries.skip_bad)
+            if target is None:
+                more["outputs"] = tuple(map(self._output.form_of, spans))
+            own = target or PartWrite("files", not any(is_piece for _, is_piece in more["outputs"]))
+            specs.append(
+                self._spec(name, task, rows, [*reads, *([] if is_first else self._earlier(task))], own, **more)
+            )
+
+        def took(result: TaskResult) -> None:
+            if is_first:
+                self._spans += self._spans_of(source, result)
+            if take is not None:
+                take(result)
+
+        results = self._run(specs, took, reads_input=is_first)
+        if source or not is_first:
+            steps.counters.add_reduces(results, native=False)
+        else:
+            steps.counters.add_row_maps(results)
+        self._check_scanned(source, results, columns, is_first=is_first)
+        if not source:
+            self._log, self._logged = results, self._step
+        return results
+
+    def _check_scanned(self, source: int, results: Results, columns: Sequence[str], *, is_first: bool) -> None:
+        self._scanned += [one if is_first else msgspec.structs.replace(one, records_in=-one.skipped) for one in results]
+        self._steps.check_skipped(self._scanned)
+        if not any(one.records_in for one in results):
+            if source or any(one.skipped for one in results):
+                option = "--against-field (against_field=)" if source else "--field (field=)"
+                raise InputError(f"no document has a text: {self._paths(source)}: check the path and {option}")
+            return
+        for name in columns:
+            if name and not any(name in one.types for one in results):
+                how = "correct the name; mrcore schema lists the columns"
+                raise InputError(f"no document has the column {name!r}: {self._paths(source)}: {how}")
+
+    def _earlier(self, task: int) -> list[Read]:
+        """Returns the removals of the last pass, and the verdicts that are not among them."""
+        reads = [
+            read(task) for number, read in self._verdicts.items()
+            if number >= self._logged or self._job.mark or self._job.filters[number].rewrites
+        ]  # fmt: skip
+        return [_read("log", [self._log[task]], LOG), *reads, *[self._places] * bool(reads)]
+
+    def _first_task(self, source: int) -> int:
+        return sum(len(found.tasks) for found in self._splits[:source])
+
+    def _spans_of(self, source: int, result: TaskResult) -> list[tuple[int, int, bytes]]:
+        position, spans = (self._first_task(source) + result.task) << POSITION_BITS, []
+        for span, count in zip(self._splits[source].tasks[result.task], result.sizes, strict=True):
+            before, name = self._rows.get((source, span.document), 0), self._names[source][span.document]
+            head = json.dumps(name).encode() + b',"against":true' * (
+                source > 0 and isinstance(self._job.steps[self._step], Dedup)
+            )
+            spans += [(position, before, head)] * (count > 0)
+            self._rows[source, span.document], position = before + count, position + count
+        return spans
+
+    def _scan_references(self, partitions: int, columns: Sequence[str] = ()) -> Results:
+        self._reference += 1
+        return self._scan("against", self._runs(FIRST + partitions), columns, source=self._reference)
+
+    def _share_places(self) -> None:
+        self._spans.sort()
+        self._places = self._share("places", msgspec.msgpack.encode(self._spans))
+
+    # ---- filters
+
+    def _deduplicate(self, step: Dedup) -> None:
+        others = self._scan_references(self._partitions, [step.within]) if step.against_field else []
+        own = self._scan("minhash" if step.near else "hash", self._runs(FIRST + self._partitions), step.columns)
+        keys, name, to_tasks = self._each([*own, *others], FIRST), f"verdicts {self._step}", self._runs(self._tasks)
+        self._share_places()
+        if step.near:
+            labels = self._components(keys, sum(one.records_in for one in (*own, *others)))
+            signed = [*enumerate(own), *enumerate(others, self._first_task(self._reference))]
+            reads = [[_read("runs", labels, task), _read("signatures", [one], OWN)] for task, one in signed]
+            members = self._reduce("gather", reads, self._runs(self._partitions), is_interim=True)
+            verdicts = self._reduce("check", self._each(members), to_tasks)
+            counts, largest = zip(*[one.sizes for one in verdicts], strict=True)
+            self._output.report.add_components(sum(counts), max(largest), is_checked=bool(step.least))
+        else:
+            verdicts = self._reduce("compare", keys, to_tasks)
+        self._verdicts[self._step] = lambda task: _read(name, verdicts, task)
+
+    def _components(self, bands: list[list[Read]], documents: int) -> Results:
+        """Returns the roots of the documents that share a band with another, partitioned by their tasks."""
+        to_nodes, to_tasks = self._runs(self._partitions), self._runs(self._first_task(self._reference + 1))
+        edges, most = self._reduce("link", bands, to_nodes, is_interim=True), self._table_bytes() // NODE_BYTES
+        while (nodes := min(documents, sum(one.sizes[0] for one in edges))) > most:
+            small = self._reduce("small-star", self._each(edges), to_nodes, is_interim=True)
+            edges = self._reduce("large-star", self._each(small), to_nodes, is_interim=True)
+            if not any(one.sizes[1] for one in (*small, *edges)):
+                return self._reduce("label", self._each(edges), to_tasks, is_interim=True)
+        reads = [[_read("runs", edges, WHOLE)]]
+        return self._reduce("union-find", reads, to_tasks, is_interim=True, numbers=(nodes, self._partitions))
+
+    def _decontaminate(self, step: Decontaminate) -> None:
+        examples, most, name = self._scan_references(1), self._table_bytes(), f"verdicts {self._step}"
+        if not (size := sum(one.payload for one in examples)):
+            what = f"no example has {min(8, step.n)} words or more: {self._paths(self._reference)}"
+            raise InputError(f"{what}: name more fields with --against-field (against_field=), or lower -n")
+        passes = []
+        for index in self._reduce(
+            "index", [[_read("runs", examples, OWN)]] * -(-size // most), PartWrite(), numbers=(most,)
+        ):
+            reads: list[Read] = [("index", (os.path.basename(index.output),), WHOLE)]
+            if step.ignore_common:
+                counts = self._scan("count", self._runs(FIRST + 1), reads=reads)
+                reads.append(
+                    _read("common", self._reduce("common", [[_read("runs", counts, FIRST)]], self._runs(1)), 0)
+                )
+            passes.append(self._scan("search", self._runs(FIRST + 1), reads=reads))
+        self._share_places()
+        self._verdicts[self._step] = lambda task: _read(name, [results[task] for results in passes], OWN)
+        lists = [
+            [_read("runs", some, FIRST), self._places] for some in ([one for each in passes for one in each], examples)
+        ]
+        found, unchecked = self._reduce("list", lists, PartWrite())
+        self._steps.executor.fetch([found.output, unchecked.output])
+        self._output.add_examples(sum(one.records_in for one in examples), found, unchecked)
+
+    # ---- ends
+
+    def _measure(self, step: Stats) -> None:
+        from mrcore.corpus.stats import Statistics
+        from mrcore.formats.token_counts import definition_of
+
+        statistics = Statistics(step, self._steps.grant.memory)
+        reads = [self._share("tokenizer", definition_of(step.tokens))] if step.tokens else []
+        for result in self._scan("measure", PartWrite("files"), [step.by], reads):
+            ((path, part),) = listed_parts(result)
+            statistics.merge(read_part(path, part.size, part.check))
+            check_groups(len(statistics.groups), step.by)
+        delivery = self._steps.deliveries[0]
+        delivery.elements = statistics.rows()
+        delivery.records = len(delivery.elements)
+
+    def _shuffle(self) -> None:
+        output = self._output
+        parts, layout = output.parts, output.common_layout()
+        pieces = 1 if output.compressions[0] or layout else -(-self._steps.sizing.slots // parts)
+        runs = self._scan("scatter", self._runs(FIRST + parts * pieces), layout=layout)
+        is_piece = pieces > 1 or output.is_single
+        self._reduce(
+            "write", [[_read("runs", runs, FIRST + partition)] for partition in range(parts * pieces)],
+            PartWrite("files", not is_piece), take=lambda result: output.take(result, are_pieces=is_piece),
+            numbers=(pieces,), outputs=((output.compressions[0], is_piece),), layout=layout,
+        )  # fmt: skip
+
+    def _write(self) -> None:
+        output, by, is_first = self._output, [self._job.end.by], self._logged < 0
+        known = Places(self._spans)
+
+        def take(result: TaskResult) -> None:
+            places = Places(self._spans[-len(result.sizes) :]) if is_first else known
+            spans = self._splits[0].tasks[result.task]
+            output.take(result, places, are_pieces=not self._job.shuffle and output.form_of(spans[0])[1])
+
+        if self._job.shuffle:
+            self._scan("report", PartWrite("files"), by, take=take)
+        else:
+            self._scan("write", None, by, take=take, layout=output.common_layout() if output.is_single else b"")

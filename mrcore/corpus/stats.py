@@ -1,0 +1,95 @@
+"""The statistics of a corpus by group. They are sums and sketches, so they do not depend on the tasks."""
+
+from __future__ import annotations
+
+import bisect
+import collections
+import itertools
+from typing import Any
+
+import msgspec
+
+from mrcore.corpus.values import order_of, value_of
+from mrcore.errors import BudgetError
+from mrcore.formats.token_counts import counter_of
+from mrcore.kernels.hyperloglog import HyperLogLog
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.corpus.steps import Stats
+    from mrcore.kernels.documents import Documents
+
+SUMS = ("documents", "bytes", "characters", "words", "empty")
+PERCENTILES = (10, 50, 90, 99)
+BINS = 64  # for each power of two, so a length is off by less than 1 / 128
+_COUNTERS, _GROUP_BYTES = len(SUMS) + 26 * BINS, 96 << 10
+
+
+class Statistics:
+    """Those of a task or of the job, which may take so many bytes of memory."""
+
+    def __init__(self, step: Stats, memory: int) -> None:
+        self._step, self._memory = step, memory
+        self.groups: dict[bytes, tuple[bytearray, HyperLogLog]] = {}
+        self._tokens = collections.Counter[bytes]()
+        self._count: Callable[[str], int] | None = None
+
+    def count_tokens_with(self, definition: bytes) -> None:
+        """Takes the text of a ``tokenizer.json``."""
+        self._count = counter_of(definition)
+
+    def _group(self, key: bytes) -> tuple[bytearray, HyperLogLog]:
+        if key not in self.groups:
+            if len(self.groups) * _GROUP_BYTES > self._memory:
+                what = f"not enough memory for more than {len(self.groups):,} values of {self._step.by!r}"
+                raise BudgetError(f"{what}: raise --memory, or group by a column that has fewer")
+            self.groups[key] = bytearray(8 * _COUNTERS), HyperLogLog()
+        return self.groups[key]
+
+    def add(self, batch: Documents, keys: list[bytes]) -> None:
+        """Adds the documents that are kept, each to the group of its key."""
+        found = {key: self._group(key) for key in set(keys)}
+        batch.measure(list(map(found.get, keys)), BINS)
+        if self._count is not None:
+            for key, reason, (start, stop) in zip(keys, batch.reasons, itertools.pairwise(batch.offsets), strict=True):
+                if reason is None:
+                    self._tokens[key] += self._count(str(batch.texts.view[start:stop], "utf-8"))
+
+    def encode(self) -> bytes:
+        """Returns the state, for :meth:`merge`."""
+        groups = self.groups.items()
+        return msgspec.msgpack.encode(
+            [(key, self._tokens[key], one, sketch.registers) for key, (one, sketch) in groups]
+        )
+
+    def merge(self, data: bytes) -> None:
+        """Adds the state of a task."""
+        for key, tokens, numbers, registers in msgspec.msgpack.decode(data):
+            own, sketch = self._group(key)
+            sums = memoryview(own).cast("Q")
+            for at, number in enumerate(memoryview(numbers).cast("Q")):
+                sums[at] += number
+            sketch.merge(registers)
+            self._tokens[key] += tokens
+
+    def rows(self) -> list[dict[str, Any]]:
+        """Returns a row for each group that has documents; without groups, always one."""
+        if not (by := self._step.by):
+            return [self._row(b"")]
+        rows = [(value_of(key), self._row(key)) for key in sorted(self.groups, key=order_of)]
+        return [{f"by_{by}" if by in row else by: value} | row for value, row in rows if row["documents"]]
+
+    def _row(self, key: bytes) -> dict[str, Any]:
+        numbers, sketch = self._group(key)
+        counters = memoryview(numbers).cast("Q")
+        row: dict[str, Any] = dict(zip(SUMS, counters, strict=False))
+        row |= {"tokens": self._tokens[key]} if self._step.tokens else {}
+        count, below = counters[0], list(itertools.accumulate(counters[len(SUMS) :]))
+        row["duplicate_share"] = round(max(0.0, 1 - round(sketch.estimate()) / count), 3) if count else 0.0
+        for percent in PERCENTILES:
+            at = bisect.bisect_left(below, -(-count * percent // 100))
+            shift = max(0, at // BINS - 1)
+            row[f"length_p{percent}"] = ((at - shift * BINS) << shift) + (1 << shift) // 2 if count else None
+        return row

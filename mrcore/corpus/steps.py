@@ -1,0 +1,250 @@
+"""The steps of a corpus job as plain data, and the checks of their options. Plans and task specs contain them."""
+
+from __future__ import annotations
+
+import math
+from typing import Any
+
+import msgspec
+
+from mrcore.corpus.quality_rules import QualityRules
+from mrcore.engine.expr.expressions import Expression
+from mrcore.engine.row_spec import Sampling
+from mrcore.errors import UsageError, did_you_mean
+from mrcore.formats.row_form import Column
+from mrcore.plan.options import check_number
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.plan.physical.stages import StageGraph
+
+HASHES, HASHES_MAX, WORDS_MAX, SEED_MAX = 112, 1120, 64, (1 << 64) - 1
+_ROWS_LEAST = 4  # without a check, the 16 bits of fewer hashes would link unrelated documents
+
+
+class Step(msgspec.Struct, frozen=True, tag=str.lower, repr_omit_defaults=True):
+    """Base class. The tag is the name of the method."""
+
+    @property
+    def name(self) -> str:
+        """That of the method."""
+        return str(self.__struct_config__.tag)
+
+    @property
+    def rewrites(self) -> bool:
+        """Whether it may change texts."""
+        return False
+
+    @property
+    def columns(self) -> tuple[str, ...]:
+        """The fields that it reads beside the text."""
+        return ()
+
+    @property
+    def options(self) -> dict[str, Any]:
+        """What decides its result, for manifests."""
+        return {name: value for name, value in msgspec.to_builtins(self).items() if name != "type"}
+
+    def __str__(self) -> str:
+        return self.name + repr(self).removeprefix(type(self).__name__)
+
+    @staticmethod
+    def graph_of(*arguments: Any) -> StageGraph:
+        """Takes over :func:`mrcore.plan.physical.lower.graph_of` for a plan that has this step."""
+        from mrcore.corpus.planning import corpus_graph
+
+        return corpus_graph(*arguments)
+
+
+class Where(Step, frozen=True):
+    """Keeps the rows for which a condition on some columns is true."""
+
+    condition: Expression
+    reads: tuple[Column, ...]
+
+    @property
+    def options(self) -> dict[str, Any]:
+        """None, because a condition may have a secret."""
+        return {}
+
+
+class Sample(Step, frozen=True):
+    """Keeps the rows that a scan with this sample keeps."""
+
+    sample: Sampling
+
+
+class Quality(Step, frozen=True):
+    """See :meth:`mrcore.Dataset.quality`."""
+
+    rules: QualityRules
+    field: str = "text"
+
+    @property
+    def rewrites(self) -> bool:
+        """Whether a rule removes lines."""
+        return self.rules.rewrites
+
+    def __str__(self) -> str:
+        return f"quality({len(self.rules.limits) + len(self.rules.line_rules)} rules)"
+
+
+class Dedup(Step, frozen=True):
+    """See :meth:`mrcore.Dataset.dedup`. ``against_field`` is empty if there are no reference documents."""
+
+    field: str = "text"
+    of: str = "documents"
+    near: float | None = None
+    normalize: bool = False
+    keep: str = "first"
+    within: str = ""
+    against_field: tuple[str, ...] = ()
+    ngram: int = 5
+    bands: int = 14
+    rows: int = 8
+    seed: int = 0
+    clusters: str = "checked"
+
+    @property
+    def rewrites(self) -> bool:
+        """Whether it removes lines or paragraphs."""
+        return self.of != "documents"
+
+    @property
+    def ranked_by(self) -> str:
+        """The column of ``keep``, if any."""
+        return self.keep.partition(":")[2]
+
+    @property
+    def columns(self) -> tuple[str, ...]:
+        """Those of ``keep`` and ``within``."""
+        return tuple(filter(None, (self.ranked_by, self.within)))
+
+    @property
+    def least(self) -> int:
+        """How many hashes of near duplicates are equal at least; 0: that is not checked."""
+        share = (self.near or 0) * (self.clusters == "checked")
+        return math.ceil(round(share * self.bands * self.rows, 9))
+
+
+class Decontaminate(Step, frozen=True):
+    """See :meth:`mrcore.Dataset.decontaminate`."""
+
+    field: str = "text"
+    against_field: tuple[str, ...] = ("text",)
+    n: int = 13
+    ignore_common: int | None = None
+
+    def __post_init__(self) -> None:
+        check_number("n", self.n, 1, WORDS_MAX)
+        if self.ignore_common is not None:
+            check_number("ignore_common", self.ignore_common, 1, SEED_MAX)
+
+
+class Shuffle(Step, frozen=True):
+    """See :meth:`mrcore.Dataset.shuffle`."""
+
+    seed: int = 0
+
+    def __post_init__(self) -> None:
+        check_number("seed", self.seed, 0, SEED_MAX)
+
+
+class Stats(Step, frozen=True):
+    """See :meth:`mrcore.Dataset.stats`."""
+
+    field: str = "text"
+    by: str = ""
+    tokens: str = ""
+
+
+class Write(Step, frozen=True, tag="write_like"):
+    """See :meth:`mrcore.Dataset.write_like`.
+
+    Attributes:
+        single: all records go into one file or pipe.
+        compression: None: that of each input.
+        is_stored: a later job reads the files, so their names only have to keep order and Hive partitions.
+        named_format: what the name of a single file says.
+    """
+
+    mark: str = ""
+    by: str = ""
+    reducers: int | None = None
+    single: bool = False
+    compression: str | None = None
+    is_stored: bool = False
+    named_format: str = ""
+
+
+Filter = Where | Sample | Quality | Dedup | Decontaminate
+Verb = Quality | Dedup | Decontaminate | Shuffle
+
+
+def name_of(what: str, name: object, *, is_optional: bool = False) -> str:
+    """Returns the name of a column, or an empty one for None if that is allowed; else raises ``UsageError``."""
+    if name is None and is_optional:
+        return ""
+    if not isinstance(name, str) or not name or name.encode(errors="ignore").decode() != name:
+        raise UsageError(f"{what} must be the name of a column, such as 'text' or 'meta.url', got {name!r}")
+    return name
+
+
+def against_fields(names: str | Sequence[str] | None, field: str) -> tuple[str, ...]:
+    """Returns the fields of reference documents; by default, that of the corpus."""
+    listed = names if isinstance(names, list | tuple) and names else [field if names is None else names]
+    return tuple([name_of("against_field", name) for name in listed])
+
+
+def stats_step(field: str, by: str | None, tokens: object) -> Stats:
+    """Returns the step for the arguments of :meth:`mrcore.Dataset.stats`, or raises ``UsageError``."""
+    from mrcore.formats.token_counts import tokenizer_name
+
+    by = name_of("by", by, is_optional=True)
+    return Stats(name_of("field", field), by, "" if tokens is None else tokenizer_name(tokens))
+
+
+def share_found(similarity: float, bands: int, rows: int) -> float:
+    """Returns the probability that two documents with this Jaccard similarity share a band."""
+    return 1 - (1 - similarity**rows) ** bands
+
+
+def dedup_step(
+    field: str, of: str, near: float | None, normalize: bool, keep: str, within: str | None,
+    against_field: tuple[str, ...], **minhash: Any,
+) -> Dedup:  # fmt: skip
+    """Returns the step for the arguments of :meth:`mrcore.Dataset.dedup`, or raises ``UsageError``."""
+    _check_choice("of", of, ("documents", "paragraphs", "lines"))
+    if not (isinstance(keep, str) and keep[:4] in ("max:", "min:") and keep[4:]):
+        _check_choice("keep", keep, ("first", "longest", "max:COLUMN", "min:COLUMN"))
+    within = name_of("within", within, is_optional=True)
+    step = Dedup(name_of("field", field), of, None, bool(normalize), keep, within, against_field)
+    given = {name: value for name, value in minhash.items() if value is not None}
+    if near is None or near is False:
+        if given:
+            raise UsageError(f"{next(iter(given))} applies only to near duplicates: add --near (near=0.8), or omit it")
+        return step
+    near = 0.8 if near is True else near
+    if not isinstance(near, int | float) or not 0.1 <= near <= 1:
+        raise UsageError(f"near out of range: {near!r}: write a Jaccard similarity from 0.1 to 1, such as 0.8")
+    if step.rewrites:
+        raise UsageError(f"near duplicates are whole documents, not {of}: deduplicate these in a step of their own")
+    for name, least, most in ("ngram", 1, WORDS_MAX), ("bands", 1, HASHES_MAX), ("rows", 1, HASHES_MAX):
+        check_number(name, given.get(name, least), least, most)
+    check_number("seed", given.get("seed", 0), 0, SEED_MAX)
+    _check_choice("clusters", given.get("clusters", "checked"), ("checked", "components"))
+    counts = range(1, min(HASHES, HASHES_MAX // given.get("bands", 1)) + 1)
+    enough = [rows for rows in counts if share_found(near, given.get("bands", HASHES // rows), rows) >= 0.9]
+    rows = given.setdefault("rows", max(enough, default=1))
+    if (bands := given.setdefault("bands", max(1, HASHES // rows))) * rows > HASHES_MAX:
+        raise UsageError(f"{bands} bands of {rows} rows are more than {HASHES_MAX:,} hashes: lower one of them")
+    if given.get("clusters") == "components" and rows < _ROWS_LEAST:
+        raise UsageError(f"components need bands of {_ROWS_LEAST} rows or more, not {rows}: raise near or rows")
+    return msgspec.structs.replace(step, near=float(near), **given)
+
+
+def _check_choice(what: str, value: object, known: Sequence[str]) -> None:
+    if value not in known:
+        raise UsageError(f"{what} cannot be {value!r}{did_you_mean(str(value), known, 'write ' + ', '.join(known))}")

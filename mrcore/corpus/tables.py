@@ -1,0 +1,317 @@
+"""Reads and writes documents that are rows of Parquet or Arrow. Record batches are filtered, so schemas stay."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import json
+from typing import Any
+
+import msgspec
+
+from mrcore.corpus.lines import NO_TEXT, other_field
+from mrcore.corpus.steps import Decontaminate, Dedup, Quality
+from mrcore.engine.scan.parquet_splits import owned_groups
+from mrcore.errors import InputError, shown
+from mrcore.formats.arrow_ipc import MAGIC, ArrowFile
+from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import without_views
+from mrcore.formats.parquet import ParquetFile, array_at
+from mrcore.formats.row_form import Column, Parquet
+from mrcore.kernels.documents import BATCH
+from mrcore.storage.remote_files import read_at
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from mrcore.corpus.job import CorpusJob
+    from mrcore.engine.spec import Span
+    from mrcore.formats.row_form import RowForm
+    from mrcore.kernels.documents import Documents, Records
+
+BATCH_BYTES, GROUP_BYTES = 1 << 20, 8 << 20
+arrow = import_pyarrow()
+import_pyarrow(with_compute=True)
+_encode = msgspec.json.Encoder(enc_hook=str, decimal_format="number").encode
+
+
+class Layout(msgspec.Struct, frozen=True):
+    """What an output keeps of its input: the serialized schema, and a codec of Parquet or else ``file`` or ``stream``."""
+
+    serialized: bytes
+    kind: str
+
+    @property
+    def schema(self) -> Any:
+        """As pyarrow has it."""
+        return arrow.ipc.read_schema(arrow.py_buffer(self.serialized))
+
+
+class _ParquetFile(ParquetFile):
+    def _open(self, **options: Any) -> Any:
+        return super()._open(buffer_size=2 << 20, **options)  # a column chunk of texts may exceed the memory
+
+    @property
+    def codec(self) -> str:
+        """That of the largest column, if pyarrow writes it."""
+        group = self._file.metadata.row_group(0) if self.row_groups else None
+        chunks = [] if group is None else map(group.column, range(group.num_columns))
+        name: str = max([(one.total_compressed_size, one.compression) for one in chunks], default=(0, ""))[1].lower()
+        return "none" if name == "uncompressed" else name if name in ("snappy", "gzip", "brotli", "lz4") else "zstd"
+
+
+def open_table(fd: int, path: bytes, form: RowForm) -> tuple[ParquetFile | ArrowFile, Layout]:
+    """Returns the reader and the layout of an open file."""
+    file = _ParquetFile(fd, path) if isinstance(form, Parquet) else ArrowFile(fd, path)
+    kind = file.codec if isinstance(file, _ParquetFile) else "file" if read_at(fd, len(MAGIC), 0) == MAGIC else "stream"
+    return file, Layout(file.schema.serialize().to_pybytes(), kind)
+
+
+def _plain(schema: Any, *, is_coded: bool) -> Any:
+    """Returns a schema without views, and unless ``is_coded`` without dictionaries."""
+    return arrow.schema([field.with_type(without_views(field.type, is_coded=is_coded)) for field in schema])
+
+
+def _cast(rows: Any, schema: Any) -> Any:
+    arrays = []
+    for array, kind in zip(rows.columns, schema.types, strict=True):
+        is_decoded = arrow.types.is_dictionary(kind) and not arrow.types.is_dictionary(array.type)
+        arrays.append(array if array.type == kind else (array.dictionary_encode() if is_decoded else array).cast(kind))
+    return arrow.RecordBatch.from_arrays(arrays, schema=schema)
+
+
+class TableReader:
+    """Reads the row groups that begin in a span; see :class:`mrcore.corpus.lines.LineReader`.
+
+    Args:
+        texts: the fields that are decoded, of which the first gives the sizes of the documents.
+        values: the fields whose values the batch gets.
+        is_whole: all columns are read.
+        option: that names the texts.
+    """
+
+    unit, lacks_newline = "row", False
+
+    def __init__(
+        self, batch: Documents, fd: int, span: Span, form: RowForm, names: Sequence[str], texts: Sequence[int],
+        values: Sequence[int], *, is_whole: bool, option: str,
+    ) -> None:  # fmt: skip
+        self._batch, self._span, self._texts, self._values, self.frame = batch, span, texts, values, 0
+        self._file, self.layout = open_table(fd, span.path, form)
+        columns = [Column(name, "json") for name in names]
+        self._paths = list(map(self._file.path_of, columns))
+        self._read = [(name,) for name in self._file.types] if is_whole else self._file.paths_of(columns)
+        self._rows: Any = None
+        for name in [names[field] for field in texts if names[field] not in self.keys(0)]:
+            raise InputError(f"no column of text {name!r}: {shown(span.path)}{other_field(name, self.keys(0), option)}")
+
+    def check(self, layout: bytes) -> None:
+        """Refuses a file that cannot share an output with the one that has an encoded layout."""
+        first = msgspec.msgpack.decode(layout, type=Layout).schema
+        for own, other in itertools.zip_longest(self._file.schema, first):
+            if own is None or other is None or not own.equals(other):
+                what = f"files with different schemas: {shown(self._span.path)} has {own}, where the first has {other}"
+                raise InputError(f"{what}: give them one schema first, with mrcore convert")
+
+    def batches(self, progress: Callable[[int], None]) -> Iterator[None]:
+        """Fills the batch again and again."""
+        groups = owned_groups(self._file.row_groups, self._span)
+        for group in groups:
+            self.frame, first = group.number, group.first_row
+            for rows in self._file.batches(group, self._read):
+                rows = _cast(rows, _plain(rows.schema, is_coded=True))
+                count = max(1, min(BATCH, BATCH_BYTES * rows.num_rows // max(1, rows.nbytes)))
+                for start in range(0, rows.num_rows, count):
+                    self._load(rows.slice(start, count), first + start)
+                    yield
+                    progress(0)
+                first += rows.num_rows
+            progress((self._span.stop - self._span.start) // len(groups))
+
+    def _load(self, rows: Any, first: int) -> None:
+        self._rows, sizes = rows, [0] * rows.num_rows
+        if self._texts:
+            sizes = arrow.compute.binary_length(self._text(self._texts[0])).to_pylist()
+        self._batch.load(first, sizes)
+        for field in [field for field in self._values if self._paths[field]]:
+            array = array_at(rows, self._paths[field])
+            if arrow.types.is_timestamp(array.type):  # in UTC and with all digits, so that texts sort as times do
+                array = array.cast(arrow.timestamp(array.type.unit)).cast(arrow.string())
+            self._batch.columns[field] = [_json(value) for value in array.to_pylist()]
+
+    def _text(self, field: int) -> Any:
+        return array_at(self._rows, self._paths[field]).cast(arrow.large_binary())
+
+    def decode(self, field: int) -> list[tuple[int, int]]:
+        """See :meth:`mrcore.corpus.lines.LineReader.decode`."""
+        if field < 0:
+            return []
+        array, reasons = self._text(field), self._batch.reasons
+        _, ends, data = [memoryview(one or b"").cast("B") for one in array.buffers()]
+        faults = self._batch.set_texts(
+            field, data, ends[8 * array.offset : 8 * (array.offset + len(array) + 1)].cast("q")
+        )
+        nulls = enumerate(array.is_null().to_pylist()) if array.null_count else ()
+        return faults + [(index, NO_TEXT) for index, is_null in nulls if is_null and reasons[index] is None]
+
+    def place(self, index: int) -> str:
+        """Returns the file and the row of a record, for an error."""
+        return f"{shown(self._span.path)}, row {self._batch.record(index)[1] + 1}"
+
+    def keys(self, index: int) -> list[str]:
+        """Returns the names of the columns that can be texts."""
+        table = self._file.schema.empty_table()
+        while any(map(arrow.types.is_struct, table.schema.types)):
+            table = table.flatten()
+        kinds = [str(without_views(kind)).removeprefix("large_") for kind in table.schema.types]
+        return [
+            name for name, kind in zip(table.column_names, kinds, strict=True) if kind in ("string", "binary", "null")
+        ]
+
+    def rows(self, *, is_edited: bool = True) -> Any:
+        """Returns the record batch; with ``is_edited``, with the texts as they are now."""
+        batch, rows = self._batch, self._rows
+        if not (is_edited and batch.edits):
+            return rows
+        buffers = [None, *map(arrow.py_buffer, (bytes(batch.offsets), bytes(batch.texts.view[: batch.offsets[-1]])))]
+        texts = arrow.Array.from_buffers(arrow.large_string(), batch.count, buffers)
+        return arrow.RecordBatch.from_struct_array(_with(rows.to_struct_array(), self._paths[batch.field], texts))
+
+    def serializer(self) -> Callable[[int], bytes]:
+        """Returns what makes the record of a row for a shuffle, by its index."""
+        rows = _cast(self.rows(), _plain(self._rows.schema, is_coded=False))
+
+        def record_of(index: int) -> bytes:
+            data: bytes = rows.take([index]).serialize().to_pybytes()
+            return len(data).to_bytes(8) + data
+
+        return record_of
+
+
+def _json(value: Any) -> bytes:
+    return json.dumps(value).encode() if type(value) is float else _encode(value)  # which would lose infinities
+
+
+def _with(array: Any, path: Sequence[str], values: Any) -> Any:
+    """Returns a struct array with other values at a path."""
+    if not path:
+        return values.cast(without_views(array.type)).cast(array.type)
+    fields = list(array.type)
+    inner = [
+        _with(array.field(at), path[1:], values) if one.name == path[0] else array.field(at)
+        for at, one in enumerate(fields)
+    ]
+    return arrow.StructArray.from_arrays(inner, fields=fields, mask=array.is_null() if array.null_count else None)
+
+
+def _mark_type(job: CorpusJob) -> Any:
+    text, number = arrow.string(), arrow.float64()
+    cause = arrow.struct({"file": text, "row": arrow.int64(), "id": text})
+    fields = {"keep": arrow.bool_(), "rule": text, "value": number, "limit": number}
+    if any(isinstance(step, Dedup) for step in job.filters):
+        fields |= {"kept": cause, "copies": arrow.int64()}
+    if any(isinstance(step, Decontaminate) for step in job.filters):
+        fields |= {"example": cause, "match": text}
+    if rules := {name: number for step in job.filters if isinstance(step, Quality) for name, _ in step.rules.limits}:
+        fields["statistics"] = arrow.struct(rules)
+    return arrow.struct(fields)
+
+
+def _mark_of(text: bytes) -> dict[str, Any]:
+    mark: dict[str, Any] = json.loads(text)
+    if not isinstance((cause := mark.get("kept") or mark.get("example") or {}).get("id"), str | None):
+        cause["id"] = json.dumps(cause["id"])
+    return mark
+
+
+class _Output:
+    closed = False
+
+    def __init__(self, write: Callable[[Any], object]) -> None:
+        self.to = write
+
+    def write(self, data: Any) -> None:
+        self.to(memoryview(data).cast("B"))
+
+    def close(self) -> None:
+        self.closed = True
+
+
+class TableWriter:
+    """Writes a file with a layout, or a piece of one as an Arrow stream; see :class:`mrcore.corpus.lines.LineWriter`.
+
+    No row group has rows of two groups of the input, so the bytes do not depend on the pieces.
+    """
+
+    def __init__(
+        self, write: Callable[[Any], object], layout: Layout, job: CorpusJob, *, is_piece: bool = False
+    ) -> None:
+        self._schema = layout.schema.append(arrow.field(job.mark, _mark_type(job))) if job.mark else layout.schema
+        self._output, kind = _Output(write), "stream" if is_piece else layout.kind
+        file = arrow.PythonFile(self._output, mode="w")
+        if kind in ("file", "stream"):
+            self._file = (arrow.ipc.new_file if kind == "file" else arrow.ipc.new_stream)(file, self._schema)
+        else:
+            self._file = arrow.parquet.ParquetWriter(file, self._schema, compression=kind, write_page_checksum=True)
+        self._held: list[Any] = []
+        self._bytes = self._frame = 0
+
+    def add(self, batch: Documents, reader: TableReader, key: str, marks: list[bytes | None] | None) -> int:
+        """Writes the rows of a batch, and returns how many."""
+        if reader.frame != self._frame:
+            self._frame = reader.frame
+            self._flush()
+        kept = [reason is None for reason in batch.reasons] if marks is None else list(map(bool, marks))
+        rows = reader.rows(is_edited=marks is None).filter(arrow.array(kept, arrow.bool_()))
+        if marks is not None:
+            rows = rows.append_column(
+                key, arrow.array(list(map(_mark_of, filter(None, marks))), self._schema.types[-1])
+            )
+        self._hold(rows, rows.nbytes)
+        return int(rows.num_rows)
+
+    def add_shuffled(self, records: Records) -> int:
+        """Writes the rows of a shuffle, and returns how many."""
+        schema, data, count = _plain(self._schema, is_coded=False), bytearray(), 0
+        for _, piece in records:
+            data += piece
+            if len(data) == 8 + int.from_bytes(data[:8]):
+                rows = arrow.ipc.read_record_batch(arrow.py_buffer(bytes(data[8:])), schema)
+                self._hold(rows, len(data) + 256 * len(schema))
+                data, count = bytearray(), count + 1
+        return count
+
+    def _hold(self, rows: Any, size: int) -> None:
+        self._held += [rows] * (rows.num_rows > 0)
+        self._bytes += size
+        if self._bytes >= GROUP_BYTES:
+            self._flush()
+
+    def _flush(self) -> None:
+        held, self._held, self._bytes = self._held, [], 0
+        if held:
+            self._write(_cast(arrow.concat_batches(held), self._schema))
+
+    def _write(self, rows: Any) -> None:
+        try:
+            self._file.write_batch(rows)
+        except arrow.ArrowInvalid as error:  # an Arrow file has only one dictionary for a column
+            raise InputError(f"cannot write these rows in their format: {error}: convert them to Parquet") from error
+
+    def append(self, path: bytes) -> None:
+        """Copies a piece that a task has written."""
+        with open(path, "rb") as file:
+            for rows in arrow.ipc.open_stream(file):
+                self._write(rows)
+
+    def close(self) -> None:
+        """Writes the rest."""
+        self._flush()
+        self._file.close()
+
+    def abandon(self) -> None:
+        """Keeps pyarrow from writing a footer later, after an error."""
+        self._output.to = len
+        with contextlib.suppress(Exception):
+            self._file.close()

@@ -1,0 +1,255 @@
+"""The tasks of a corpus job: what they share, and those that only turn shuffled records into others."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import mmap
+import os
+import weakref
+from typing import Any
+
+import msgspec
+
+from mrcore import resources
+from mrcore.corpus.job import CorpusJob
+from mrcore.corpus.steps import Decontaminate, Dedup
+from mrcore.engine.shuffle.merging import Limits, Merging
+from mrcore.engine.shuffle.reduce_input import DESCRIPTORS_KEPT
+from mrcore.engine.spec import CorpusTask, ShuffleWrite, TaskResult
+from mrcore.errors import CorruptionError, shown
+from mrcore.kernels import contamination, dedup
+from mrcore.kernels.buckets import BucketWriter
+from mrcore.kernels.documents import Places, Records
+from mrcore.storage.files import reading
+from mrcore.storage.mapping import map_read_only
+from mrcore.storage.ownership import own_opener
+from mrcore.storage.part_list import FolderPart, encode_list, part_name
+from mrcore.storage.partfile import PartWriter
+from mrcore.storage.runfile import RunWriter
+from mrcore.storage.sealed import read_sealed
+from mrcore.storage.work_files import remove_output
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.shuffle.merging import RunSegment
+    from mrcore.engine.spec import TaskSpec
+
+LOG, OWN, FIRST = 0, 1, 2
+"""The partitions of a pass: its removals, records for the task with the same number, and then those of the shuffle."""
+_BUFFER_SHARE, _RUNS_SHARE, _WRITER_SHARE = 3, 5, 3  # of the memory
+
+
+class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Of a task.
+
+    Attributes:
+        step: the index of the filter for which it works; their number, if it works for the end of the job.
+        logged: how many filters the pass before has applied; -1: this is the first pass.
+        first_task: the number that positions have for task 0 of this source.
+        numbers: what else its function needs.
+        outputs: for each file that it writes, its compression and whether that is only a piece.
+        layout: of the tables of a shuffle.
+    """
+
+    job: CorpusJob
+    step: int
+    logged: int = -1
+    first_task: int = 0
+    numbers: tuple[int, ...] = ()
+    outputs: tuple[tuple[str, bool], ...] = ()
+    layout: bytes = b""
+
+
+class _Merging(Merging):
+    progress: Callable[[int], None]
+
+    def blocks_of(self, runs: list[RunSegment]) -> list[Iterator[bytes | memoryview]]:
+        return [self._reporting(blocks) for blocks in super().blocks_of(runs)]
+
+    def _reporting(self, blocks: Iterator[bytes | memoryview]) -> Iterator[bytes | memoryview]:
+        for block in blocks:
+            self.progress(0)
+            yield block
+
+
+class Task:
+    """The inputs, the memory and the output of one attempt.
+
+    Attributes:
+        memory: for buffers, merges and the writer.
+        found: further fields of its result.
+        parts: the files that it lists, each with its kind or the number of its input as the folder.
+    """
+
+    def __init__(self, spec: TaskSpec, env: TaskEnv, stack: contextlib.ExitStack) -> None:
+        assert isinstance(spec.operator, CorpusTask)
+        self.spec, self.env, self.stack, self.function = spec, env, stack, spec.operator.function
+        self.reads = {name: (files, partition) for name, files, partition in spec.operator.reads}
+        self.arguments = msgspec.msgpack.decode(spec.operator.arguments, type=Arguments)
+        self.job, self.memory = self.arguments.job, spec.memory
+        self.step: Any = self.job.steps[self.arguments.step]
+        self.found: dict[str, Any] = {}
+        self.parts: list[FolderPart] = []
+        self._file: RunWriter | PartWriter | None = None
+        self._writer: BucketWriter | None = None
+        self._held = self._peak = 0
+        self._numbers = itertools.count()
+
+    def allocate(self, size: int) -> memoryview:
+        """Returns zeroed memory. Beyond the budget, it is a mapped file."""
+        if self._held + size <= self.memory // _BUFFER_SHARE or size <= 1 << 16:
+            view = memoryview(mmap.mmap(-1, size, mmap.MAP_PRIVATE))
+            self._hold(size)
+            weakref.finalize(view.obj, self._hold, -size)
+            return view
+        from mrcore.storage.mapped_out import FileBuffers
+
+        if (disk := self.env.disk) is None:
+            return FileBuffers(self.env.folder).allocate(size)
+        give = self.stack.enter_context(contextlib.ExitStack())
+        give.callback(disk.give, disk.take(size, self.env.output))
+        view = FileBuffers(self.env.folder).allocate(size)
+        weakref.finalize(view.obj, give.close)
+        return view
+
+    def _hold(self, size: int) -> None:
+        self._held += size
+        self._peak = max(self._peak, self._held)
+
+    def records(self, name: str, partition: int | None = None, stack: contextlib.ExitStack | None = None) -> Records:
+        """Returns the sorted records of an input."""
+        files, own = self.reads[name]
+        partition, count = own if partition is None else partition, len(self.reads)
+        free = resources.descriptors() - len(resources.open_files()) - DESCRIPTORS_KEPT
+        limits = Limits(max(2 << 20, self.memory // _RUNS_SHARE // count), max(2, free // count))
+        merging = _Merging([], limits, self.env.output, kind="buckets", disk=self.env.disk, numbers=self._numbers)
+        merging.progress = self.env.progress
+        (stack or self.stack).enter_context(merging).add(
+            [self.env.run_file(one, partition) for one in files], partition
+        )
+        return Records(merging.sorted_buckets())
+
+    def mapped(self, name: str) -> mmap.mmap:
+        """Returns an input that is one whole file."""
+        with reading(path := self.env.file(self.reads[name][0][0])), open(path, "rb", opener=own_opener) as file:
+            return map_read_only(file.fileno())
+
+    def sealed(self, name: str) -> bytes:
+        """Returns the content of a file that the driver has written."""
+        if (data := read_sealed(path := self.env.file(self.reads[name][0][0]))) is None:
+            raise CorruptionError(f"an intermediate file is missing: {shown(path)}: run the job again")
+        return data
+
+    def places(self) -> Places:
+        """Returns the names of all positions that earlier passes have given out."""
+        return Places(msgspec.msgpack.decode(self.sealed("places")))
+
+    @property
+    def writer(self) -> BucketWriter:
+        """Writes the output, if that is a run file."""
+        if self._writer is None:
+            spec, target = self.spec, self.spec.target
+            assert isinstance(target, ShuffleWrite)
+            self._file = run = self.stack.enter_context(RunWriter(
+                self.env.output, target.partitions, kind="buckets", sync=spec.sync, disk=self.env.disk,
+                compress=target.compress,
+            ))  # fmt: skip
+            self._writer = self.env.take(BucketWriter, (target.partitions, self.memory // _WRITER_SHARE))
+            self._writer.begin(run)
+        return self._writer
+
+    def file(self) -> PartWriter:
+        """Opens the output, if that is one plain file."""
+        self._file = self.stack.enter_context(PartWriter(self.env.output, sync=self.spec.sync, disk=self.env.disk))
+        return self._file
+
+    @contextlib.contextmanager
+    def part(self, kind: str, count: Callable[[], int] = int) -> Iterator[PartWriter]:
+        """Opens one of the files that the output lists. ``count`` returns the number of its records."""
+        disk = self.env.disk if getattr(self.job.end, "single", False) else None
+        with PartWriter(part_name(self.env.output, next(self._numbers)), sync=self.spec.sync, disk=disk) as file:
+            yield file
+        self.parts.append(FolderPart(os.path.basename(file.path), kind, count(), file.size, file.check))
+
+    def finish(self) -> TaskResult:
+        """Completes the output."""
+        if isinstance(self.spec.target, ShuffleWrite):
+            (writer := self.writer).finish()
+            self.found |= {"records_out": writer.records, "spills": writer.spills}
+            self._peak += writer.memory_peak
+            self.env.give(writer)
+        elif self._file is None:
+            self.file().write(encode_list(self.parts))
+        self.stack.close()
+        assert self._file is not None
+        result = TaskResult(self.spec.task, self.env.output, 0, self._file.size, 0, 0, self._file.check)
+        self._writer = None
+        return msgspec.structs.replace(result, memory=self._peak, **self.found)
+
+
+def run_corpus_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs any task of a corpus job; see :func:`mrcore.engine.task.run_task`."""
+    from mrcore.corpus.scan import Scan, write_shuffled
+
+    try:
+        with contextlib.ExitStack() as stack:
+            task = Task(spec, env, stack)
+            if spec.spans:
+                Scan(task).run()
+            elif isinstance(task.step, Dedup):
+                task.found["sizes"] = _deduplicate(task, task.step)
+            elif isinstance(task.step, Decontaminate):
+                _decontaminate(task, task.step)
+            else:
+                write_shuffled(task)
+            return task.finish()
+    except BaseException:
+        remove_output(env.output)
+        raise
+
+
+def _deduplicate(task: Task, step: Dedup) -> tuple[int, ...]:
+    if task.function == "union-find":
+        nodes, partitions = task.arguments.numbers
+        forest = dedup.Forest(task.allocate, nodes)
+        for partition in range(partitions):
+            with contextlib.ExitStack() as stack:
+                forest.add(task.records("runs", partition, stack))
+        forest.label(task.writer)
+        return ()
+    records, to, counts = task.records("runs"), task.writer, bool(task.job.mark) and not step.rewrites
+    match task.function:
+        case "compare":
+            return dedup.keep_first(records, to, counts)
+        case "link":
+            return dedup.link(records, to)
+        case "small-star" | "large-star":
+            return dedup.star(records, to, task.function == "large-star")
+        case "label":
+            return dedup.label_stars(records, to)
+        case "gather":
+            return dedup.gather(records, task.records("signatures"), to)
+    return dedup.Checker(task.allocate, step.bands, step.rows, step.least, counts).check(records, to)
+
+
+def _decontaminate(task: Task, step: Decontaminate) -> None:
+    if task.function == "common":
+        contamination.find_common(task.records("runs"), task.writer, step.ignore_common or 0)
+    elif task.function == "index":
+        (size,), number = task.arguments.numbers, task.spec.task
+        contamination.write_index(
+            task.records("runs"), task.allocate, number * size, (number + 1) * size, task.file().write
+        )
+    else:
+        places, file, count = task.places(), task.file(), 0
+        for key, group in itertools.groupby(task.records("runs"), lambda record: record[0]):
+            values = [value for _, value in group]
+            documents, name = sum(int.from_bytes(value[:8]) for value in values), values[0][8:]
+            more = (name and b',"id":' + name) + (b',"documents":%d' % documents if documents else b"")
+            file.write(places.head_of(int.from_bytes(key)) + more + b"}\n")
+            count += 1
+        task.found["records_out"] = count

@@ -1,0 +1,206 @@
+"""The methods of a :class:`mrcore.Dataset` that prepare a corpus. :mod:`mrcore.corpus` is imported when one is called."""
+
+from __future__ import annotations
+
+import functools
+from typing import Any
+
+from mrcore.dataflow.arguments import Path, explains_methods, paths_of
+from mrcore.dataflow.executors import Executor, Local
+from mrcore.dataflow.sink import place_at
+from mrcore.errors import UsageError
+from mrcore.plan import nodes
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+    from typing import Self
+
+    from mrcore.corpus.steps import Verb
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.runtime.results import JobResult
+
+
+@explains_methods
+class CorpusMethods:
+    """A document is a row whose text is in the column ``field``, or a line of text."""
+
+    __slots__ = ()
+    _plan: nodes.Node
+    _transform: Any
+    _execute: Any
+
+    def dedup(
+        self, field: str = "text", *, of: str = "documents", near: float | None = None, normalize: bool = False,
+        keep: str = "first", within: str | None = None, against: Dataset[Any] | Path | Sequence[Path] | None = None,
+        against_field: str | Sequence[str] | None = None, ngram: int | None = None, bands: int | None = None,
+        rows: int | None = None, seed: int | None = None, clusters: str | None = None,
+    ) -> Self:  # fmt: skip
+        """Removes each document that equals or resembles a kept one, and preserves the order of the others.
+
+        >>> mr.read_jsonl("crawl/").dedup(near=0.8, keep="longest").write_like("unique/")
+
+        Args:
+            field: the column of the text, such as ``page.body``.
+            of: ``documents``; or ``paragraphs`` or ``lines``, which are removed from their texts.
+            near: the Jaccard similarity of word shingles from which documents are duplicates; None: equal texts.
+            normalize: compare words, without case, punctuation and spacing, as ``near`` does.
+            keep: ``first``, ``longest``, ``max:COLUMN`` or ``min:COLUMN``. Nulls rank last, and ties by position.
+            within: compare only documents with the same value in this column.
+            against: documents that rank first and count as kept, but are not in the result.
+            against_field: their text column, or several that are joined by blanks; by default ``field``.
+            ngram, bands, rows, seed: of MinHash; by default 5, 14, 8 and 0 for ``near=0.8``.
+            clusters: ``checked``, the default; or ``components``, which keeps one of each connected component.
+        """
+        from mrcore.corpus import steps
+
+        if against is None and against_field is not None:
+            raise UsageError("against_field= requires reference documents: pass against=")
+        fields = () if against is None else steps.against_fields(against_field, field)
+        minhash = {"ngram": ngram, "bands": bands, "rows": rows, "seed": seed, "clusters": clusters}
+        step = steps.dedup_step(field, of, near, normalize, keep, within, fields, **minhash)
+        return self._curate(step, None if against is None else _reference(against, against_field))
+
+    def quality(
+        self, rules: str | Sequence[str] = "gopher", *, field: str = "text",
+        stop_words: Iterable[str] | None = None, words: str | None = None, **limits: Any,
+    ) -> Self:  # fmt: skip
+        """Removes the documents that fail a quality rule. The presets are for English prose.
+
+        >>> mr.read_jsonl("crawl/").quality("gopher", min_words=20).write_like("good/")
+
+        Args:
+            rules: ``gopher``, ``c4`` or ``fineweb``, or several. The last two also remove lines.
+            limits: the limit of a rule by its name, or ``"off"``.
+            stop_words: the words for the rule of that name, or its limit.
+            words: ``blanks``; or ``punctuation``, where each mark is a word. By default as the preset has it.
+        """
+        from mrcore.corpus.quality_rules import quality_rules
+        from mrcore.corpus.steps import Quality, name_of
+
+        given: Any = stop_words
+        if isinstance(given, int) or (isinstance(given, str) and given == "off"):
+            limits["stop_words"], given = given, None
+        presets = [*filter(None, rules.split(","))] if isinstance(rules, str) else list(rules)
+        return self._curate(Quality(quality_rules(presets, limits, given, words), name_of("field", field)))
+
+    def decontaminate(
+        self, against: Dataset[Any] | Path | Sequence[Path], *, field: str = "text",
+        against_field: str | Sequence[str] | None = None, n: int = 13, ignore_common: int | None = None,
+    ) -> Self:  # fmt: skip
+        """Removes the documents that share ``n`` consecutive words with a test example, ignoring case and punctuation.
+
+        >>> mr.read_jsonl("crawl/").decontaminate("evals/", against_field=["question", "answer"]).write_like("clean/")
+
+        Args:
+            against: the examples. One of fewer than ``n`` words must match whole, and is unchecked below 8 words.
+            against_field: their text column, or several that are joined by blanks; by default ``field``.
+            ignore_common: ignore the n-grams that more than so many documents have. It costs another pass.
+        """
+        from mrcore.corpus.steps import Decontaminate, against_fields, name_of
+
+        step = Decontaminate(name_of("field", field), against_fields(against_field, field), n, ignore_common)
+        return self._curate(step, _reference(against, against_field))
+
+    def shuffle(self, seed: int = 0) -> Self:
+        """Puts rows or lines in a random order, which depends only on the seed and their positions in the input."""
+        from mrcore.corpus.steps import Shuffle
+
+        return self._curate(Shuffle(seed))
+
+    def stats(
+        self,
+        field: str = "text",
+        *,
+        by: str | None = None,
+        tokens: Path | None = None,
+        executor: Executor | None = None,
+    ) -> Dataset[dict[str, Any]]:
+        """Runs a job, and returns a row with the size of the corpus, its share of duplicates and its text lengths.
+
+        >>> mr.read_jsonl("crawl/").stats(by="source").show()
+
+        Args:
+            by: return a row for each value of this column.
+            tokens: also count tokens, as :meth:`mrcore.Expr.tokens` does.
+        """
+        from mrcore.corpus.steps import stats_step
+        from mrcore.dataflow.sources import from_items
+
+        end = nodes.CorpusEnd(_bounded(self._plan, "stats"), stats_step(field, by, tokens))
+        return from_items(self._execute(end, executor, run=True).elements)
+
+    def write_like(
+        self, path: Path, *, mark: str | None = None, by: str | None = None, reducers: int | None = None,
+        split: int | str | None = None, single: bool = False, overwrite: bool = False, resume: bool = False,
+        executor: Executor | None = None, compression: str = "auto",
+    ) -> JobResult:  # fmt: skip
+        """Copies the kept records unchanged, into a file for each input file with its name and compression.
+
+        ``_removed.jsonl`` lists each removal with its reason, and ``_report.json`` has the totals. The dataset must
+        come from JSON lines, text, Parquet or Arrow, through :meth:`where`, :meth:`sample`, :meth:`quality`,
+        :meth:`dedup`, :meth:`decontaminate` and :meth:`shuffle`. Other arguments are those of :meth:`write_tsv`.
+
+        Args:
+            mark: remove nothing, and add the verdict as a last column of this name.
+            by: report the totals for each value of this column.
+            reducers: the number of files after :meth:`shuffle`.
+        """
+        from mrcore.corpus.sources import write_step
+        from mrcore.runtime.sinks.names import target_of
+        from mrcore.runtime.sinks.places import output_path
+        from mrcore.runtime.sinks.spelling import PYTHON
+
+        target = target_of(output_path(path), PYTHON, single=single, resume=resume, compression=compression)
+        end = nodes.CorpusEnd(_bounded(self._plan, "write_like"), write_step(target, compression, mark, by, reducers))
+        place = place_at(path, single=target.single, overwrite=overwrite, resume=target.resume)
+        result: JobResult = self._execute(end, executor, split, place, run=True)
+        return result
+
+    def bench(
+        self, path: str, *, workers: int | Iterable[int] = (), memory: int | str | Iterable[int | str] = (),
+        cache: str | Iterable[str] = "warm", repeat: int = 5, peers: Mapping[str, str] | None = None,
+        baseline: str | None = None, overwrite: bool = False,
+    ) -> dict[str, Any]:  # fmt: skip
+        """Times the job that writes this dataset, as ``mrcore bench`` does, and returns the content of ``bench.json``.
+
+        The job is :meth:`write_like` after a corpus step, and otherwise :meth:`run`.
+
+        Args:
+            path: the directory for ``bench.json`` and ``bench.html``.
+            workers, memory, cache: one value or several; every combination runs ``repeat`` times.
+            peers: shell commands to time as well, by name.
+            baseline: an earlier ``bench.json`` to compare with.
+        """
+        from mrcore.bench.function import bench_function
+        from mrcore.plan.explain import show_steps
+
+        inputs = [one for node in nodes.walk(_bounded(self._plan, "bench")) for one in getattr(node, "paths", ())]
+        return bench_function(
+            functools.partial(_write, self), inputs, path, name=show_steps(nodes.Collect(self._plan)), workers=workers,
+            memory=memory, cache=cache, repeat=repeat, peers=peers, baseline=baseline, overwrite=overwrite,
+        )  # fmt: skip
+
+    def _curate(self, step: Verb, against: nodes.Node | None = None) -> Self:
+        _bounded(self._plan, step.name)
+        made: Self = self._transform(nodes.Curate, step, against)
+        return made
+
+
+def _bounded(plan: nodes.Node, method: str) -> nodes.Node:
+    if not plan.is_bounded:
+        raise UsageError(
+            f"{method}() needs all documents, which a stream never has: read the files without follow=True"
+        )
+    return plan
+
+
+def _reference(given: Any, field: object) -> nodes.Node:
+    from mrcore.corpus.sources import documents_in
+
+    return _bounded(given.plan, "against=") if hasattr(given, "plan") else documents_in(paths_of(given), None, field)
+
+
+def _write(dataset: Any, output: str, workers: int, memory: int | None) -> Any:
+    write = dataset.write_like if isinstance(dataset.plan, nodes.Curate) else dataset.run
+    return write(output, executor=Local(workers=workers, memory=memory))
