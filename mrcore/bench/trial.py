@@ -20,7 +20,7 @@ Job = Callable[[list[str], str, Setting], list[str]]
 """Makes a command of the input paths, the output path and a setting. It prints a job report, as ``--json`` does."""
 
 _SAMPLING = 0.01
-_BOOKKEEPING = (*map(os.fsdecode, OUTPUT_EXTRAS), "_report.json")
+_BOOKKEEPING = frozenset(map(os.fsdecode, OUTPUT_EXTRAS))
 
 
 class Trial(NamedTuple):

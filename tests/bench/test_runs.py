@@ -137,3 +137,14 @@ def test_an_interrupt_leaves_no_process_and_no_file():
         process.send_signal(signal.SIGINT)
         assert (process.stderr.read(), process.wait()) == (b"mrcore: interrupted\n", 130)
     assert [os.path.exists(path) for path in ("r", *[f"/proc/{pid}" for pid in pids])] == [False] * 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["a.jsonl.gz", "a.txt.gz"])
+def test_paths_alone_run_the_standard_jobs(name):
+    lines = [b'{"text": "%d"}\n' % int(line) for line in LINES] if "jsonl" in name else LINES
+    Path(name).write_bytes(gzip.compress(b"".join(lines * 2)))
+    assert bench(name) == 0
+    words, *others = runs()
+    assert words["digest"] == digest(b"%d\t2\n" % int(line) for line in sorted(LINES))
+    assert [run["documents"] for run in others] == [200] * 3
