@@ -1,6 +1,8 @@
 #include "mr_dispatch.h"
 
+#include "mr_document.h"
 #include "mr_quality_text.h"
+#include "mr_shingles.h"
 #include "mr_vector.h"
 
 static const mr_dispatch scalar = {

@@ -10,16 +10,14 @@
 #include "mr_cpu.h"
 #include "mr_csv_ends.h"
 #include "mr_csv_numbers.h"
-#include "mr_document.h"
 #include "mr_mask.h"
 #include "mr_parquet_bits.h"
-#include "mr_shingles.h"
 #include "mr_tokenize.h"
 
 typedef struct {
     mr_tokenize_fn tokenize[MR_TOKENIZERS];
-    const mr_document_path *document;
-    const mr_shingles_path *shingles;
+    const struct mr_document_path *document;
+    const struct mr_shingles_path *shingles;
     mr_mask_fn mask;
     mr_json_mask_fn mask_json;
     mr_csv_ends_fn csv_ends;

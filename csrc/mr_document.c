@@ -50,14 +50,16 @@ INLINE const uint8_t *decode(const uint8_t *at, uint8_t **to, int is_strict, uns
     for (;;) {
         size_t plain = copy(at, out, &high);
         at += plain, out += plain;
-        if (plain == STEP)
+        /* Line breaks cannot be predicted, so a short escape takes the same branch as none. */
+        size_t is_whole = plain / STEP, meaning = *out = MEANING[at[1]];
+        if (__builtin_expect(is_whole + (*at == '\\') * meaning != 0, 1)) {
+            at += 2 - 2 * is_whole, out += 1 - is_whole;
             continue;
+        }
         if (*at == '"')
             break;
         int32_t point, low;
-        if (*at == '\\' && MEANING[at[1]]) {
-            *out++ = MEANING[at[1]], at += 2;
-        } else if ((point = code_unit(at)) >= 0) {
+        if ((point = code_unit(at)) >= 0) {
             do {
                 at += 6;
                 if (point >> 10 == 0x36 && (low = code_unit(at)) >> 10 == 0x37)

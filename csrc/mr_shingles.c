@@ -87,7 +87,7 @@ static size_t carry_over(mr_words *words)
     return size;
 }
 
-INLINE int next_piece(mr_words *words, fold_fn fold, filled_fn filled)
+INLINE int next_piece(mr_words *words, fold_fn fold, filled_fn filled, unsigned lowest(uint64_t bits))
 {
     const uint8_t *at = words->at, *end = words->end;
     if (at >= end)
@@ -97,8 +97,10 @@ INLINE int next_piece(mr_words *words, fold_fn fold, filled_fn filled)
         if (*at >= 0x80) {
             out = fold_character(&at, out);
         } else {
-            size_t size = fold(at, out);
-            at += size, out += size;
+            size_t size;
+            do
+                size = fold(at, out), at += size, out += size;
+            while (size == STEP && at < end && out < folded + MR_SHINGLES_PIECE);
         }
     }
     out -= at > end ? at - end : 0;
@@ -111,14 +113,15 @@ INLINE int next_piece(mr_words *words, fold_fn fold, filled_fn filled)
         uint64_t mask = filled(folded + base), changes = mask ^ (mask << 1 | inside);
         uint16_t *stop = edge + __builtin_popcountll(changes);
         do /* in groups, so that the number of rounds is predictable */
-#pragma GCC unroll 24
-            for (int i = 0; i < 24; i++, changes &= changes - 1)
-                *edge++ = (uint16_t)(base + (unsigned)(changes ? __builtin_ctzll(changes) : 64));
+#pragma GCC unroll 32
+            for (int i = 0; i < 32; i++, changes &= changes - 1)
+                *edge++ = (uint16_t)(base + lowest(changes));
         while (changes);
         edge = stop, inside = mask >> 63;
     }
     const size_t count = words->count = (uint32_t)(edge - words->edges) / 2 - words->has_open;
     uint64_t *prefix = words->prefix + MR_SHINGLE_MAX, sum = prefix[-1], hash = words->hashed;
+#pragma GCC unroll 2
     for (size_t i = 0; i < count; i++, hash = 0) {
         size_t start = words->edges[2 * i], size = words->edges[2 * i + 1] - start;
         for (; __builtin_expect(size > BLOCK, 0); start += BLOCK, size -= BLOCK)
@@ -129,21 +132,50 @@ INLINE int next_piece(mr_words *words, fold_fn fold, filled_fn filled)
     return 1;
 }
 
-size_t mr_words_shingles(const mr_words *words, unsigned n, uint64_t *out)
+static uint64_t power_of(unsigned n)
 {
     uint64_t power = 1;
-    for (unsigned i = 0; i < n; i++)
-        power *= BASE;
+    for (uint64_t square = BASE; n; n >>= 1, square *= square)
+        power *= n & 1 ? square : 1;
+    return power;
+}
+
+INLINE uint64_t shingle(const mr_words *words, unsigned n, uint64_t power, size_t end)
+{
+    const uint64_t *last = words->prefix + MR_SHINGLE_MAX - 1 + end;
+    return *last - *(last - n) * power;
+}
+
+uint64_t mr_words_shingle(const mr_words *words, unsigned n, size_t end)
+{
+    return shingle(words, n, power_of(n), end);
+}
+
+/* Writes the hashes of the n-grams that end in the piece, which are those of its last words, and returns their number. */
+INLINE size_t all_shingles(const mr_words *words, unsigned n, uint64_t *restrict out)
+{
     size_t first = words->before < n ? n - 1 - words->before : 0, count = words->count > first ? words->count - first : 0;
-    const uint64_t *last = words->prefix + MR_SHINGLE_MAX + first, *before = last - n;
-    for (size_t i = 0; i < count; i++)
-        out[i] = mr_shingles_mix(last[i] - before[i] * power, 0);
+    const uint64_t power = power_of(n);
+#pragma GCC unroll 4
+    for (size_t i = 0; i < count; i++) {
+        uint64_t hash = shingle(words, n, power, first + i + 1);
+        __asm__("" : "+r"(hash)); /* vectors of 64-bit products are slower */
+        out[i] = hash;
+    }
     return count;
 }
 
-uint64_t mr_words_whole(const mr_words *words)
+INLINE size_t probe(const mr_words *words, unsigned n, const uint64_t *filter, size_t mask, uint16_t *found)
 {
-    return mr_shingles_mix(words->prefix[MR_SHINGLE_MAX - 1 + words->count], 0);
+    uint64_t hashes[MR_SHINGLES_WORDS], bits[MR_SHINGLES_WORDS];
+    size_t count = all_shingles(words, n, hashes), first = words->count - count, hits = 0;
+    for (size_t i = 0; i < count; i++)
+        bits[i] = mr_shingles_bits(hashes[i]);
+#pragma GCC unroll 4
+    for (size_t i = 0; i < count; i++)
+        if (__builtin_expect(!(bits[i] & ~filter[hashes[i] & mask]), 0))
+            found[hits++] = (uint16_t)(first + i);
+    return hits;
 }
 
 mr_hash128 mr_words_hash(const mr_shingles_path *path, mr_words *words, const uint8_t *text, size_t size)
@@ -160,7 +192,7 @@ void mr_minhash_seed(mr_minhash *minhash, unsigned hashes, unsigned n, uint64_t 
     minhash->hashes = hashes, minhash->n = n;
     for (uint64_t i = 0; i < MR_MINHASH_MAX; i++) {
         const uint64_t both[2] = {seed, i}, random = mr_hash_xxh3((const uint8_t *)both, sizeof both, 0);
-        minhash->multiply[i] = (uint32_t)random | 1, minhash->add[i] = (uint32_t)(random >> 32);
+        minhash->multiply[i] = (uint32_t)random | 0x10001, minhash->add[i] = (uint32_t)(random >> 32);
     }
 }
 
@@ -170,9 +202,10 @@ void mr_minhash_sign(const mr_shingles_path *path, mr_minhash *minhash, mr_words
     uint64_t shingles[MR_SHINGLES_WORDS];
     memset(minhash->least, 0xFF, minhash->hashes * sizeof *minhash->least);
     for (mr_words_begin(words, text, size); path->next(words);)
-        path->minimize(minhash, shingles, mr_words_shingles(words, minhash->n, shingles));
-    if (words->before + words->count < minhash->n) {
-        shingles[0] = words->before + words->count ? mr_words_whole(words) : path->hash(text, size).low;
+        path->minimize(minhash, shingles, all_shingles(words, minhash->n, shingles));
+    const uint64_t count = words->before + words->count;
+    if (count < minhash->n) {
+        shingles[0] = count ? mr_words_shingle(words, (unsigned)count, words->count) : path->hash(text, size).low;
         path->minimize(minhash, shingles, 1);
     }
     /* The high bits of a minimum are mostly 0, and the low ones depend only on the low bits of the shingle. */
@@ -198,21 +231,29 @@ static inline uint64_t filled_scalar(const uint8_t *folded)
     return mask;
 }
 
-static int next_scalar(mr_words *words) { return next_piece(words, fold_scalar, filled_scalar); }
+static inline unsigned lowest_scalar(uint64_t bits) { return (unsigned)__builtin_ctzll(bits | UINT64_C(1) << 63); }
+
+static int next_scalar(mr_words *words) { return next_piece(words, fold_scalar, filled_scalar, lowest_scalar); }
 
 static void minimize_scalar(mr_minhash *minhash, const uint64_t *shingles, size_t count)
 {
     for (size_t i = 0; i < minhash->hashes; i++) {
         uint32_t least = minhash->least[i];
         for (size_t k = 0; k < count; k++) {
-            uint32_t value = (uint32_t)(shingles[k] >> i % 2 * 32) * minhash->multiply[i] + minhash->add[i];
+            uint32_t x = (uint32_t)(shingles[k] >> i % 2 * 32), by = minhash->multiply[i];
+            uint32_t value = ((x >> 16) * (by & 0xFFFF0000) | (x * by & 0xFFFF)) + minhash->add[i];
             least = value < least ? value : least;
         }
         minhash->least[i] = least;
     }
 }
 
-const mr_shingles_path mr_shingles_scalar = {next_scalar, minimize_scalar, mr_hash_xxh3_128};
+static size_t probe_scalar(const mr_words *words, unsigned n, const uint64_t *filter, size_t mask, uint16_t *found)
+{
+    return probe(words, n, filter, mask, found);
+}
+
+const mr_shingles_path mr_shingles_scalar = {next_scalar, minimize_scalar, probe_scalar, mr_hash_xxh3_128};
 
 #if defined(__x86_64__)
 #define LOAD(at) _mm256_loadu_si256((const __m256i *)(at))
@@ -240,7 +281,9 @@ MR_TARGET_AVX2 static inline uint64_t filled_avx2(const uint8_t *folded)
     return ~(high << 32 | low);
 }
 
-MR_TARGET_AVX2 static int next_avx2(mr_words *words) { return next_piece(words, fold_avx2, filled_avx2); }
+MR_TARGET_AVX2 static inline unsigned lowest_avx2(uint64_t bits) { return (unsigned)_tzcnt_u64(bits); }
+
+MR_TARGET_AVX2 static int next_avx2(mr_words *words) { return next_piece(words, fold_avx2, filled_avx2, lowest_avx2); }
 
 MR_TARGET_AVX2 static void minimize_avx2(mr_minhash *minhash, const uint64_t *shingles, size_t count)
 {
@@ -252,7 +295,7 @@ MR_TARGET_AVX2 static void minimize_avx2(mr_minhash *minhash, const uint64_t *sh
         for (size_t k = 0; k < count; k++) {
             __m256i halves = _mm256_set1_epi64x((long long)shingles[k]);
             for (int i = 0; i < VECTORS; i++) {
-                __m256i product = _mm256_mullo_epi32(halves, LOAD(minhash->multiply + first + 8 * i));
+                __m256i product = _mm256_mullo_epi16(halves, LOAD(minhash->multiply + first + 8 * i));
                 least[i] = _mm256_min_epu32(least[i], _mm256_add_epi32(product, LOAD(minhash->add + first + 8 * i)));
             }
         }
@@ -261,5 +304,11 @@ MR_TARGET_AVX2 static void minimize_avx2(mr_minhash *minhash, const uint64_t *sh
     }
 }
 
-const mr_shingles_path mr_shingles_avx2 = {next_avx2, minimize_avx2, mr_hash_xxh3_128_avx2};
+MR_TARGET_AVX2 static size_t probe_avx2(const mr_words *words, unsigned n, const uint64_t *filter, size_t mask,
+                                        uint16_t *found)
+{
+    return probe(words, n, filter, mask, found);
+}
+
+const mr_shingles_path mr_shingles_avx2 = {next_avx2, minimize_avx2, probe_avx2, mr_hash_xxh3_128_avx2};
 #endif

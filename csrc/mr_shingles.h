@@ -28,7 +28,7 @@ typedef struct {
 } mr_words;
 
 /* Function i is multiply[i] * x + add[i], where x is the low half of a shingle's hash for even i and else the high half.
- * So even texts of one shingle are told apart by 64 bits. */
+ * So even texts of one shingle are told apart by 64 bits. The product is that of each 16 bits alone, which is faster. */
 typedef struct {
     uint32_t hashes, n;
     uint32_t multiply[MR_MINHASH_MAX], add[MR_MINHASH_MAX], least[MR_MINHASH_MAX];
@@ -37,6 +37,8 @@ typedef struct {
 typedef struct mr_shingles_path {
     int (*next)(mr_words *words); /* reads the next piece; returns 0 if there is none */
     void (*minimize)(mr_minhash *minhash, const uint64_t *shingles, size_t count);
+    /* Writes the numbers of the piece's words that end an n-gram in a Bloom filter of mask + 1 words; returns how many. */
+    size_t (*probe)(const mr_words *words, unsigned n, const uint64_t *filter, size_t mask, uint16_t *found);
     mr_hash128 (*hash)(const uint8_t *text, size_t size); /* XXH3-128 */
 } mr_shingles_path;
 
@@ -48,13 +50,16 @@ static inline uint64_t mr_shingles_mix(uint64_t a, uint64_t b)
     return (uint64_t)product ^ (uint64_t)(product >> 64);
 }
 
+/* Returns the bits that a hash sets in its word of the Bloom filter. */
+static inline uint64_t mr_shingles_bits(uint64_t hash)
+{
+    return UINT64_C(1) << (hash >> 58) | UINT64_C(1) << (hash >> 52 & 63) | UINT64_C(1) << (hash >> 46 & 63);
+}
+
 void mr_words_begin(mr_words *words, const uint8_t *text, size_t size);
 
-/* Writes the hashes of the n-grams that end in the piece, which are those of its last words, and returns their number. */
-size_t mr_words_shingles(const mr_words *words, unsigned n, uint64_t *out);
-
-/* Returns the hash of all words so far as one n-gram. */
-uint64_t mr_words_whole(const mr_words *words);
+/* Returns the hash of the n words before word `end` of the piece. The text must have so many there. */
+uint64_t mr_words_shingle(const mr_words *words, unsigned n, size_t end);
 
 /* Returns a hash of the words of a text, or of its bytes if it has none. */
 mr_hash128 mr_words_hash(const mr_shingles_path *path, mr_words *words, const uint8_t *text, size_t size);

@@ -2,8 +2,9 @@
 
     python benchmarks/corpus/make.py DIR
 
-DIR/long has a document for each file, DIR/short one for each of the first 400,000 paragraphs of ten words or more, and
-DIR/evals.jsonl 10,000 examples of 30 words, of which a tenth are passages of the corpus. It needs apt-get and dpkg-deb.
+DIR/long has a document for each file, DIR/short one for each paragraph of ten words or more, cut to 1,000 characters,
+and DIR/evals.jsonl 10,000 examples of 30 words, of which a tenth are passages of the corpus.
+It needs apt-get and dpkg-deb.
 """
 
 import gzip
@@ -45,7 +46,7 @@ def main(folder):
     found = itertools.chain.from_iterable(map(rows_in, folder.glob("*.deb")))
     long = sorted(found, key=lambda row: hashlib.sha256(row["id"].encode()).hexdigest())
     paragraphs = (text for row in long for text in row["text"].split("\n\n") if len(text.split()) >= 10)
-    short = [{"id": number, "text": text[:1000]} for number, text in zip(range(400_000), paragraphs, strict=False)]
+    short = [{"id": number, "text": text[:1000]} for number, text in enumerate(paragraphs)]
     for name, rows in ("long", long), ("short", short):
         for shard, (start, stop) in enumerate(itertools.pairwise(len(rows) * end // 8 for end in range(9))):
             write(folder / name / f"part-{shard}.jsonl", rows[start:stop])

@@ -6,11 +6,12 @@ import argparse
 import os
 
 from mrcore.cli.options import add_compression, add_execution, add_verb, check_streams, options_of, settle_output
-from mrcore.cli.output import check_open, write_note, write_out
+from mrcore.cli.output import check_open, write_out
 from mrcore.cli.output_options import add_output_compression, add_raw_control_chars
 from mrcore.cli.overview import COMMANDS
 from mrcore.cli.parser import Commands, Parser
 from mrcore.errors import UsageError, shown
+from mrcore.notes import note
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,11 +28,11 @@ mrcore dedup --of lines -o trimmed/ crawl/
 """
 _QUALITY = """\
 mrcore quality --rules gopher -o good/ crawl/
-mrcore quality --set min_words=20 --set stop_words=off --mark quality -o marked/ crawl/
+mrcore quality --set min_words=20 --mark quality -o marked/ crawl/
 """
 _DECONTAMINATE = """\
-mrcore decontaminate --against evals/ --against-field question,answer -o clean/ crawl/
-mrcore decontaminate --against evals/ --against-field question -n 8 --ignore-common 10 -o strict/ crawl/
+mrcore decontaminate --against evals/ -o clean/ crawl/
+mrcore decontaminate --against evals/ --against-field question,answer a.jsonl
 """
 _STATS = """\
 mrcore stats crawl/
@@ -212,7 +213,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if result is not None and step is None and not arguments.json:
         _print_rows(result)
     elif result is not None and arguments.verb not in ("stats", "shuffle") and not arguments.quiet:
-        write_note(_summary(arguments, result.counters))
+        note(_summary(arguments, result.counters))
     return 0
 
 
@@ -240,8 +241,8 @@ def _summary(arguments: argparse.Namespace, counters: dict[str, int]) -> str:
     said = f"{removed:,} of {total:,} documents {'marked for removal' if arguments.mark else 'removed'}"
     said += f", and lines of {changed:,} more" * bool(changed)
     if arguments.mark or not removed + changed:
-        return f"mrcore: {said}"
+        return said
     is_folder = arguments.output and not arguments.single
-    return f"mrcore: {said}: " + (
+    return f"{said}: " + (
         f"see {shown(os.path.join(arguments.output, '_removed.jsonl'))}" if is_folder else "-o DIR lists them"
     )

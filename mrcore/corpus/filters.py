@@ -43,12 +43,15 @@ def _verdicts(scan: Scan, number: int, step: Dedup | Decontaminate) -> Callable[
         limit = step.near if step.least else None
         shares = [round(equal / hashes, 4) for equal in range(hashes + 1)]
         heads = [_members(rule="near_duplicate", value=share, limit=limit) + b',"kept":' for share in shares]
+    if not step.rewrites:
+        return lambda: batch.apply(verdicts, places, heads, bool(scan.task.job.mark))
+    repeats, head = scan.task.records(f"repeats {number}"), _members(rule=f"duplicate_{step.of}") + b',"value":'
 
     def cut() -> None:
         scan.decode(step.field)
-        batch.cut(verdicts, places, _members(rule=f"duplicate_{step.of}") + b',"value":', step.of == "paragraphs")
+        batch.cut(verdicts, repeats, places, head, step.of == "paragraphs")
 
-    return cut if step.rewrites else lambda: batch.apply(verdicts, places, heads, bool(scan.task.job.mark))
+    return cut
 
 
 def _quality(scan: Scan, step: Quality) -> Callable[[], None]:

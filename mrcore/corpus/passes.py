@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore import config
+from mrcore import config, resources
 from mrcore.corpus.names import relative_names
 from mrcore.corpus.output import Output, listed_parts
 from mrcore.corpus.scan import check_groups
@@ -22,9 +22,11 @@ from mrcore.engine.needs import WHOLE
 from mrcore.engine.spec import CorpusTask, ElementSource, PartWrite, RowSource, ShuffleWrite, TaskSpec
 from mrcore.errors import BudgetError, DiskFullError, InputError, UsageError, shown
 from mrcore.executors.base import Step
+from mrcore.formats.row_form import Columnar
 from mrcore.kernels.documents import POSITION_BITS, Places
 from mrcore.plan.physical.describe import describe_inputs
 from mrcore.storage.partfile import read_part
+from mrcore.storage.remote_files import is_remote
 from mrcore.storage.sealed import read_sealed, write_sealed
 
 TYPE_CHECKING = False
@@ -41,6 +43,8 @@ if TYPE_CHECKING:
 NODE_BYTES = 16  # of a document in union-find
 TABLE_SHARE, TABLE_MAX = 4, 16 * config.GIB  # of a task's memory, for union-find or an index
 PARTITION_BYTES, PARTITIONS_MAX = config.GIB, 4096  # of input for each partition of a shuffle
+RUN_LEAST, RUNS_AIM = 8 * config.MIB, 16  # a small job sorts small runs, because fresh memory costs more than a merge
+FILES_MAX = 256  # that a task of a shuffle keeps open
 _NOTHING = ElementSource(())
 
 
@@ -67,7 +71,7 @@ class Passes:
         self._places: Read = "places", (), WHOLE
         self._step, self._logged, self._reference = 0, -1, 0
         self._log: Results = ()  # the last pass
-        self._verdicts: dict[int, Callable[[int], Read]] = {}  # of a task, by filter
+        self._verdicts: dict[int, Callable[[int], list[Read]]] = {}  # of a task, by filter
         self._scanned: list[TaskResult] = []  # of all passes
         self._output: Output
 
@@ -103,6 +107,7 @@ class Passes:
         if self._steps.execution.is_resumed or options.cluster is not None:
             return
         least = job.tmp_bytes(found, job.steps[:1]) // (4 if self._compress else 2)  # it is an estimate
+        least *= bool(job.filters) or not self._can_read_again()
         if options.tmp_limit is not None and least > options.tmp_limit:
             sizes = map(config.show_size, (job.tmp_bytes(found), options.tmp_limit))
             raise BudgetError(
@@ -120,12 +125,23 @@ class Passes:
     def _paths(self, source: int) -> str:
         return shown(", ".join(describe_inputs([self._sources[source]])))
 
-    def _table_bytes(self) -> int:
-        """Returns the memory for a table. It decides the steps, so a resumed run keeps the number of the first."""
-        path = self._work.file("data-table")
+    def _decided(self, name: str, number: int) -> int:
+        """Returns a number on which the steps depend; in a resumed run, that of the first run."""
+        path = self._work.file(f"data-{name}")
         if (data := read_sealed(path)) is None:
-            write_sealed(path, data := b"%d" % min(TABLE_MAX, self._steps.grant.memory // TABLE_SHARE))
+            write_sealed(path, data := b"%d" % number)
         return int(data)
+
+    def _table_bytes(self) -> int:
+        return self._decided("table", min(TABLE_MAX, self._steps.grant.memory // TABLE_SHARE))
+
+    def _can_read_again(self) -> bool:
+        """Whether the input is a few plain files that stay in the page cache, so that any line is cheap to read."""
+        inputs = self._splits[0].inputs
+        is_plain = not (
+            isinstance(self._job.form, Columnar) or any(one.packing or is_remote(one.path) for one in inputs)
+        )
+        return is_plain and not self._compress and len(inputs) <= min(FILES_MAX, resources.descriptors() // 4)
 
     def _share(self, name: str, data: bytes) -> Read:
         """Writes a file for tasks."""
@@ -138,6 +154,7 @@ class Passes:
         return ShuffleWrite(max(1, partitions), compress=self._compress)
 
     def _spec(self, name: str, task: int, source: Any, reads: Sequence[Read], target: Any, **more: Any) -> TaskSpec:
+        more["run_bytes"] = max(RUN_LEAST, self._steps.sizing.input_bytes // RUNS_AIM)
         operator = CorpusTask(name, msgspec.msgpack.encode(Arguments(self._job, self._step, **more)), tuple(reads))
         is_synced = getattr(target, "is_result", False)  # a resumed run checks the others, and makes them again
         return TaskSpec(task, source, (operator,), target, self._steps.grant.memory, is_synced)
@@ -215,10 +232,11 @@ class Passes:
     def _earlier(self, task: int) -> list[Read]:
         """Returns the removals of the last pass, and the verdicts that are not among them."""
         reads = [
-            read(task) for number, read in self._verdicts.items()
+            read for number, reads_of in self._verdicts.items() for read in reads_of(task)
             if number >= self._logged or self._job.mark or self._job.filters[number].rewrites
         ]  # fmt: skip
-        return [_read("log", [self._log[task]], LOG), *reads, *[self._places] * bool(reads)]
+        log = [_read("log", [self._log[task]], LOG)] * bool(self._logged or self._steps.options.retries.skip_bad)
+        return [*log, *reads, *[self._places] * bool(reads)]
 
     def _first_task(self, source: int) -> int:
         return sum(len(found.tasks) for found in self._splits[:source])
@@ -259,7 +277,8 @@ class Passes:
             self._output.report.add_components(sum(counts), max(largest), is_checked=bool(step.least))
         else:
             verdicts = self._reduce("compare", keys, to_tasks)
-        self._verdicts[self._step] = lambda task: _read(name, verdicts, task)
+        repeats = [[_read(f"repeats {self._step}", [one], OWN)] * step.rewrites for one in own]
+        self._verdicts[self._step] = lambda task: [_read(name, verdicts, task), *repeats[task]]
 
     def _components(self, bands: list[list[Read]], documents: int) -> Results:
         """Returns the roots of the documents that share a band with another, partitioned by their tasks."""
@@ -290,7 +309,7 @@ class Passes:
                 )
             passes.append(self._scan("search", self._runs(FIRST + 1), reads=reads))
         self._share_places()
-        self._verdicts[self._step] = lambda task: _read(name, [results[task] for results in passes], OWN)
+        self._verdicts[self._step] = lambda task: [_read(name, [results[task] for results in passes], OWN)]
         lists = [
             [_read("runs", some, FIRST), self._places] for some in ([one for each in passes for one in each], examples)
         ]
@@ -318,12 +337,14 @@ class Passes:
         output = self._output
         parts, layout = output.parts, output.common_layout()
         pieces = 1 if output.compressions[0] or layout else -(-self._steps.sizing.slots // parts)
-        runs = self._scan("scatter", self._runs(FIRST + parts * pieces), layout=layout)
+        refers = self._steps.options.cluster is None and self._decided("references", self._can_read_again())
+        inputs = tuple([(one.path, one.state) for one in self._splits[0].inputs if refers])
+        runs = self._scan("scatter", self._runs(FIRST + parts * pieces), layout=layout, inputs=inputs)
         is_piece = pieces > 1 or output.is_single
         self._reduce(
             "write", [[_read("runs", runs, FIRST + partition)] for partition in range(parts * pieces)],
             PartWrite("files", not is_piece), take=lambda result: output.take(result, are_pieces=is_piece),
-            numbers=(pieces,), outputs=((output.compressions[0], is_piece),), layout=layout,
+            numbers=(pieces,), outputs=((output.compressions[0], is_piece),), layout=layout, inputs=inputs,
         )  # fmt: skip
 
     def _write(self) -> None:

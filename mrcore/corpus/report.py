@@ -53,9 +53,7 @@ class Report:
         """Adds the examples of a decontamination."""
         self._more["examples"].update(count=count, found=found, unchecked=unchecked)
         if unchecked:
-            note(
-                f"{unchecked:,} of {count:,} examples are too short to be checked: _unchecked.jsonl in -o DIR lists them"
-            )
+            note(f"{unchecked:,} of {count:,} examples are too short to be checked: see _unchecked.jsonl in -o DIR")
 
     def counters(self) -> dict[str, int]:
         """Returns the job's counters."""

@@ -27,7 +27,7 @@ from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.row_form import Columnar, JsonLines, TextLines
 from mrcore.kernels import contamination, dedup
 from mrcore.kernels.documents import FIELDS_MAX, SKIPPED, Documents
-from mrcore.storage.mapped import open_input
+from mrcore.storage.mapped import changed, open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Span
 
 GROUPS_MAX = 10_000
+_CACHE_MOST = 64 << 20
 REMOVED, SUMMARY = "removed", "summary"  # kinds of listed files
 
 
@@ -64,8 +65,8 @@ class Scan:
         held += max([MEMORY[one] for one, _ in outputs], default=0) + TOKENIZER_BYTES * ("tokenizer" in task.reads)
         task.memory = max(TASK_LEAST // 2, task.memory - held)
         self.batch = Documents(
-            task.allocate, map(str.encode, self._names), isinstance(form, JsonLines), getattr(form, "keeps_last", False),
-            task.arguments.first_task + task.spec.task,
+            task.allocate, map(str.encode, self._names), isinstance(form, JsonLines),
+            getattr(form, "keeps_last", False), task.arguments.first_task + task.spec.task,
         )  # fmt: skip
         self.span: Span
         self.reader: Any
@@ -97,9 +98,9 @@ class Scan:
         elif isinstance(step, Shuffle):
             for _ in self._batches():
                 salt = xxh3_64_intdigest(b"%d %d" % (step.seed, self.span.document))
-                self.batch.scatter(
-                    task.writer, FIRST, salt, self.reader.serializer() if task.arguments.layout else None
-                )
+                file = self.span.document if task.arguments.inputs and not self.reader.lacks_newline else -1
+                record_of = self.reader.serializer() if task.arguments.layout else None
+                self.batch.scatter(task.writer, FIRST, salt, file, record_of)
         elif isinstance(step, Stats):
             self._measure(step)
         else:
@@ -234,6 +235,9 @@ class Scan:
         keys = dedup.Keys(
             self.task.writer, OWN, FIRST, step.of, step.normalize, is_longest, self._is_reference, minhash
         )
+        if step.rewrites and step.keep == "first":
+            size = sum(span.stop - span.start for span in self.source.spans)
+            keys.drop_repeats(self.task.allocate(min(_CACHE_MOST, self.task.memory // 8, 4096 + size // 4)))
         for _ in self._batches():
             ranks = self._column(step.ranked_by) if step.ranked_by and not self._is_reference else []
             for index, written in enumerate(ranks):
@@ -320,10 +324,15 @@ def _writing(task: Task, number: int, output: int, layout: Any, counts: list[int
 
 def write_shuffled(task: Task) -> None:
     """Runs a task that writes a partition of a shuffle."""
+    inputs = task.arguments.inputs
+    descriptor_of = [task.stack.enter_context(open_input(*one)) for one in inputs].__getitem__
     records, counts, layout = task.records("runs"), list[int](), None
     if task.arguments.layout:
         from mrcore.corpus.tables import Layout
 
         layout = msgspec.msgpack.decode(task.arguments.layout, type=Layout)
     with _writing(task, 0, task.spec.task // task.arguments.numbers[0], layout, counts) as writer:
-        counts.append(records.write_lines(writer.write) if layout is None else writer.add_shuffled(records))
+        try:
+            counts.append(writer.add_shuffled(records) if layout else records.write_lines(writer.write, descriptor_of))
+        except EOFError as error:
+            raise changed(*inputs[error.args[0]]) from None

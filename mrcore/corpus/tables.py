@@ -31,13 +31,24 @@ if TYPE_CHECKING:
     from mrcore.kernels.documents import Documents, Records
 
 BATCH_BYTES, GROUP_BYTES = 1 << 20, 8 << 20
-arrow = import_pyarrow()
-import_pyarrow(with_compute=True)
 _encode = msgspec.json.Encoder(enc_hook=str, decimal_format="number").encode
 
 
+class _Arrow:
+    """Stands for pyarrow, which is loaded when it is first used."""
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        import_pyarrow(with_compute=True)
+        return vars(self).setdefault(name, getattr(import_pyarrow(), name))
+
+
+arrow = _Arrow()
+
+
 class Layout(msgspec.Struct, frozen=True):
-    """What an output keeps of its input: the serialized schema, and a codec of Parquet or else ``file`` or ``stream``."""
+    """What an output keeps of its input: the schema, and a codec of Parquet or else ``file`` or ``stream``."""
 
     serialized: bytes
     kind: str

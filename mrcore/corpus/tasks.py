@@ -22,6 +22,7 @@ from mrcore.kernels import contamination, dedup
 from mrcore.kernels.buckets import BucketWriter
 from mrcore.kernels.documents import Places, Records
 from mrcore.storage.files import reading
+from mrcore.storage.mapped import FileState
 from mrcore.storage.mapping import map_read_only
 from mrcore.storage.ownership import own_opener
 from mrcore.storage.part_list import FolderPart, encode_list, part_name
@@ -53,6 +54,8 @@ class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
         numbers: what else its function needs.
         outputs: for each file that it writes, its compression and whether that is only a piece.
         layout: of the tables of a shuffle.
+        run_bytes: more memory for sorting would not pay.
+        inputs: of a shuffle that sends only references to long lines.
     """
 
     job: CorpusJob
@@ -62,6 +65,8 @@ class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
     numbers: tuple[int, ...] = ()
     outputs: tuple[tuple[str, bool], ...] = ()
     layout: bytes = b""
+    run_bytes: int = 0
+    inputs: tuple[tuple[bytes, FileState | None], ...] = ()
 
 
 class _Merging(Merging):
@@ -102,7 +107,9 @@ class Task:
     def allocate(self, size: int) -> memoryview:
         """Returns zeroed memory. Beyond the budget, it is a mapped file."""
         if self._held + size <= self.memory // _BUFFER_SHARE or size <= 1 << 16:
-            view = memoryview(mmap.mmap(-1, size, mmap.MAP_PRIVATE))
+            view = memoryview(pages := mmap.mmap(-1, size, mmap.MAP_PRIVATE))
+            with contextlib.suppress(OSError):  # the system has no huge pages
+                pages.madvise(mmap.MADV_HUGEPAGE if size > 4 << 20 else mmap.MADV_NORMAL)
             self._hold(size)
             weakref.finalize(view.obj, self._hold, -size)
             return view
@@ -158,7 +165,8 @@ class Task:
                 self.env.output, target.partitions, kind="buckets", sync=spec.sync, disk=self.env.disk,
                 compress=target.compress,
             ))  # fmt: skip
-            self._writer = self.env.take(BucketWriter, (target.partitions, self.memory // _WRITER_SHARE))
+            memory = min(self.memory // _WRITER_SHARE, self.arguments.run_bytes)
+            self._writer = self.env.take(BucketWriter, (target.partitions, memory))
             self._writer.begin(run)
         return self._writer
 

@@ -1,4 +1,4 @@
-"""The methods of a :class:`mrcore.Dataset` that prepare a corpus. :mod:`mrcore.corpus` is imported when one is called."""
+"""The methods of a :class:`mrcore.Dataset` that prepare a corpus. :mod:`mrcore.corpus` is imported on first use."""
 
 from __future__ import annotations
 

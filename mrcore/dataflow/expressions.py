@@ -347,7 +347,7 @@ class Expr(NumberMethods, Operand):
         return call("length", self)
 
     def tokens(self, tokenizer: str | PathLike[str]) -> Expr:
-        """The number of a string's tokens, without truncation, padding or special tokens. It needs the ``tokens`` extra.
+        """The number of a string's tokens, without truncation, padding or special tokens; needs the ``tokens`` extra.
 
         Args:
             tokenizer: a ``tokenizer.json`` or its folder, or the name of a model such as ``openai-community/gpt2``.

@@ -2,14 +2,15 @@
 
 An index is a hash table with chaining behind a Bloom filter, in native byte order::
 
-    index := Head filter:u64{slots / 2} first:u32{slots} Gram{grams} Example{examples + 1} ids
+    index := Head filter:u64{slots / 4} first:u32{slots} Gram{grams} Example{examples + 1} ids
 
 Grams are numbered from 1 in links. Chains ascend, so the first gram with a hash is that of the first example.
+The filter has the *tail* of each gram, its last 8 words, so that one probe serves grams of all lengths.
 """
 from libc.string cimport memcpy
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels._c cimport mr_string, uint8_t, uint32_t, uint64_t
+from mrcore.kernels._c cimport mr_string, uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.buckets cimport BucketWriter
 from mrcore.kernels.documents cimport *
 from mrcore.kernels.memory cimport Scratch
@@ -40,12 +41,13 @@ cdef uint64_t COMMON = <uint64_t>-1  # as the last document: the gram is ignored
 def add_examples(Documents batch not None, BucketWriter to not None, uint32_t checked, uint32_t short, unsigned n):
     """Writes the grams of examples to a partition, or their ids to another. Returns their bytes in an index.
 
-    The records of an example are a NUL and its id, and then for each piece the words of a gram and their hashes.
+    The records of an example are a NUL and its id, and then for each piece the length of its grams, and the
+    hashes of each one and of its tail.
     """
-    cdef uint64_t[1 + MR_SHINGLES_WORDS] grams
+    cdef uint64_t[1 + 2 * MR_SHINGLES_WORDS] grams
     cdef uint8_t *record = <uint8_t *>grams + 7
     cdef uint8_t[8] key
-    cdef size_t index, count, cost = 0
+    cdef size_t index, count, length, end, cost = 0
     cdef mr_string text, id
     cdef mr_words *words = &batch.words
     if not 0 < n <= MR_SHINGLE_MAX:
@@ -65,23 +67,24 @@ def add_examples(Documents batch not None, BucketWriter to not None, uint32_t ch
             to.add_to(short, key, 8, <uint8_t *>grams, 8 + id.size)
             continue
         to.add_to(checked, key, 8, record, 1 + id.size)
-        record[0], grams[1], cost = min(count, n), mr_words_whole(words), cost + EXAMPLE_COST + id.size
+        length, cost = min(count, n), cost + EXAMPLE_COST + id.size
+        record[0], end = length, length - words.before
         while True:
-            count = mr_words_shingles(words, n, grams + 1) if record[0] == n else 1
+            count = 0
+            for end in range(end, words.count + 1):
+                grams[1 + count] = mr_words_shingle(words, length, end)
+                grams[2 + count] = mr_words_shingle(words, min(length, <size_t>WORDS_LEAST), end)
+                count += 2
             to.add_to(checked, key, 8, record, 1 + 8 * count)
-            cost += GRAM_COST * count
+            cost, end = cost + GRAM_COST * count // 2, 1
             if not batch.shingles.next(words):
                 break
     return cost
 
 
-cdef inline uint64_t bits_of(uint64_t hash) noexcept:
-    return <uint64_t>1 << (hash >> 58) | <uint64_t>1 << (hash >> 52 & 63)
-
-
 def write_index(Records records not None, allocate, size_t start, size_t stop, write):
     """Writes the index of the examples that begin in a range of the bytes that :func:`add_examples` has counted."""
-    cdef Arena all_grams = Arena(allocate), examples = Arena(allocate), ids = Arena(allocate)
+    cdef Arena all_grams = Arena(allocate), tails = Arena(allocate), examples = Arena(allocate), ids = Arena(allocate)
     cdef Head head = Head(64, 0, 0, 0)
     cdef size_t cost = 0, id_bytes = 0, size, index, at
     cdef bint is_wanted = False
@@ -98,26 +101,32 @@ def write_index(Records records not None, allocate, size_t start, size_t stop, w
                 memcpy(ids.bytes + id_bytes, records.value.at + 1, size)
                 head.examples, id_bytes = head.examples + 1, id_bytes + size
         else:
-            cost += size // 8 * GRAM_COST
+            cost += size // 16 * GRAM_COST
             if is_wanted:
                 head.lengths |= <uint64_t>1 << ((records.value.at[0] - 1) & 63)
-                all_grams.reserve((head.grams + size // 8) * sizeof(Gram), head.grams * sizeof(Gram))
+                all_grams.reserve((head.grams + size // 16) * sizeof(Gram), head.grams * sizeof(Gram))
+                tails.reserve(8 * (head.grams + size // 16), 8 * head.grams)
                 grams = <Gram *>all_grams.bytes
-                for index in range(size // 8):
+                for index in range(size // 16):
                     grams[head.grams] = Gram(0, head.examples - 1, 0)
-                    memcpy(&grams[head.grams].hash, records.value.at + 1 + 8 * index, 8)
+                    memcpy(&grams[head.grams].hash, records.value.at + 1 + 16 * index, 8)
+                    memcpy(tails.bytes + 8 * head.grams, records.value.at + 9 + 16 * index, 8)
                     head.grams += 1
         records.advance()
     (<Example *>examples.bytes)[head.examples] = Example(0, id_bytes)
     while head.slots < head.grams:
         head.slots *= 2
-    table = allocate(8 * head.slots)
+    table = allocate(6 * head.slots)
     cdef uint8_t[::1] memory = table
     cdef uint64_t *bloom = <uint64_t *>&memory[0]
-    cdef uint32_t *first = <uint32_t *>(bloom + head.slots // 2)
+    cdef uint32_t *first = <uint32_t *>(bloom + head.slots // 4)
     cdef uint32_t *slot
+    cdef uint64_t tail
     for index in reversed(range(head.grams)):
-        bloom[grams[index].hash & (head.slots // 2 - 1)] |= bits_of(grams[index].hash)
+        tail = (<uint64_t *>tails.bytes)[index]
+        bloom[tail & (head.slots // 4 - 1)] |= mr_shingles_bits(tail)
+        if not index or grams[index - 1].example != grams[index].example:  # it may be all of a short example
+            bloom[grams[index].hash & (head.slots // 4 - 1)] |= mr_shingles_bits(grams[index].hash)
         slot = first + (grams[index].hash & (head.slots - 1))
         at = slot[0]
         while at and grams[at - 1].example == grams[index].example and grams[at - 1].hash != grams[index].hash:
@@ -148,12 +157,12 @@ cdef class Index:
         cdef size_t size = data.shape[0]
         memcpy(&self.head, &data[0], min(size, sizeof(Head)))
         cdef Head head = self.head
-        cdef size_t fixed = sizeof(Head) + 8 * head.slots + 16 * (head.grams + head.examples + 1)
-        if max(head.slots, head.grams, head.examples, fixed) > size or head.slots < 2 or head.slots & (head.slots - 1):
+        cdef size_t fixed = sizeof(Head) + 6 * head.slots + 16 * (head.grams + head.examples + 1)
+        if max(head.slots, head.grams, head.examples, fixed) > size or head.slots < 4 or head.slots & (head.slots - 1):
             raise damaged()
         self.data, self.memory = data, allocate((head.grams + head.examples + 1) * sizeof(Counter))
         self.bloom, self.counters = <const uint64_t *>&data[sizeof(Head)], <Counter *>&self.memory[0]
-        self.first = <const uint32_t *>(self.bloom + head.slots // 2)
+        self.first = <const uint32_t *>(self.bloom + head.slots // 4)
         self.grams = <const Gram *>(self.first + head.slots)
         self.examples, self.ids = <const Example *>(self.grams + head.grams), mr_string(&data[0] + fixed, size - fixed)
 
@@ -187,11 +196,11 @@ cdef class Index:
 
     def search(self, Documents batch not None, BucketWriter to, uint32_t partition):
         """Writes a verdict for each kept document with a gram, which names its first example. None: only count grams."""
-        cdef uint64_t[MR_SHINGLES_WORDS] hashes
-        cdef size_t index, at, count, n, found, best, end = 0, length = 0, mask = self.head.slots // 2 - 1
-        cdef uint64_t hash, position
+        cdef uint16_t[MR_SHINGLES_WORDS] hits
+        cdef size_t index, at, n, found, best, end = 0, length = 0, longest = int(self.head.lengths | 1).bit_length()
+        cdef size_t tail = min(longest, <size_t>WORDS_LEAST)
+        cdef uint64_t position, hash
         cdef mr_words *words = &batch.words
-        cdef const uint64_t *bloom = self.bloom
         cdef Scratch scratch = Scratch()
         for index in range(batch.count):
             if batch.reasons[index] is not None:
@@ -199,16 +208,15 @@ cdef class Index:
             position, best = batch.rows[index].position, self.head.examples
             mr_words_begin(words, batch.text(index).at, batch.text(index).size)
             while batch.shingles.next(words):
-                n = 0
-                while n < MR_SHINGLE_MAX and self.head.lengths >> n:
-                    n += 1
-                    count = mr_words_shingles(words, n, hashes) if self.head.lengths >> (n - 1) & 1 else 0
-                    for at in range(count):
-                        hash = hashes[at]
-                        if not bits_of(hash) & ~bloom[hash & mask]:
+                for at in range(batch.shingles.probe(words, tail, self.bloom, self.head.slots // 4 - 1, hits)):
+                    for n in range(tail, min(longest, words.before + hits[at] + 1) + 1):
+                        if not self.head.lengths >> (n - 1) & 1:
+                            continue
+                        hash = mr_words_shingle(words, n, hits[at] + 1)
+                        if n == longest or not mr_shingles_bits(hash) & ~self.bloom[hash & (self.head.slots // 4 - 1)]:
                             found = self.find(hash, position + 1, to is not None)
                             if found < best:
-                                best, end, length = found, words.before + words.count - count + at + 1, n
+                                best, end, length = found, words.before + hits[at] + 1, n
             if best < self.head.examples:
                 add_verdict(to, partition, position, 0, self.examples[best].position, self.id(best), scratch,
                             b',"match":"%b"' % words_between(batch, index, end - length, end))

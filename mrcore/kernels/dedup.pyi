@@ -10,6 +10,7 @@ class Keys:
         self, to: BucketWriter, own: int, first: int, unit: str, normalizes: bool, longest: bool, is_kept: bool,
         minhash: tuple[int, int, int, int] | None,
     ) -> None: ...  # fmt: skip
+    def drop_repeats(self, cache: memoryview) -> None: ...
     def add(self, batch: Documents, ranks: list[bytes] | None, groups: list[bytes] | None) -> None: ...
 
 class Forest:

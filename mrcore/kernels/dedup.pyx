@@ -11,6 +11,9 @@ from mrcore.kernels.buckets cimport BucketWriter
 from mrcore.kernels.documents cimport *
 from mrcore.kernels.memory cimport Scratch
 
+cdef extern from "mr_bytes.h" nogil:
+    void mr_bytes_prefetch(const void *at)
+
 cdef enum:
     BUCKET_MAX = 64  # kept documents of a bucket, with which later ones are compared
     RANK_MAX = 255
@@ -22,7 +25,7 @@ cdef class Keys:
     """Writes the hashes or the MinHash bands of documents to the partitions from ``first`` on.
 
     Args:
-        own: the partition for signatures.
+        own: the partition for signatures, and for the lines that the task finds repeated.
         longest: longer texts rank first.
         is_kept: the documents rank before all others, and are never removed.
         minhash: bands, rows, words of a shingle, and seed; None: compare exactly.
@@ -31,6 +34,9 @@ cdef class Keys:
     cdef BucketWriter to
     cdef Scratch value
     cdef mr_minhash minhash
+    cdef uint8_t[::1] cache
+    cdef mr_hash128 *seen
+    cdef uint32_t slots
     cdef uint8_t[16 + RANK_MAX] key
     cdef uint32_t own, first, bands, rows, unit
     cdef bint normalizes, longest, is_kept
@@ -45,6 +51,10 @@ cdef class Keys:
             if not (0 < minhash[0] * minhash[1] <= MR_MINHASH_MAX and 0 < words <= MR_SHINGLE_MAX):
                 raise ValueError(f"MinHash {minhash}")
             mr_minhash_seed(&self.minhash, self.bands * self.rows, words, seed)
+
+    def drop_repeats(self, uint8_t[::1] cache not None):
+        """Takes zeroed memory for recent lines or paragraphs, whose repeats skip the shuffle. Rank must be position."""
+        self.cache, self.seen, self.slots = cache, <mr_hash128 *>&cache[0], cache.shape[0] // sizeof(mr_hash128)
 
     def add(self, Documents batch not None, list ranks, list groups):
         """Adds the documents that are kept.
@@ -76,31 +86,59 @@ cdef class Keys:
             else:
                 self.hash(batch, index, size, salt)
 
+    cdef mr_hash128 hash_of(self, Documents batch, mr_string text, uint64_t salt) noexcept:
+        cdef mr_hash128 hash = (mr_words_hash(batch.shingles, &batch.words, text.at, text.size) if self.normalizes
+                                else batch.shingles.hash(text.at, text.size))
+        hash.low ^= salt
+        return hash
+
+    cdef int send(self, mr_hash128 hash, uint32_t number, size_t rank_size) except -1:
+        put(self.key, hash.low)
+        put(self.key + 8, hash.high)
+        memcpy(self.value.bytes + 8, &number, 4)
+        return self.to.add_to(self.partition_of(hash.low), self.key, 16 + rank_size, self.value.bytes, self.value.used)
+
     cdef int hash(self, Documents batch, size_t index, size_t rank_size, uint64_t salt) except -1:
-        cdef mr_string id, text = batch.text(index)
-        cdef const uint8_t *at = text.at
-        cdef const uint8_t *end = at + text.size
-        cdef uint32_t number = 0
-        cdef mr_hash128 hash
+        cdef mr_string id = batch.id(index), text = batch.text(index)
         put(self.value.bytes, batch.rows[index].position)
         self.value.used = 12
-        if not self.unit:
-            id = batch.id(index)
-            self.value.put(id.at, id.size)
-        while self.unit or not number:
-            if self.unit:
-                text = mr_document_unit(&at, end, self.unit == 2)
-                if not text.size:
+        if self.unit:
+            return self.hash_units(batch, text.at, text.at + text.size, rank_size, salt)
+        self.value.put(id.at, id.size)
+        return self.send(self.hash_of(batch, text, salt), 0, rank_size)
+
+    cdef int hash_units(self, Documents batch, const uint8_t *at, const uint8_t *end, size_t rank_size,
+                        uint64_t salt) except -1:
+        """Units that the task has seen become bits. The first one of a text is sent all the same, to learn its cause."""
+        cdef mr_hash128[64] hashes
+        cdef mr_hash128 *slot
+        cdef mr_string unit
+        cdef size_t first = 0, count = 64, index, repeats = 0
+        cdef uint64_t bits
+        while count == 64:
+            count = bits = 0
+            while count < 64:
+                unit = mr_document_unit(&at, end, self.unit == 2)
+                if not unit.size:
                     break
-            if self.normalizes:
-                hash = mr_words_hash(batch.shingles, &batch.words, text.at, text.size)
-            else:
-                hash = batch.shingles.hash(text.at, text.size)
-            put(self.key, hash.low ^ salt)
-            put(self.key + 8, hash.high)
-            memcpy(self.value.bytes + 8, &number, 4)
-            self.to.add_to(self.partition_of(hash.low ^ salt), self.key, 16 + rank_size, self.value.bytes, self.value.used)
-            number += 1
+                hashes[count] = self.hash_of(batch, unit, salt)
+                if self.slots:
+                    mr_bytes_prefetch(self.seen + scaled(hashes[count].high, self.slots))
+                count += 1
+            for index in range(count):
+                if self.slots:
+                    slot = self.seen + scaled(hashes[index].high, self.slots)
+                    if slot.low == hashes[index].low and slot.high == hashes[index].high:
+                        bits |= <uint64_t>(repeats > 0) << index
+                        repeats += 1
+                    slot[0] = hashes[index]
+                if not bits >> index:
+                    self.send(hashes[index], first + index, rank_size)
+            if bits:
+                memcpy(self.key, self.value.bytes, 8)
+                put(self.key + 8, first)
+                self.to.add_to(self.own, self.key, 16, <uint8_t *>&bits, 8)
+            first += 64
         return 0
 
     cdef uint32_t partition_of(self, uint64_t hash) noexcept:

@@ -34,11 +34,12 @@ cdef extern from "mr_shingles.h" nogil:
         uint32_t hashes
     ctypedef struct mr_shingles_path:
         int next(mr_words *words)
+        size_t probe(const mr_words *words, unsigned n, const uint64_t *bloom, size_t mask, uint16_t *found)
         mr_hash128 hash(const uint8_t *text, size_t size)
     uint64_t mr_shingles_mix(uint64_t a, uint64_t b)
     void mr_words_begin(mr_words *words, const uint8_t *text, size_t size)
-    size_t mr_words_shingles(const mr_words *words, unsigned n, uint64_t *out)
-    uint64_t mr_words_whole(const mr_words *words)
+    uint64_t mr_shingles_bits(uint64_t hash)
+    uint64_t mr_words_shingle(const mr_words *words, unsigned n, size_t end)
     mr_hash128 mr_words_hash(const mr_shingles_path *path, mr_words *words, const uint8_t *text, size_t size)
     void mr_minhash_seed(mr_minhash *minhash, unsigned hashes, unsigned n, uint64_t seed)
     void mr_minhash_sign(const mr_shingles_path *path, mr_minhash *minhash, mr_words *words, const uint8_t *text,

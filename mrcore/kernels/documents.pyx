@@ -3,6 +3,7 @@
 ``docs/internals/design/corpus.md`` describes the records that tasks exchange about them.
 """
 from libc.string cimport memchr, memmove
+from posix.unistd cimport pread
 
 from bisect import bisect_right
 
@@ -11,8 +12,15 @@ from mrcore.kernels.cpu cimport dispatch
 
 cdef enum:
     ROWS = 4096
+    RULE_AT = 9  # in a reason, behind ,"rule":"
     PIECE = 32 << 10
     OUT_BYTES = 128 << 10
+    REFERRED_LEAST = 1 << 10  # bytes of a line that is read again faster than it is shuffled
+
+cdef packed struct Reference:  # to a line of the input; no piece of a line goes on behind an LF
+    uint8_t newline
+    uint32_t file, size
+    uint64_t offset
 
 BATCH, POSITION_BITS, FIELDS_MAX = ROWS, TASK_SHIFT, MR_DOCUMENT_FIELDS
 SKIPPED = b""  # the reason of a malformed record
@@ -69,14 +77,27 @@ cdef class Records:
             yield self.key.at[:self.key.size], self.value.at[:self.value.size]
             self.advance()
 
-    def write_lines(self, write):
-        """Writes the values, and returns how many of them end a line."""
+    def write_lines(self, write, descriptor_of):
+        """Writes what :meth:`Documents.scatter` has sent, and returns the number of lines.
+
+        Raises:
+            EOFError: the input of this number cannot be read again.
+        """
+        cdef Reference line
         cdef Scratch out = Scratch()
         cdef size_t lines = 0
         self.expect(1)
         while not self.is_over:
-            out.put(self.value.at, self.value.size)
-            lines += self.value.at[self.value.size - 1] == b"\n"
+            if self.value.size == sizeof(Reference) and self.value.at[0] == b"\n":
+                memcpy(&line, self.value.at, sizeof(Reference))
+                out.reserve(8 * OUT_BYTES)
+                if not (0 < line.size <= 8 * OUT_BYTES
+                        and pread(descriptor_of(line.file), out.bytes + out.used, line.size, line.offset) == line.size):
+                    raise EOFError(line.file)
+                out.used += line.size
+            else:
+                out.put(self.value.at, self.value.size)
+            lines += out.bytes[out.used - 1] == b"\n"
             self.advance()
             if out.used >= OUT_BYTES or self.is_over:
                 write(view_of(out.bytes, out.used))
@@ -399,31 +420,40 @@ cdef class Documents:
                 notes = self.notes.setdefault(index, {})
                 notes["copies"] = notes.get("copies", 0) + copies
 
-    def cut(self, Records verdicts not None, Places places not None, bytes head not None, bint paragraphs):
-        """Removes the lines or paragraphs that verdicts number, and the documents that have none left."""
+    def cut(self, Records verdicts not None, Records repeats not None, Places places not None, bytes head not None,
+            bint paragraphs):
+        """Removes the lines or paragraphs that verdicts number or repeats have a bit for, and emptied documents."""
         cdef size_t index, used = 0, removed
-        cdef uint64_t number, position
+        cdef uint64_t number, position, bits
         cdef mr_string unit
         cdef const uint8_t *start = self.texts.bytes  # of what is kept, but not yet moved
         cdef const uint8_t *at
         cdef const uint8_t *end
+        repeats.expect(8)
         verdicts.expect(8)
         for index in range(self.count):
             position, at, end = self.rows[index].position, start, self.texts.bytes + self.ends[index + 1]
-            number = removed = 0
+            number = removed = bits = 0
+            while repeats.first < position:
+                repeats.advance()
             while verdicts.first < position:
                 verdicts.advance()
-            while verdicts.first == position and self.reasons[index] is None:
+            while (verdicts.first == position or repeats.first == position or bits) and self.reasons[index] is None:
                 unit = mr_document_unit(&at, end, paragraphs)
                 if not unit.size:
                     raise CorruptionError("a document has fewer lines than before: run the job again")
-                if number == get(verdicts.key.at + 8):
+                if repeats.first == position and number == get(repeats.key.at + 8):
+                    memcpy(&bits, repeats.value.at, 8)
+                    repeats.advance()
+                if verdicts.first == position and number == get(verdicts.key.at + 8):
                     if not removed:
                         cause = reason_of(verdicts, places, b',"kept":', self.out)
+                    bits |= 1
+                    verdicts.advance()
+                if bits & 1:
                     memmove(self.texts.bytes + used, start, unit.at - start)
                     used, start, removed = used + (unit.at - start), unit.at + unit.size + 1, removed + 1
-                    verdicts.advance()
-                number += 1
+                number, bits = number + 1, bits >> 1
             if removed:
                 reason = b"%b%d%b" % (head, removed, cause)
                 if removed == number and not mr_document_unit(&at, end, 0).size:
@@ -466,7 +496,7 @@ cdef class Documents:
         cdef size_t index, count = 0, size = 0
         cdef uint8_t[8] position
         cdef mr_string id
-        cdef bytes one
+        cdef bytes one, head = b"?", rule = b""
         self.out.used = 0
         self.out.reserve(0)
         for index in range(self.count):
@@ -481,7 +511,10 @@ cdef class Documents:
             id = self.id(index)
             put(position, self.rows[index].position)
             for one in (reason,) if reason else self.edits[index]:
-                add_to(totals, (group, one[9:one.index(34, 9)], reason is None), 1, self.rows[index].size)
+                if not one.startswith(head):
+                    head = one[:one.index(b'"', RULE_AT) + 1]
+                    rule = head[RULE_AT:-1]
+                add_to(totals, (group, rule, reason is None), 1, self.rows[index].size)
                 self.out.put(position, 8)
                 if id.size:
                     put_bytes(self.out, b',"id":')
@@ -550,13 +583,15 @@ cdef class Documents:
         self.flush(write)
         return count
 
-    def scatter(self, BucketWriter to not None, uint32_t first, uint64_t salt, record_of=None):
+    def scatter(self, BucketWriter to not None, uint32_t first, uint64_t salt, int file, record_of):
         """Sends the kept records, in pieces, to the partitions from ``first`` on, by a hash of salt and place.
 
         Args:
+            file: the number of the input, if long lines may be read from it again; else -1.
             record_of: returns the record of a row by its index.
         """
         cdef size_t index
+        cdef Reference line
         cdef Scattered record = Scattered()
         cdef uint64_t[2] both = [salt, 0]
         record.to = to
@@ -570,6 +605,9 @@ cdef class Documents:
                 record.write(record_of(index))
             elif self.edits and index in self.edits:
                 self.write(record.write, None, index, index + 1)
+            elif file >= 0 and REFERRED_LEAST <= self.rows[index].size <= 8 * OUT_BYTES:
+                line = Reference(ord("\n"), file, self.rows[index].size, self.rows[index].place)
+                record.add(<uint8_t *>&line, sizeof(Reference))
             else:
                 record.add(self.rows[index].line, self.rows[index].size)
 

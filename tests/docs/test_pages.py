@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+from corpus_reference import lines_of
 
 import mrcore
 from tests.service.running_service import wait_for
@@ -72,6 +73,8 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/guides/frames.md": {},
     "docs/guides/text.md": {},
     "docs/guides/sorting.md": {},
+    "docs/guides/corpus.md": {},
+    "docs/guides/bench.md": {"mrcore bench -j 2 --touch": How(NOT, "needs chdb and 1 GiB of text")},
     "docs/guides/parquet.md": {},
     "CONTRIBUTING.md": {"make develop": How(NOT, "installs, and runs these tests")},
     "docs/operations/tuning.md": {},
@@ -198,7 +201,7 @@ class Reader:
         self._prepare()
 
     def _prepare(self) -> None:
-        for name in ("corpus", "more", "src", "logs", "visits", "sales", "clicks"):
+        for name in ("corpus", "more", "src", "logs", "visits", "sales", "clicks", "crawl", "evals"):
             (self.here / name).mkdir()
         for name in ("book.txt", "corpus/a.txt", "corpus/b.txt", "more/c.txt", "src/d.c"):
             (self.here / name).write_text(BOOK)
@@ -211,6 +214,19 @@ class Reader:
         (self.here / "access.log").write_text(BOOK)
         (self.here / "logs.gz").write_bytes(gzip.compress(BOOK.encode()))
         shutil.copytree(ROOT / "docs", self.here / "docs", ignore=shutil.ignore_patterns("__pycache__"))
+        self._prepare_crawl()
+
+    def _prepare_crawl(self) -> None:
+        texts = ["the end of " + " ".join([f"{word}{at}" for at in range(99)]) for word in ("cat", "dog", "owl")]
+        pages = enumerate([*texts, f"{texts[0]} again", "Login"], 1)
+        rows = [{"id": f"p{number}", "text": text, "source": "web"} for number, text in pages]
+        (self.here / "crawl/a.jsonl").write_bytes(lines_of(rows))
+        (self.here / "evals/quiz.jsonl").write_bytes(lines_of([{"question": texts[1][:60], "answer": "dog10"}]))
+        with (self.here / "a.wet.gz").open("wb") as file:
+            for name, text in ("en", BOOK), ("de", "Das ist ein kurzer Text, der auf Deutsch geschrieben wurde."):
+                head = f"WARC-Record-ID: <urn:{name}>\r\nWARC-Target-URI: https://example.com/{name}\r\n"
+                head += f"WARC-Type: conversion\r\nContent-Length: {len(text)}\r\n"
+                file.write(gzip.compress(f"WARC/1.0\r\n{head}\r\n{text}\r\n\r\n".encode()))
 
     def run(self, *command: str, status: int = 0) -> str:
         """What it prints, to standard output and standard error."""
@@ -290,7 +306,8 @@ def is_of_others(block: Block) -> bool:
 
 def has_libraries(program: str) -> bool:
     """Are the libraries there with which a program looks at results? They are no dependencies of the tests."""
-    needed = [name for name in ("pandas", "polars", "duckdb") if re.search(rf"to_{name}\(|import {name}", program)]
+    names = "pandas", "polars", "duckdb", "fastwarc", "py3langid"
+    needed = [name for name in names if re.search(rf"to_{name}\(|import {name}", program)]
     return all(importlib.util.find_spec(name) for name in needed)
 
 

@@ -1,5 +1,6 @@
 """Jobs from store to store that every executor must run to the bytes of a local run, with a worker killed."""
 
+import gzip
 import io
 import json
 import os
@@ -7,6 +8,7 @@ import re
 
 import pyarrow as pa
 import pyarrow.parquet as pq
+from corpus_reference import lines_of, near_copies
 
 from tests.conftest import make_text
 from tests.stores.servers import KEY_ID, SECRET
@@ -16,6 +18,7 @@ JOBS = {
     "words": ("wordcount", "{}text", "--split", "file", "-R", "3"),
     "join": ("join", "--on", "k", "{}left", "{}right", "--to", "parquet", "--split", "file", "-R", "3"),
     "sort": ("sort", *[f"{{}}lines/{number}.txt" for number in range(3)], "--split", "file", "--reducers", "3"),
+    "dedup": ("dedup", "--near", "{}docs", "--split", "file"),
 }
 """Arguments of the command; the URL of the inputs goes into the braces."""
 KEYS = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"
@@ -34,6 +37,7 @@ def put_inputs(server, folder):
         files[f"text/{number}.txt"] = make_text(5_000, number).replace(b"\0", b"0")[:5000] * 100
         files[f"lines/{number}.txt"] = b"".join(b"%x\n" % ((7919 * line + number) % 9973) for line in range(2000))
         files[f"left/{number}.parquet"] = _parquet(k=[row % 600 for row in range(2000)], n=[number] * 2000)
+        files[f"docs/{number}.jsonl.gz"] = gzip.compress(lines_of({"text": one} for one in near_copies(90)[number::3]))
     for name, content in files.items():
         server.put(name, content)
         (folder / name).parent.mkdir(exist_ok=True)
@@ -75,14 +79,17 @@ def run_with_a_kill(shell, server, proxy, job, where, kill):
         held.release()
         assert running.wait().status == 0, running.wait()
     wanted = local(shell.folder / f"{job}-here")
-    assert results(stored(server, job)) == results(wanted) and len(wanted) == 5
+    assert results(stored(server, job)) == results(wanted) and len(wanted) == (7 if job == "dedup" else 5)
 
 
-def check_that_workers_move_the_data(server, proxy):
+def check_that_workers_move_the_data(server, proxy, job):
     """The driver has other keys than the workers: it has moved no part, and only sampled the large input."""
     driver = [request for request in proxy.requests if not by_worker(request)]
     assert any(request.copy_source for request in driver)
-    assert all(one.copy_source for one in driver if re.search(r"/part-|/[0-9a-f]{32}\.tmp", one.path))
+    if job == "dedup":  # it joins and uploads the two reports
+        assert sum(map(is_upload, driver)) == 2
+    else:
+        assert all(one.copy_source for one in driver if re.search(r"/part-|/[0-9a-f]{32}\.tmp", one.path))
     assert sum(map(is_upload, proxy.requests)) >= 3
     assert any(by_worker(request) and request.range for request in proxy.requests)
     sampled, read = [sum(one.bytes_down for one in some if "/text/" in one.path) for some in (driver, proxy.requests)]

@@ -45,5 +45,5 @@ def test_jobs_give_the_bytes_of_a_local_run_when_a_worker_is_killed(name, minio,
         where = "--executor", name, "--coordinator", engine.address
         for job in JOBS:
             run_with_a_kill(shell, server, proxy, job, where, lambda _: os.kill(engine.workers()[0][1], signal.SIGKILL))
-            check_that_workers_move_the_data(server, proxy)
+            check_that_workers_move_the_data(server, proxy, job)
             assert engine.workers() == []

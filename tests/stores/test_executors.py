@@ -113,7 +113,7 @@ def test_on_a_cluster(driver, server, proxy, cluster):
 
     for job in JOBS:
         run_with_a_kill(driver, server, proxy, job, cluster.words, kill)
-        check_that_workers_move_the_data(server, proxy)
+        check_that_workers_move_the_data(server, proxy, job)
 
 
 def test_workers_without_credentials_get_those_of_the_driver_on_request(driver, server, proxy, cluster):

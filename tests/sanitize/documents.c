@@ -1,0 +1,47 @@
+/* Texts of dense words and escapes survive JSON, and all paths hash them alike, within the slack of their buffers. */
+#include "driver.h"
+#include "mr_document.h"
+#include "mr_shingles.h"
+
+static void check_text(const mr_dispatch *cpu, const uint8_t *text, size_t size, dice *dice)
+{
+    uint8_t *line = fresh(6 * size + 9 + MR_DOCUMENT_SLACK);
+    memcpy(line, "{\"t\":\"", 6);
+    size_t end = 6 + cpu->document->escape(text, size, line + 6);
+    memcpy(line + end, "\"}\n", 3);
+    uint8_t *tight = exact(line, end + 3 + MR_DOCUMENT_SLACK), *out = fresh(end + 3 + MR_DOCUMENT_SLACK);
+    mr_string value;
+    mr_document document = {.names = {{(const uint8_t *)"t", 1}}, .count = 1, .values = &value, .out = out};
+    CHECK(!cpu->document->parse(&document, tight) && document.size == size && !memcmp(out, text, size));
+    tight[roll(dice, end + 2)] = '\n';
+    CHECK(cpu->document->parse(&document, tight));
+
+    mr_words *words = fresh(sizeof *words);
+    mr_minhash *minhash = fresh(sizeof *minhash);
+    uint16_t signatures[2][MR_MINHASH_MAX];
+    mr_minhash_seed(minhash, 1 + (unsigned)roll(dice, size < 200 ? MR_MINHASH_MAX : 60), 1 + (unsigned)roll(dice, 64), size);
+    mr_minhash_sign(cpu->shingles, minhash, words, text, size, signatures[0]);
+    mr_minhash_sign(&mr_shingles_scalar, minhash, words, text, size, signatures[1]);
+    CHECK(!memcmp(signatures[0], signatures[1], 2 * minhash->hashes));
+    mr_hash128 hash = cpu->shingles->hash(text, size), wanted = mr_hash_xxh3_128(text, size);
+    CHECK(hash.low == wanted.low && hash.high == wanted.high);
+    free(line), free(tight), free(out), free(words), free(minhash);
+}
+
+void check_documents(void)
+{
+    static const char *const pieces[] = {"a ", "B", "\n", "\"", "\\", "\1", "\u023A", "\u4E2D", "\U00020000", "\u2014"};
+    enum { KINDS = sizeof pieces / sizeof *pieces };
+    dice dice = {1997};
+    for (unsigned round = 0; round < 300; round++) {
+        size_t size = 0, least = roll(&dice, round % 2 ? 140 : 10000), first = roll(&dice, KINDS), used = 1 + round % 3 * 4;
+        uint8_t *text = fresh(least + 4 + MR_DOCUMENT_SLACK);
+        while (size < least)
+            for (const char *piece = pieces[(first + roll(&dice, used)) % KINDS]; *piece;)
+                text[size++] = (uint8_t)*piece++;
+        for (int level = 0; level < MR_CPU_LEVELS; level++)
+            if (mr_dispatch_at((mr_cpu_level)level))
+                check_text(mr_dispatch_at((mr_cpu_level)level), text, size, &dice);
+        free(text);
+    }
+}
