@@ -39,7 +39,7 @@ def compare(job, work, arguments):
         return ["shuf", "-o", "kept", path] if job == "shuffle" else script
 
     def ours(path):
-        return [sys.executable, "-m", "mrcore", *JOBS[job].split(), "-j", arguments.workers, path]
+        return [sys.executable, "-P", "-m", "mrcore", *JOBS[job].split(), "-j", arguments.workers, path]
 
     times = {ours: [], peer: []}
     for side in times:

@@ -182,9 +182,9 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs one of the verbs and returns the exit status."""
     from mrcore.cli.graph_run import perform, refuse_terminal, report, sink_of
     from mrcore.corpus import sources, steps
+    from mrcore.corpus.planning import curated, ended
     from mrcore.formats.arrow_library import NumPy
     from mrcore.formats.row_form import Columnar
-    from mrcore.plan.nodes import CorpusEnd, Curate
     from mrcore.plan.physical.lower import graph_of
 
     NumPy.is_wanted = not arguments.requests.is_installed
@@ -198,7 +198,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         raise UsageError("--json requires an output path: add -o PATH")
     files = _files_of(arguments, arguments.paths, arguments.format, arguments.field)
     if step is None:
-        end = CorpusEnd(files, steps.stats_step(field, arguments.by, arguments.tokens))
+        end = ended(files, steps.stats_step(field, arguments.by, arguments.tokens))
     else:
         against = arguments.against and _files_of(arguments, arguments.against, None, arguments.against_field)
         if (sink := sink_of(arguments)) is not None and isinstance(files.form, Columnar):
@@ -206,7 +206,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         write = sources.write_step(
             arguments.target, arguments.output_compression, arguments.mark, arguments.by, arguments.reducers
         )
-        end = CorpusEnd(Curate(files, step, against), write)
+        end = ended(curated(files, step, against), write)
     graph, options = graph_of(end), options_of(arguments)
     result = None if arguments.dry_run else perform(graph, options, arguments, sink)
     report(graph, options, arguments, result)

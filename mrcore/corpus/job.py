@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Span
     from mrcore.formats.inputs import Input
     from mrcore.plan.physical.input_splits import Splits
-    from mrcore.runtime.stages.stage_steps import StageSteps
 
 FRAME = MIB  # compressed frames end before the first record from each multiple of this offset of the input on
 SPLIT_LEAST, SPLIT_MOST, FILE_MOST = 4 * MIB, 256 * MIB, 16 * GIB
@@ -35,7 +34,7 @@ _SAMPLED_FILES, _SAMPLED_BYTES = 4, 256 << 10
 
 
 class CorpusJob(msgspec.Struct, frozen=True):
-    """The ``corpus`` of a :class:`mrcore.plan.physical.stages.Stage`.
+    """The steps of a job.
 
     The first source of its stage is the corpus, which has ``form``. The others are the reference documents of the
     steps that have some.
@@ -141,12 +140,6 @@ class CorpusJob(msgspec.Struct, frozen=True):
             else 32 * (lines if step.of == "lines" else documents)
             for step in dedups
         )  # fmt: skip
-
-    def run(self, steps: StageSteps) -> int:
-        """Runs the job, and returns the number of its output files."""
-        from mrcore.corpus.passes import Passes
-
-        return Passes(self, steps).run()
 
     def read(self, path: str) -> Iterator[Any]:
         """Yields the rows or lines of an output file."""

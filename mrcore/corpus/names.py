@@ -35,7 +35,7 @@ def relative_names(paths: Iterable[str | bytes], inputs: Sequence[Input], form: 
     given = [os.fsencode(path) for path in paths]
     roots = {path.rstrip(b"/") + b"/" for path in given}
     patterns = filter(
-        None, [re.match(rb"([^*?\[]*/|)[^/]*[*?\[]", path) for path in {*given} - {s.path for s in inputs}]
+        None, [re.match(rb"([^*?\[]*/|)[^/]*[*?\[]", path) for path in sorted({*given} - {s.path for s in inputs})]
     )
     roots |= {found[1] for found in patterns}
     names = []

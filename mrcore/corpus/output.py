@@ -94,7 +94,7 @@ class Output:
             note(
                 f"mrcore cannot write {kind_of(changed[0].packing)}, so the output of {shown(changed[0].path)} is zstd"
             )
-        for compression in set(filter(None, self.compressions)):
+        for compression in dict.fromkeys(filter(None, self.compressions)):
             Compressor(compression)  # its library may be missing
         if end.single:
             return [""]

@@ -17,7 +17,7 @@ from mrcore.corpus.names import relative_names
 from mrcore.corpus.output import Output, listed_parts
 from mrcore.corpus.scan import check_groups
 from mrcore.corpus.steps import Decontaminate, Dedup, Stats, Write
-from mrcore.corpus.tasks import FIRST, LOG, OWN, Arguments
+from mrcore.corpus.task import FIRST, LOG, OWN, Arguments
 from mrcore.engine.needs import WHOLE
 from mrcore.engine.spec import CorpusTask, ElementSource, PartWrite, RowSource, ShuffleWrite, TaskSpec
 from mrcore.errors import BudgetError, DiskFullError, InputError, UsageError, shown

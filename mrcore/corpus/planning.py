@@ -36,9 +36,30 @@ if TYPE_CHECKING:
 
     from mrcore.plan.options import Options
     from mrcore.runtime.sinks.base import Sink
+    from mrcore.runtime.stages.stage_steps import StageSteps
     from mrcore.storage.attachments import Attachments
 
     Files = nodes.Table | nodes.Scan
+
+
+class CorpusStage(CorpusJob, frozen=True):
+    """A job as the driver has it."""
+
+    def run(self, steps: StageSteps) -> int:
+        """Runs the job, and returns the number of its output files."""
+        from mrcore.corpus.passes import Passes
+
+        return Passes(self, steps).run()
+
+
+def curated(documents: nodes.Node, step: steps.Verb, against: nodes.Node | None) -> nodes.Curate:
+    """Returns the node of a step."""
+    return nodes.Curate(documents, step, corpus_graph, against)
+
+
+def ended(documents: nodes.Node, step: steps.Write | steps.Stats) -> nodes.CorpusEnd:
+    """Returns the root of a corpus job's plan."""
+    return nodes.CorpusEnd(documents, step, corpus_graph)
 
 
 def corpus_graph(plan: nodes.Node, name: str, memory: int | None, attachments: Attachments | None) -> StageGraph:
@@ -100,7 +121,7 @@ def _graph(end: steps.Write | steps.Stats, chain: Sequence[Any], files: Sequence
             made.append(_where(node, files[0]) if isinstance(node, nodes.Where) else node.step)
     reads = [Rows(one.paths, one.form or TextLines(), (), one.raw) for one in files]
     shuffle = made.pop() if made and isinstance(made[-1], steps.Shuffle) else None
-    job = CorpusJob(reads[0].form, tuple(made), shuffle, end)
+    job = CorpusStage(reads[0].form, tuple(made), shuffle, end)
     _check(job)
     return StageGraph((Stage(tuple(map(Source, reads)), corpus=job),), (0,))
 
@@ -207,7 +228,7 @@ class _Store:
         if not isinstance(node, nodes.Curate):
             return self._write(node)
         end = steps.Write(compression="", is_stored=True)
-        chain, sources = _chain_of(nodes.CorpusEnd(node, end))
+        chain, sources = _chain_of(ended(node, end))
         if isinstance(node.step, steps.Shuffle) and any(one.in_path for one in getattr(sources[0], "columns", ())):
             chain, files = [node], [self._write(node.input)]  # the values of Hive partitions go into the rows
         else:

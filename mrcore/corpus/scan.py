@@ -15,7 +15,7 @@ from mrcore.corpus.filters import filter_of
 from mrcore.corpus.job import TASK_LEAST, TOKENIZER_BYTES
 from mrcore.corpus.lines import FAULTS, NO_TEXT, LineReader, LineWriter, other_field
 from mrcore.corpus.steps import Decontaminate, Dedup, Shuffle, Stats
-from mrcore.corpus.tasks import FIRST, LOG, OWN
+from mrcore.corpus.task import FIRST, LOG, OWN
 from mrcore.corpus.values import canonical, rank_of, text_of, value_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.skipped_rows import TEXT_BYTES, SkippedRow
@@ -33,7 +33,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from mrcore.corpus.tasks import Task
+    from mrcore.corpus.task import Task
     from mrcore.engine.spec import Span
 
 GROUPS_MAX = 10_000

@@ -50,7 +50,7 @@ class Statistics:
 
     def add(self, batch: Documents, keys: list[bytes]) -> None:
         """Adds the documents that are kept, each to the group of its key."""
-        found = {key: self._group(key) for key in set(keys)}
+        found = {key: self._group(key) for key in dict.fromkeys(keys)}
         batch.measure(list(map(found.get, keys)), BINS)
         if self._count is not None:
             for key, reason, (start, stop) in zip(keys, batch.reasons, itertools.pairwise(batch.offsets), strict=True):

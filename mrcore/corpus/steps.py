@@ -18,7 +18,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.plan.physical.stages import StageGraph
 
 HASHES, HASHES_MAX, WORDS_MAX, SEED_MAX = 112, 1120, 64, (1 << 64) - 1
 _ROWS_LEAST = 4  # without a check, the 16 bits of fewer hashes would link unrelated documents
@@ -49,13 +48,6 @@ class Step(msgspec.Struct, frozen=True, tag=str.lower, repr_omit_defaults=True):
 
     def __str__(self) -> str:
         return self.name + repr(self).removeprefix(type(self).__name__)
-
-    @staticmethod
-    def graph_of(*arguments: Any) -> StageGraph:
-        """Takes over :func:`mrcore.plan.physical.lower.graph_of` for a plan that has this step."""
-        from mrcore.corpus.planning import corpus_graph
-
-        return corpus_graph(*arguments)
 
 
 class Where(Step, frozen=True):

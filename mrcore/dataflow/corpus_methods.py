@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from typing import Any
+from typing import Any, cast
 
 from mrcore.dataflow.arguments import Path, explains_methods, paths_of
 from mrcore.dataflow.executors import Executor, Local
@@ -124,11 +124,12 @@ class CorpusMethods:
             by: return a row for each value of this column.
             tokens: also count tokens, as :meth:`mrcore.Expr.tokens` does.
         """
+        from mrcore.corpus.planning import ended
         from mrcore.corpus.steps import stats_step
-        from mrcore.dataflow.sources import from_items
 
-        end = nodes.CorpusEnd(_bounded(self._plan, "stats"), stats_step(field, by, tokens))
-        return from_items(self._execute(end, executor, run=True).elements)
+        end = ended(_bounded(self._plan, "stats"), stats_step(field, by, tokens))
+        rows, kind = self._execute(end, executor, run=True).elements, cast("type[Dataset[Any]]", type(self))
+        return kind(nodes.Items(tuple(rows)))
 
     def write_like(
         self, path: Path, *, mark: str | None = None, by: str | None = None, reducers: int | None = None,
@@ -146,13 +147,14 @@ class CorpusMethods:
             by: report the totals for each value of this column.
             reducers: the number of files after :meth:`shuffle`.
         """
+        from mrcore.corpus.planning import ended
         from mrcore.corpus.sources import write_step
         from mrcore.runtime.sinks.names import target_of
         from mrcore.runtime.sinks.places import output_path
         from mrcore.runtime.sinks.spelling import PYTHON
 
         target = target_of(output_path(path), PYTHON, single=single, resume=resume, compression=compression)
-        end = nodes.CorpusEnd(_bounded(self._plan, "write_like"), write_step(target, compression, mark, by, reducers))
+        end = ended(_bounded(self._plan, "write_like"), write_step(target, compression, mark, by, reducers))
         place = place_at(path, single=target.single, overwrite=overwrite, resume=target.resume)
         result: JobResult = self._execute(end, executor, split, place, run=True)
         return result
@@ -182,8 +184,10 @@ class CorpusMethods:
         )  # fmt: skip
 
     def _curate(self, step: Verb, against: nodes.Node | None = None) -> Self:
+        from mrcore.corpus.planning import curated
+
         _bounded(self._plan, step.name)
-        made: Self = self._transform(nodes.Curate, step, against)
+        made: Self = self._transform(curated, step, against)
         return made
 
 

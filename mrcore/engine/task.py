@@ -51,7 +51,7 @@ RUNNERS: dict[tuple[object, ...], str] = {
     ("map", BuildTable): "mrcore.engine.rows.join_tasks.run_build_table",
     ("map", CopyText): "mrcore.engine.copy_task.run_copy",
     ("map", FindRows): "mrcore.engine.scan.boundary_task.run_find_rows",
-    ("map", CorpusTask): "mrcore.corpus.tasks.run_corpus_task",
+    ("map", CorpusTask): "mrcore.corpus.runner.run_corpus_task",
     ("reduce", CountKeys): "mrcore.engine.text.reduce_task.run_reduce",
     ("reduce", IndexKeys): "mrcore.engine.text.reduce_task.run_reduce",
     ("reduce", SortLines): "mrcore.engine.text.reduce_task.run_reduce",

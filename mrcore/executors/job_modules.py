@@ -87,7 +87,7 @@ def modules_of(
     for packing in sorted(_DECOMPRESSORS.keys() & packings):
         names += ["engine.scan.pieces", _DECOMPRESSORS[packing]]
     if graph.stages[0].corpus is not None:
-        return (*names, "corpus.scan", "storage.run_index", *[PYARROW, "corpus.tables"] * needs_pyarrow)
+        return (*names, "corpus.runner", "storage.run_index", *[PYARROW, "corpus.tables"] * needs_pyarrow)
     if any(isinstance(read, Text) and read.keys.tokenizer.startswith(REGEX) for read in graph.inputs):
         names += ["engine.text.regex"]
     if any(isinstance(read, Text) and read.keys.ngrams for read in graph.inputs):

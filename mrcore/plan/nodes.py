@@ -295,9 +295,10 @@ class Sample(Step, frozen=True, eq=False):
 
 
 class Curate(Step, frozen=True, eq=False):
-    """Removes or reorders documents by a step of :mod:`mrcore.corpus.steps`, which also lowers the plan."""
+    """Removes or reorders documents by a step of :mod:`mrcore.corpus.steps`."""
 
     step: Any
+    lower: Callable[..., Any]  # takes over graph_of() for the whole plan
     against: Node | None = None  # the reference documents
 
 
@@ -584,9 +585,10 @@ class Collect(End, frozen=True, eq=False):
 
 
 class CorpusEnd(End, frozen=True, eq=False):
-    """Copies records or computes their statistics. ``step`` is as in :class:`Curate`."""
+    """Copies records or computes their statistics. The fields are as in :class:`Curate`."""
 
     step: Any
+    lower: Callable[..., Any]
 
 
 class Size(End, frozen=True, eq=False):

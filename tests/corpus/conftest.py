@@ -1,3 +1,5 @@
+"""What the tests of corpus jobs share."""
+
 import pytest
 
 

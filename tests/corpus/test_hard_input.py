@@ -131,7 +131,7 @@ def test_many_files_with_few_descriptors(shell, files):
 
 def in_budget(shell, *words):
     """Runs a command in 64 MiB, beside the interpreter, and returns its counters."""
-    command = [sys.executable, "-m", "mrcore", *words, "--json", "-j", "0", "--memory", "64MiB", "in"]
+    command = [sys.executable, "-P", "-m", "mrcore", *words, "--json", "-j", "0", "--memory", "64MiB", "in"]
     with open("job.json", "w+") as out:
         usage = measure(
             command + ["--overwrite", "-o", "out"] * (words[0] != "stats"), env=shell.env, sampling=0.2, stdout=out

@@ -47,7 +47,7 @@ def test_near_dedup_is_killed_in_each_step(shell, table, phases):
     for number, phase in enumerate([*phases, "none"]):
         more = str(table << number), *words, "out", "--resume", "-j", str(2 - number % 2)
         done = subprocess.run(
-            [sys.executable, "-c", KILLED, phase, *more],
+            [sys.executable, "-P", "-c", KILLED, phase, *more],
             env=shell.env,
             capture_output=True,
             text=True,

@@ -13,6 +13,7 @@ from mrcore.kernels.buckets import BucketReader, BucketWriter
 from mrcore.kernels.dedup import Keys
 from mrcore.kernels.documents import Documents, Records
 
+PIECES = ["a", "Zz9", " ", "\n", '"', "\\", "é", "Я", "я", "中", "か", "ก", "—", "\U0001f600", "\0", "K", "x" * 61]
 ALONE = re.compile(
     "[\u0e00-\u0e7f\u3005-\u3007\u3040-\u30ff\u31f0-\u31ff\u3400-\u9fff\uf900-\ufaff\uff66-\uff9f\U00020000-\U0003ffff]"
 )
@@ -59,8 +60,12 @@ def without_repeats(texts, unit, order=None):
     return made
 
 
+def allocate(size):
+    return memoryview(bytearray(size))
+
+
 def batch_of(lines, names=(b"id", b"text")):
-    batch = Documents(lambda size: memoryview(bytearray(size)), names, True, False, 0)
+    batch = Documents(allocate, names, True, False, 0)
     batch.raw.reserve(len(lines))
     batch.raw.view[: len(lines)] = lines
     assert batch.split(0, len(lines), len(lines), 0) == len(lines)
@@ -81,18 +86,27 @@ class _Run:
         self.partitions[partition] = self.blocks
 
 
+def shuffled(add):
+    """Returns the sorted records that a function gives to the first of two partitions."""
+    (writer := BucketWriter((2, 2 << 20))).begin(run := _Run())
+    add(writer)
+    writer.finish()
+    return Records(BucketReader([run.partitions.get(0, [])], 1 << 18, 1 << 18, 1 << 16))
+
+
+def decoded(texts):
+    batch = batch_of(lines_of([{"text": text} for text in texts]))
+    assert batch.parse(1) == []
+    return batch
+
+
 def signatures(texts, seed=0):
     """Returns those of the kernel."""
-    found = []
-    for start in range(0, len(texts), 1000):
-        batch = batch_of(lines_of([{"text": text} for text in texts[start : start + 1000]]))
-        assert batch.parse(1) == []
-        (writer := BucketWriter((2, 2 << 20))).begin(run := _Run())
-        Keys(writer, 0, 1, "documents", False, False, False, (14, 8, 5, seed)).add(batch, None, None)
-        writer.finish()
-        records = Records(BucketReader([run.partitions[0]], 1 << 18, 1 << 18, 1 << 16))
-        found += [tuple(memoryview(value).cast("H")) for _, value in records]
-    return found
+    if len(texts) > 1000:
+        return signatures(texts[:1000], seed) + signatures(texts[1000:], seed)
+    options = 0, 1, "documents", False, False, False, (14, 8, 5, seed)
+    records = shuffled(lambda to: Keys(to, *options).add(decoded(texts), None, None))
+    return [tuple(memoryview(value).cast("H")) for _, value in records]
 
 
 def bands(signature):

@@ -76,6 +76,7 @@ THIRD_PARTY = {  # packages that name what they use; all others may use all of C
 HOMES = {  # an optional dependency -> the only place that may import it
     "pyarrow": "mrcore.formats",
     "polars": "mrcore.formats",
+    "tokenizers": "mrcore.formats",
     "isal": "mrcore.formats",
     "backports": "mrcore.formats",
     "zstandard": "mrcore.formats",

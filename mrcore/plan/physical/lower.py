@@ -72,7 +72,7 @@ def graph_of(
     """
     for node in walk(plan):
         if isinstance(node, nodes.Curate | nodes.CorpusEnd):
-            return node.step.graph_of(plan, name, memory, attachments)  # type: ignore[no-any-return]
+            return node.lower(plan, name, memory, attachments)  # type: ignore[no-any-return]
     graph = lower(prepare(choose_cells(plan, attachments), memory))
     if not name and (len(graph.stages) > 1 or not graph.stages[0].is_native):
         from mrcore.plan.explain import show_steps

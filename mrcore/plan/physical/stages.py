@@ -317,7 +317,7 @@ class Stage(msgspec.Struct, frozen=True):
         kept: its output stays on disk until the job is done.
         cell: takes over the output when the job is done; see :class:`mrcore.plan.nodes.Cache`.
         why_python: why the stage is not native; empty: it is native.
-        corpus: a :class:`mrcore.corpus.job.CorpusJob`, which splits the sources and runs in place of all else.
+        corpus: a :class:`mrcore.corpus.planning.CorpusStage`, which splits the sources and runs instead.
     """
 
     sources: tuple[Source, ...]

@@ -1,4 +1,4 @@
-"""The tasks of a corpus job: what they share, and those that only turn shuffled records into others."""
+"""What all tasks of a corpus job have: arguments, sorted inputs, memory within the budget, and an output."""
 
 from __future__ import annotations
 
@@ -13,12 +13,10 @@ import msgspec
 
 from mrcore import resources
 from mrcore.corpus.job import CorpusJob
-from mrcore.corpus.steps import Decontaminate, Dedup
 from mrcore.engine.shuffle.merging import Limits, Merging
 from mrcore.engine.shuffle.reduce_input import DESCRIPTORS_KEPT
 from mrcore.engine.spec import CorpusTask, ShuffleWrite, TaskResult
 from mrcore.errors import CorruptionError, shown
-from mrcore.kernels import contamination, dedup
 from mrcore.kernels.buckets import BucketWriter
 from mrcore.kernels.documents import Places, Records
 from mrcore.storage.files import reading
@@ -29,7 +27,6 @@ from mrcore.storage.part_list import FolderPart, encode_list, part_name
 from mrcore.storage.partfile import PartWriter
 from mrcore.storage.runfile import RunWriter
 from mrcore.storage.sealed import read_sealed
-from mrcore.storage.work_files import remove_output
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -197,67 +194,3 @@ class Task:
         result = TaskResult(self.spec.task, self.env.output, 0, self._file.size, 0, 0, self._file.check)
         self._writer = None
         return msgspec.structs.replace(result, memory=self._peak, **self.found)
-
-
-def run_corpus_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Runs any task of a corpus job; see :func:`mrcore.engine.task.run_task`."""
-    from mrcore.corpus.scan import Scan, write_shuffled
-
-    try:
-        with contextlib.ExitStack() as stack:
-            task = Task(spec, env, stack)
-            if spec.spans:
-                Scan(task).run()
-            elif isinstance(task.step, Dedup):
-                task.found["sizes"] = _deduplicate(task, task.step)
-            elif isinstance(task.step, Decontaminate):
-                _decontaminate(task, task.step)
-            else:
-                write_shuffled(task)
-            return task.finish()
-    except BaseException:
-        remove_output(env.output)
-        raise
-
-
-def _deduplicate(task: Task, step: Dedup) -> tuple[int, ...]:
-    if task.function == "union-find":
-        nodes, partitions = task.arguments.numbers
-        forest = dedup.Forest(task.allocate, nodes)
-        for partition in range(partitions):
-            with contextlib.ExitStack() as stack:
-                forest.add(task.records("runs", partition, stack))
-        forest.label(task.writer)
-        return ()
-    records, to, counts = task.records("runs"), task.writer, bool(task.job.mark) and not step.rewrites
-    match task.function:
-        case "compare":
-            return dedup.keep_first(records, to, counts)
-        case "link":
-            return dedup.link(records, to)
-        case "small-star" | "large-star":
-            return dedup.star(records, to, task.function == "large-star")
-        case "label":
-            return dedup.label_stars(records, to)
-        case "gather":
-            return dedup.gather(records, task.records("signatures"), to)
-    return dedup.Checker(task.allocate, step.bands, step.rows, step.least, counts).check(records, to)
-
-
-def _decontaminate(task: Task, step: Decontaminate) -> None:
-    if task.function == "common":
-        contamination.find_common(task.records("runs"), task.writer, step.ignore_common or 0)
-    elif task.function == "index":
-        (size,), number = task.arguments.numbers, task.spec.task
-        contamination.write_index(
-            task.records("runs"), task.allocate, number * size, (number + 1) * size, task.file().write
-        )
-    else:
-        places, file, count = task.places(), task.file(), 0
-        for key, group in itertools.groupby(task.records("runs"), lambda record: record[0]):
-            values = [value for _, value in group]
-            documents, name = sum(int.from_bytes(value[:8]) for value in values), values[0][8:]
-            more = (name and b',"id":' + name) + (b',"documents":%d' % documents if documents else b"")
-            file.write(places.head_of(int.from_bytes(key)) + more + b"}\n")
-            count += 1
-        task.found["records_out"] = count

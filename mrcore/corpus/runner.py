@@ -1,0 +1,79 @@
+"""Runs the tasks of a corpus job. Those that are no pass only turn shuffled records into others."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+
+from mrcore.corpus.scan import Scan, write_shuffled
+from mrcore.corpus.steps import Decontaminate, Dedup
+from mrcore.corpus.task import Task
+from mrcore.kernels import contamination, dedup
+from mrcore.storage.work_files import remove_output
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.spec import TaskResult, TaskSpec
+
+
+def run_corpus_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs any task of a corpus job; see :func:`mrcore.engine.task.run_task`."""
+    try:
+        with contextlib.ExitStack() as stack:
+            task = Task(spec, env, stack)
+            if spec.spans:
+                Scan(task).run()
+            elif isinstance(task.step, Dedup):
+                task.found["sizes"] = _deduplicate(task, task.step)
+            elif isinstance(task.step, Decontaminate):
+                _decontaminate(task, task.step)
+            else:
+                write_shuffled(task)
+            return task.finish()
+    except BaseException:
+        remove_output(env.output)
+        raise
+
+
+def _deduplicate(task: Task, step: Dedup) -> tuple[int, ...]:
+    if task.function == "union-find":
+        nodes, partitions = task.arguments.numbers
+        forest = dedup.Forest(task.allocate, nodes)
+        for partition in range(partitions):
+            with contextlib.ExitStack() as stack:
+                forest.add(task.records("runs", partition, stack))
+        forest.label(task.writer)
+        return ()
+    records, to, counts = task.records("runs"), task.writer, bool(task.job.mark) and not step.rewrites
+    match task.function:
+        case "compare":
+            return dedup.keep_first(records, to, counts)
+        case "link":
+            return dedup.link(records, to)
+        case "small-star" | "large-star":
+            return dedup.star(records, to, task.function == "large-star")
+        case "label":
+            return dedup.label_stars(records, to)
+        case "gather":
+            return dedup.gather(records, task.records("signatures"), to)
+    return dedup.Checker(task.allocate, step.bands, step.rows, step.least, counts).check(records, to)
+
+
+def _decontaminate(task: Task, step: Decontaminate) -> None:
+    if task.function == "common":
+        contamination.find_common(task.records("runs"), task.writer, step.ignore_common or 0)
+    elif task.function == "index":
+        (size,), number = task.arguments.numbers, task.spec.task
+        contamination.write_index(
+            task.records("runs"), task.allocate, number * size, (number + 1) * size, task.file().write
+        )
+    else:
+        places, file, count = task.places(), task.file(), 0
+        for key, group in itertools.groupby(task.records("runs"), lambda record: record[0]):
+            values = [value for _, value in group]
+            documents, name = sum(int.from_bytes(value[:8]) for value in values), values[0][8:]
+            more = (name and b',"id":' + name) + (b',"documents":%d' % documents if documents else b"")
+            file.write(places.head_of(int.from_bytes(key)) + more + b"}\n")
+            count += 1
+        task.found["records_out"] = count
