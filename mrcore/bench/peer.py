@@ -6,7 +6,7 @@ import re
 import shlex
 from collections.abc import Sequence
 
-from mrcore.errors import UsageError, shown
+from mrcore.errors import UsageError, did_you_mean, shown
 
 _PLACEHOLDER = r"(?<!\$)\{(input|output|workers)\}"
 
@@ -22,8 +22,11 @@ def peer_command(name: str, template: str, inputs: Sequence[str], output: str, w
     Quoted text may be code in any language, such as SQL or a second shell's, so only harmless paths are put there.
 
     Raises:
-        UsageError: a placeholder in quotes stands for a path with special characters.
+        UsageError: a placeholder is misspelt, or one in quotes stands for a path with special characters.
     """
+    for word in re.findall(r"(?i)(?<!\$)\{((?:in|out|work)\w*)\}", re.sub(_PLACEHOLDER, "", template)):
+        if hint := did_you_mean(word, ("input", "output", "workers")):
+            raise UsageError(f"unknown placeholder {{{word}}} in the command of {shown(name)}{hint}")
 
     def fill(found: re.Match[str]) -> str:
         if found[1] == "workers":

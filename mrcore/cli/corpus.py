@@ -102,7 +102,8 @@ def add_parser(verbs: Commands) -> None:
 
 
 def _add(verbs: Commands, verb: str, examples: str, about: str, notes: str = _RECORDS) -> Parser:
-    parser = add_verb(verbs, f"{verb} [options] [PATH ...]", COMMANDS["corpora"][verb], examples, notes, about=about)
+    usage, summary = f"{verb} [options] [PATH ...]", COMMANDS["corpora"][verb]
+    parser = add_verb(verbs, usage, summary, examples, notes, about=about, takes_bytes=verb == "shuffle")
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="JSON Lines, Parquet, Arrow or text files")
     parser.set_defaults(
         run=run, output=None, field=None, mark=None, by=None, reducers=None, against=None, against_field=None
@@ -150,9 +151,7 @@ def _step_of(given: argparse.Namespace, field: str) -> Verb:
 
     if given.against_field is not None and not given.against:
         raise UsageError("--against-field requires reference documents: add --against PATH")
-    fields = (
-        steps.against_fields(given.against_field and given.against_field.split(","), field) if given.against else ()
-    )
+    fields = steps.against_fields(given.against_field, field) if given.against else ()
     if given.verb == "dedup":
         minhash = {name: getattr(given, name) for name in ("ngram", "bands", "rows", "seed", "clusters")}
         return steps.dedup_step(

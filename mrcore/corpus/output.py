@@ -19,6 +19,7 @@ from mrcore.engine.spec import TaskResult
 from mrcore.errors import UsageError, shown
 from mrcore.formats.compressed import kind_of
 from mrcore.formats.compression import Compressor
+from mrcore.formats.folders import columns_in
 from mrcore.formats.row_form import Columnar
 from mrcore.notes import note
 from mrcore.runtime.sinks.directory import DirectorySink
@@ -96,7 +97,13 @@ class Output:
             )
         for compression in dict.fromkeys(filter(None, self.compressions)):
             Compressor(compression)  # its library may be missing
+        folders = columns_in([folder for name in relative for folder in os.fsencode(name).split(b"/")[:-1]])
+        if folders and self._sink is not None and (end.single or self._job.shuffle):
+            how = "to keep it, put it into the records with mrcore convert first"
+            note(f"the output lacks the Hive partition column {next(iter(folders))!r}: {how}")
         if end.single:
+            if end.by:
+                note(f"the totals by {end.by!r} are in _report.json, which only an output directory has")
             return [""]
         if not self._sink.is_resumable:
             raise UsageError(

@@ -27,7 +27,7 @@ from mrcore.notes import note
 from mrcore.plan import nodes
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.physical.stages import Rows, Source, Stage, StageGraph
-from mrcore.plan.properties import columns_of, element_type, has_all_columns, is_native, maker_of
+from mrcore.plan.properties import columns_of, element_type, has_all_columns, is_native
 from mrcore.runtime.job_control import JobControl
 
 TYPE_CHECKING = False
@@ -73,18 +73,23 @@ def corpus_graph(plan: nodes.Node, name: str, memory: int | None, attachments: A
             return (
                 replace(graph, prepare=prepare) if any(_is_pipe(path) for one in files for path in one.paths) else graph
             )
-        if isinstance(plan.step, steps.Write) and not (
-            _passes_through(sources[0]) or isinstance(sources[0], nodes.Curate)
-        ):
-            if not any(isinstance(node, nodes.Curate) for node in chain):
-                raise UsageError(
-                    "write_like() copies the records of JSON lines, text, Parquet or Arrow, so only where(), sample() "
-                    "and corpus steps may precede it: use write_jsonl() or write_parquet()"
-                )
-            note("write_like(): these rows are not the records of input files, so they are written to one new file")
+        if isinstance(plan.step, steps.Write) and not _passes_through(sources[0]):
+            _check_stored(chain, sources[0])
         plan = nodes.Collect(plan.input)
     others = nodes.rebuild(plan, lambda node: node.input if isinstance(node, nodes.Curate) else node)
     return replace(graph_of(others, name, memory, attachments), prepare=prepare)
+
+
+def _check_stored(chain: Sequence[nodes.Node], source: nodes.Node) -> None:
+    """Refuses a ``write_like()`` of records that are no longer the input's, or says what that means."""
+    if isinstance(source, nodes.Curate):
+        raise UsageError("after shuffle(), write_like() cannot tell which input a removal is from: call shuffle() last")
+    if not any(isinstance(node, nodes.Curate) for node in chain):
+        raise UsageError(
+            "write_like() copies the records of JSON lines, text, Parquet or Arrow, so only where(), sample() and "
+            "corpus steps may precede it: use write_jsonl() or write_parquet()"
+        )
+    note("write_like(): the rows are stored in one new file first, and the reports cover only the steps after that")
 
 
 def _passes_through(node: nodes.Node) -> bool:
@@ -207,17 +212,19 @@ class _Store:
         if isinstance(plan, nodes.CorpusEnd):
             chain, sources = _chain_of(plan)
             return _graph(plan.step, chain, [self._files_of(one) for one in sources])
+        from mrcore.corpus.elements import element_of
+
         needed, made = {plan.digest}, dict[bytes, nodes.Node]()
         for node in reversed(found := nodes.walk(plan)):
-            if node.digest in needed and not isinstance(node, nodes.Curate):
+            if node.digest in needed and not _ends_chain(node):
                 needed.update([one.digest for one in node.inputs])
         for node in [one for one in found if one.digest in needed]:
-            if not isinstance(node, nodes.Curate):
+            if not _ends_chain(node):
                 made[node.digest] = node.reading(tuple([made[one.digest] for one in node.inputs]))
                 continue
-            files = self._files_of(node)
-            is_wrapped = isinstance(files, nodes.Table) and _is_str(node)
-            made[node.digest] = nodes.Apply(files, "map", _text_of) if is_wrapped else files
+            made[node.digest] = files = self._files_of(node)
+            if isinstance(files, nodes.Table) and columns_of(node) is None:
+                made[node.digest] = nodes.Apply(nodes.Scan(files.paths, raw=True), "map", element_of)
         return graph_of(made[plan.digest], name, self._options.memory, self._options.attachments)
 
     def _files_of(self, node: nodes.Node) -> Files:
@@ -225,31 +232,34 @@ class _Store:
 
         if isinstance(node, nodes.Table | nodes.Scan) and _passes_through(node):
             return replace(node, paths=like(node.paths, [self._copy(path) for path in node.paths]))
-        if not isinstance(node, nodes.Curate):
+        if not _ends_chain(node):
             return self._write(node)
         end = steps.Write(compression="", is_stored=True)
         chain, sources = _chain_of(ended(node, end))
-        if isinstance(node.step, steps.Shuffle) and any(one.in_path for one in getattr(sources[0], "columns", ())):
-            chain, files = [node], [self._write(node.input)]  # the values of Hive partitions go into the rows
+        is_shuffle = isinstance(getattr(node, "step", None), steps.Shuffle)
+        if is_shuffle and any(one.in_path for one in getattr(sources[0], "columns", ())):
+            chain, files = [node], [self._write(node.inputs[0])]  # the values of Hive partitions go into the rows
         else:
             files = [self._files_of(one) for one in sources]
-        path = self._new(b"", f"the output of {node.step.name}()")
+        path = self._new(b"", "the output of the corpus steps")
         self._run(_graph(end, chain, files), DirectorySink(path))
         return replace(files[0], paths=like(files[0].paths, [path], all_files=True))
 
     def _write(self, node: nodes.Node) -> Files:
         """Stores elements: lines as text, and rows as JSON lines unless that would lose their types."""
+        from mrcore.corpus.elements import line_of
         from mrcore.executors.local.asking import find_columns
         from mrcore.plan.tables import columnar_table, json_table
         from mrcore.plan.writes import write_of
         from mrcore.runtime.sinks.places import sink_at
 
-        node = nodes.Apply(node, "map", _row_of) if _is_str(node) else node
         columns = columns_of(node) or ()
         is_typed = has_all_columns(node) and any(one.type not in ("string", "int", "bool") for one in columns)
         form = "text" if element_type(node) == "bytes" else "parquet" if is_typed else "jsonl"
         path = self._new(b"part-00000." + form.replace("text", "txt").encode(), "the stored rows")
         end = write_of(node, form, columns, single=True, reducers=None)
+        if form == "jsonl" and columns_of(node) is None:
+            end = nodes.Write(nodes.Apply(node, "map", line_of), "text", single=True)
         self._run(self.graph_of(end), sink_at(path, single=True, overwrite=False, resume=False))
         if form == "text":
             return nodes.Scan(table_paths([path]), raw=True)
@@ -285,14 +295,9 @@ class _Store:
             note(f"{skipped:,} malformed record{'s' * (skipped > 1)} skipped in corpus steps: write_like() lists them")
 
 
-def _is_str(node: nodes.Node) -> bool:
-    items = maker.items if isinstance(maker := maker_of(node), nodes.Items) else ()
-    return element_type(node) == "str" or (bool(items) and all(type(item) is str for item in items))
-
-
-def _row_of(text: str) -> dict[str, str]:
-    return {"text": text}
-
-
-def _text_of(row: dict[str, str]) -> str:
-    return row["text"]
+def _ends_chain(node: nodes.Node) -> bool:
+    """Whether a node is a corpus step, or a sample of one, which has to choose by the places in the input."""
+    if isinstance(node, nodes.Sample):
+        while isinstance(node, nodes.Sample | nodes.Where):
+            node = node.input
+    return isinstance(node, nodes.Curate)

@@ -16,7 +16,7 @@ from mrcore.corpus.job import TASK_LEAST, TOKENIZER_BYTES
 from mrcore.corpus.lines import FAULTS, NO_TEXT, LineReader, LineWriter, other_field
 from mrcore.corpus.steps import Decontaminate, Dedup, Shuffle, Stats
 from mrcore.corpus.task import FIRST, LOG, OWN
-from mrcore.corpus.values import canonical, rank_of, text_of, value_of
+from mrcore.corpus.values import canonical, of_folder, rank_of, text_of, value_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.skipped_rows import TEXT_BYTES, SkippedRow
 from mrcore.engine.spec import RowSource, ShuffleWrite
@@ -80,7 +80,8 @@ class Scan:
         self._is_joined = False  # the text is made of any values, in Python
         if self._is_reference:
             texts, values = list(self._step.against_field), [getattr(self._step, "within", "")]
-            self._is_joined = len(texts) > 1 and not isinstance(self.source.form, TextLines)
+            self._is_joined = len(texts) > 1 or isinstance(self._step, Decontaminate)
+            self._is_joined &= not isinstance(self.source.form, TextLines)
         if self._is_joined:
             texts, values = [], texts + values
         self._names = list(dict.fromkeys(filter(None, ["id", *texts, *values])))
@@ -215,7 +216,7 @@ class Scan:
         """Returns the values of a field, or else those of the Hive partition of that name."""
         values = self.batch.column(self._names.index(name))
         if not all(values) and name in (folders := columns_in(self.span.path.split(b"/")[:-1])):
-            written = msgspec.json.encode(folders[name] and shown(folders[name] or ""))
+            written = of_folder(folders[name])
             values = [value or written for value in values]
         if any(values):
             self._present.add(name)

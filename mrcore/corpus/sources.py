@@ -12,8 +12,10 @@ from mrcore.formats.json_schema import names_documents
 from mrcore.formats.paths import table_paths, text_paths
 from mrcore.formats.row_form import JsonLines, columnar_form
 from mrcore.formats.table_formats import format_of
+from mrcore.notes import note
 from mrcore.plan.nodes import Scan, Table
 from mrcore.plan.options import check_reducers
+from mrcore.storage.mapped import STDIN, shown_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -34,10 +36,14 @@ def documents_in(
     Raises:
         UsageError: the files are CSV, or lines of text although a field is named.
     """
+    if not given:
+        raise UsageError("no reference documents: name their files")
     paths = table_paths(given, all_files=all_files)
     paths.is_quiet, paths.listing = True, []
+    doubtful = b""
     if (form := form or format_of(paths, raw=raw)) == "csv":  # or any other text
         for source in find_inputs(paths, raw=raw):
+            doubtful = doubtful or source.path * (source.size != 0 and b".txt" not in source.path.lower())
             if re.search(rb"(?i)\.[ct]sv(\.\w+)?$", source.path):
                 how = "convert it with mrcore convert --to jsonl, or take each line as a document with --format text"
                 raise UsageError(f"the records of CSV cannot be passed through: {shown(source.path)}: {how}")
@@ -49,6 +55,9 @@ def documents_in(
     if field is not None and any(source.size != 0 for source in find_inputs(paths, raw=raw)):
         what = f"lines of text have no column {field!r}: {shown(os.fsencode(given[0]))}"
         raise UsageError(f"{what}: omit the field, or add --format jsonl if they are JSON")
+    if doubtful:
+        name = "standard input" if shown_name(doubtful) == STDIN else shown(doubtful)
+        note(f"{name} is read as lines of text, each a document: --format states the format")
     return Scan(text_paths(given, all_files=all_files), raw=raw)
 
 

@@ -186,6 +186,7 @@ def name_of(what: str, name: object, *, is_optional: bool = False) -> str:
 
 def against_fields(names: str | Sequence[str] | None, field: str) -> tuple[str, ...]:
     """Returns the fields of reference documents; by default, that of the corpus."""
+    names = names.split(",") if isinstance(names, str) else names
     listed = names if isinstance(names, list | tuple) and names else [field if names is None else names]
     return tuple([name_of("against_field", name) for name in listed])
 

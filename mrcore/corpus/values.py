@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import json
 import math
+import re
 import struct
 from typing import Any
 
@@ -20,6 +21,12 @@ def value_of(written: bytes) -> Any:
         return _decode(text)
     except (ValueError, RecursionError):
         return text
+
+
+def of_folder(text: str | None) -> bytes:
+    """Returns the value of a Hive partition, as a number if it is one."""
+    number = re.fullmatch(r"-?\d{1,18}(\.\d+)?", text or "", re.ASCII)
+    return json.dumps(text if number is None else float(number[0]) if number[1] else int(number[0])).encode()
 
 
 def canonical(written: bytes) -> bytes:
@@ -63,6 +70,8 @@ def rank_of(written: bytes, is_descending: bool) -> bytes:
 
 def text_of(value: Any) -> str:
     """Returns the strings and numbers in a value, such as a list of choices, with blanks between them."""
+    if isinstance(value, dict) and {"role", "content"} <= value.keys():  # a message of a chat
+        return text_of(value["content"])
     if isinstance(value, list | dict):
         return " ".join(map(text_of, value.values() if isinstance(value, dict) else value))
     return "" if value is None else str(value)

@@ -78,6 +78,8 @@ class CorpusMethods:
         from mrcore.corpus.quality_rules import quality_rules
         from mrcore.corpus.steps import Quality, name_of
 
+        for name in sorted({"mark", "by"} & {*limits}):
+            raise UsageError(f"{name}= belongs to the output: write quality().write_like(path, {name}=...)")
         given: Any = stop_words
         if isinstance(given, int) or (isinstance(given, str) and given == "off"):
             limits["stop_words"], given = given, None

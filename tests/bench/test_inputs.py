@@ -78,3 +78,8 @@ def test_only_the_inputs_and_the_setting_of_a_command_change(words, name):
     given = vars(parse(words.split()))
     changed = {key: made[key] for key in made.keys() - {"parser", "outputs"} if made[key] != given[key]}
     assert changed == {"paths": ["x", "y"], "output": "out", "workers": 2, "memory": "999", "json": True}
+
+
+def test_a_misspelt_placeholder_is_refused():
+    with pytest.raises(UsageError, match="did you mean 'input'"):
+        peer_command("p", "cat {inputs} | awk '{print}'", ["a"], "b", 1)

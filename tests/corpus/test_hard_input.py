@@ -110,6 +110,9 @@ def test_fields_of_examples_are_joined(shell):
     lines = b"so one two three four: five six seven 8\none two three four five six seven\n"
     done = shell.run("decontaminate", "--against", "e.jsonl", "--against-field", "q,choices,a", stdin_bytes=lines)
     assert done.out == lines.partition(b"\n")[2]
+    turns = [{"role": "user", "content": text} for text in ("one two three four", "five six seven 8")]
+    shell.write("chat.jsonl", lines_of([{"text": turns}]))
+    assert shell.run("decontaminate", "--against", "chat.jsonl", stdin_bytes=lines).out == done.out
 
 
 def test_too_little_disk(shell, small_disk):

@@ -64,7 +64,7 @@ def test_each_file_keeps_its_name_and_compression(shell, here):
         gzip.decompress(out["a.json.gz"]) == one
         and lzma.decompress(out["k=1/\udcff.jsonl.xz"]) == out["b.jsonl"] == b""
     )
-    assert [(group["value"], group["input"]["documents"]) for group in report("out")["groups"]] == [("1", 1), (None, 3)]
+    assert [(group["value"], group["input"]["documents"]) for group in report("out")["groups"]] == [(1, 1), (None, 3)]
     assert shell.run("dedup", "out").out == one + two and shell.run("inspect", "out").status == 0
     assert json.loads(out["_manifest.json"])["version"] == 6
     assert json.loads(shell.run("dedup", "--by", "k", "--resume", "--json", "-o", "out", "in").out)["was_complete"]
@@ -160,3 +160,30 @@ def test_keep_by_a_column(values, least, most):
     docs = mr.read_jsonl(write_corpus("in", ["same"] * len(values), v=values))
     for keep, near, wanted in ("min:v", None, least), ("max:v", 0.8, most):
         assert [row["id"] for row in docs.dedup(keep=keep, near=near).write_like(keep[:3]).read()] == [wanted]
+
+
+def test_elements_come_back_as_they_were():
+    inline, odd = mr.Inline(), [(1, 2), 3, b"\xff", b"a", "a", {"v": 1}, {"v": 1.5, "w": None}, None]
+    assert sorted(map(repr, mr.from_items(odd).shuffle().collect(inline))) == sorted(map(repr, odd))
+    assert mr.from_items([" a\nb", "b\nc "]).map(str.strip).dedup(of="lines").collect(inline) == ["a\nb", "c"]
+
+
+def test_a_sample_after_a_step_is_the_same_for_every_action():
+    some = mr.read_jsonl(write_corpus("in", near_copies(200))).dedup().sample(0.5, seed=1)
+    assert some.collect(mr.Inline()) == list(some.write_like("out/").read())
+
+
+def test_hive_partitions_rank_as_numbers_and_are_not_lost_silently(shell):
+    for month in "09", "10", "2":
+        write_corpus(f"in/month={month}", ["same"], 1, was=[month])
+    done = shell.run("dedup", "--keep", "max:month", "in")
+    assert json.loads(done.out)["was"] == "10" and b"lacks the Hive partition column 'month'" in done.err
+
+
+def test_reports_are_never_silently_incomplete(shell, capfd):
+    docs = mr.read_jsonl(write_corpus("in", ["a", "a"])).dedup()
+    with pytest.raises(mr.UsageError, match=r"call shuffle\(\) last"):
+        docs.shuffle().dedup().write_like("out/")
+    docs.map(dict).dedup().write_like("out/", executor=mr.Inline())
+    assert "only the steps after" in capfd.readouterr().err
+    assert b"read as lines of text" in shell.run("dedup", stdin_bytes=b'oops\n{"text":"a"}\n').err

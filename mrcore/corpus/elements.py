@@ -1,0 +1,36 @@
+"""Elements of any type as lines of JSON, for corpus steps in the middle of a plan. Leading blanks tell the type."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import json
+import pickle
+from typing import Any
+
+import cloudpickle
+
+from mrcore.plan.functions.row_functions import json_line
+
+_STR, _BYTES, _OTHER = range(1, 4)
+
+
+def line_of(element: Any) -> bytes:
+    """Returns a line without LF: a row as it is, and a text as a row with the column ``text``."""
+    if isinstance(element, dict):
+        return json_line(element)[:-1]
+    kind, row = _STR, {"text": element} if isinstance(element, str) else None
+    if isinstance(element, bytes):
+        with contextlib.suppress(UnicodeDecodeError):
+            kind, row = _BYTES, {"text": element.decode()}
+    if row is None:
+        kind, row = _OTHER, {type(element).__name__: base64.b64encode(cloudpickle.dumps(element)).decode()}
+    return b" " * kind + json.dumps(row).encode()
+
+
+def element_of(line: bytes) -> Any:
+    """Undoes :func:`line_of`, on a temporary file of this program."""
+    row, kind = json.loads(line), line.index(b"{")
+    if kind == _OTHER:
+        return pickle.loads(base64.b64decode(*row.values()))
+    return row if not kind else row["text"] if kind == _STR else row["text"].encode()
