@@ -13,7 +13,6 @@ import tempfile
 from pathlib import Path
 
 from mrcore.bench.measure import environment, files_in, interleaved, measure, prepare
-from mrcore.formats.token_counts import definition_of
 
 JOBS = {
     "documents": "dedup -o out/", "lines": "dedup --of lines -o out/", "near": "dedup --near -o out/",
@@ -66,7 +65,9 @@ def main():
         (work / "tiny.jsonl").write_text('{"text": "a"}\n')
         shutil.copy(arguments.corpus.parent / "evals.jsonl", work)
         if "tokens" in arguments.jobs:
-            (work / "tokenizer.json").write_bytes(definition_of("openai-community/gpt2"))
+            from huggingface_hub import hf_hub_download
+
+            shutil.copy(hf_hub_download("openai-community/gpt2", "tokenizer.json"), work)
         for job in arguments.jobs:
             compare(job, work, arguments)
 

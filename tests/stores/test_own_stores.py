@@ -39,7 +39,7 @@ def without_extra(shell):
     (hiding := shell.folder / "hiding").mkdir()
     for name in LIBRARIES:
         (hiding / f"{name}.py").write_text(f"raise ModuleNotFoundError(name={name!r})")
-    shell.env["PYTHONPATH"] += f"{os.pathsep}{hiding}"
+    shell.env["PYTHONPATH"] = f"{hiding}{os.pathsep}{shell.env['PYTHONPATH']}"
     return hiding
 
 
