@@ -22,6 +22,11 @@ def press(page, name, role="button"):
     page.get_by_role(role, name=name, exact=True).click()
 
 
+def open_tab(page, name):
+    """Uses the keyboard, because a tab that appears meanwhile moves the others away from the pointer."""
+    page.get_by_role("link", name=name, exact=True).press("Enter")
+
+
 def has_state(page, state):
     """Returns when the job or the stream of the page is in a state."""
     page.locator("h1 + [role=status]").get_by_text(state, exact=True).wait_for()

@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 
-from tests.service.browser.checks import check_looks, download, has_state, press, see
+from tests.service.browser.checks import check_looks, download, has_state, open_tab, press, see
 from tests.service.browser.chromium import WAIT_MS, go, sign_in
 from tests.service.browser.proxy import PREFIX, Proxy
 from tests.service.running_service import COUNTS, wait_for
@@ -72,7 +72,7 @@ def test_all_works_below_the_path_of_a_proxy(window, service, buffers):
         press(window, f"proxied {buffers}", "link")
         has_state(window, "succeeded")
         if not buffers:
-            press(window, "Output", "link")
+            open_tab(window, "Output")
             assert download(window, "result") == COUNTS
             press(window, "API", "link")
             see(window, f"{proxy.url}/api/v1/jobs")

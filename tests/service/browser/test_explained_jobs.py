@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.service.browser.checks import check_looks, download, has_state, press, see
+from tests.service.browser.checks import check_looks, download, has_state, open_tab, press, see
 from tests.service.browser.chromium import go
 from tests.service.running_service import wait_for
 
@@ -51,6 +51,15 @@ def test_cards_and_tabs_without_content_are_left_out(page, service):
     wait_for(lambda: tabs(page) == ["Command", "Logs"])
 
 
+def test_a_tab_keeps_the_focus_when_another_appears(page, service):
+    go(page, f"#/jobs/{service.hold('focused')}")
+    page.get_by_role("link", name="Output", exact=True).focus()
+    before = len(tabs(page))
+    service.release("focused")
+    wait_for(lambda: len(tabs(page)) > before)
+    assert page.evaluate("document.activeElement.innerText") == "Output"
+
+
 FORMS = {
     "top": ({"Inputs": "people.csv", "Number of words": "1"}, b"1,a\t1\n"),
     "aggregate": ({"Inputs": "people.csv", "Aggregates": "count"}, b"count\n2\n"),
@@ -78,7 +87,7 @@ def test_the_required_fields_of_each_verb_make_a_job(page, service):
             check_looks(page)
         press(page, "Submit")
         has_state(page, "succeeded")
-        press(page, "Output", "link")
+        open_tab(page, "Output")
         assert download(page, "result").startswith(result)
     go(page, f"#/submit?like={service.get('jobs?verb=join')['jobs'][0]['id']}")
     labels = ("Right input", "Key columns", "Join type")

@@ -9,7 +9,7 @@ import pytest
 
 from mrcore.storage.history_files import log_name, new_id
 from mrcore.storage.history_served import ServedRecord
-from tests.service.browser.checks import check_looks, download, has_state, press, see
+from tests.service.browser.checks import check_looks, download, has_state, open_tab, press, see
 from tests.service.browser.chromium import go, sign_in
 from tests.service.running_service import COUNTS, HELD, wait_for
 
@@ -72,7 +72,7 @@ def test_a_job_is_submitted_watched_cancelled_resumed_and_its_output_and_trace_f
     has_state(page, "succeeded")
     see(page, "read_text, map, reduce_by_key", "table")
 
-    press(page, "Output", "link")
+    open_tab(page, "Output")
     page.get_by_role("group", name="part-00000").wait_for()
     assert download(page, "part-00000") == b"a\t1\nb\t1\nhold\t1\n"
     assert json.loads(download(page, "Chrome JSON"))["traceEvents"]
@@ -120,7 +120,7 @@ def test_a_refusal_stays_in_the_form_and_a_lost_answer_makes_no_second_job(page,
     press(page, "Submit")
     has_state(page, "succeeded")
     assert (lost, service.get("jobs?search=only-once")["total"]) == ([202], 1)
-    press(page, "Output", "link")
+    open_tab(page, "Output")
     assert download(page, "result") == COUNTS
 
 

@@ -58,7 +58,7 @@ export function JobPage({ id, query, me }) {
     <${Heading} job=${job} me=${me} deleted=${() => setIsDeleted(true)} />
     <${Summary} job=${job} />
     <nav class="tabs" aria-label="Parts of the job">${tabs.map((name) => html`
-      <a href=${hrefOf("jobs", id, { tab: name === "overview" ? "" : name })}
+      <a key=${name} href=${hrefOf("jobs", id, { tab: name === "overview" ? "" : name })}
         aria-current=${name === tab ? "page" : undefined}>${labelOf(name)}${name === "errors" && job.failed_attempts > 0
           && html` <${Badge} state=${count(job.failed_attempts)} tone="bad" />`}</a>`)}</nav>
     <${TABS[tab]} job=${job} query=${query} />`}<//>`;
