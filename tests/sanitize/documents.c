@@ -28,7 +28,7 @@ static void check_text(const mr_dispatch *cpu, const uint8_t *text, size_t size,
     free(line), free(tight), free(out), free(words), free(minhash);
 }
 
-void check_documents(void)
+void check_corpus_documents(void)
 {
     static const char *const pieces[] = {"a ", "B", "\n", "\"", "\\", "\1", "\u023A", "\u4E2D", "\U00020000", "\u2014"};
     enum { KINDS = sizeof pieces / sizeof *pieces };

@@ -39,7 +39,7 @@ int main(void)
         {"buckets", check_buckets},
         {"group_shuffle", check_group_shuffle},
         {"quality", check_quality},
-        {"documents", check_documents},
+        {"documents", check_corpus_documents},
     };
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         checks[i].run();

@@ -120,6 +120,6 @@ void check_distribute(void);
 void check_buckets(void);
 void check_group_shuffle(void);
 void check_quality(void);
-void check_documents(void);
+void check_corpus_documents(void);
 
 #endif
