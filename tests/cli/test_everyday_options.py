@@ -2,10 +2,9 @@
 
 import errno
 import json
-import os
-import pty
 
 import pytest
+from terminal_screen import typed
 
 import mrcore as mr
 from mrcore.storage.files import write_error
@@ -82,12 +81,8 @@ def test_the_list_has_the_latest_jobs_with_their_inputs(shell, monkeypatch):
     listed = shell.run("jobs", "list").out.decode().splitlines()
     assert len(listed) == 1 + 21 and listed[-1].startswith(record.id) and listed[-1].endswith(" join  20/ (7 files)")
     assert len(json.loads(shell.run("jobs", "list", "--json").out)) == 21
-    ours, theirs = pty.openpty()
-    with shell.start("jobs", "list", stdout=theirs) as process:
-        process.communicate()
-    os.close(theirs)
-    with open(ours, "rb", buffering=0) as terminal:
-        assert terminal.read(4096).count(b"\n") == 1 + 20
+    status, shown = typed(shell, 120, "jobs", "list")
+    assert (status, shown.count(" (7 files)")) == (0, 20)
 
 
 def test_a_name_that_promises_another_format_gets_a_note(tmp_path, capsys):

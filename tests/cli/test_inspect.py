@@ -165,7 +165,7 @@ PART = {"file": "part-00000", "records": 1, "bytes": 1, "xxh3": xxhash.xxh3_64_h
 @pytest.mark.parametrize(("manifest", "said"), [
     (b"", "corrupt manifest"), (b"\xff", "corrupt manifest"), (b"[]", "corrupt manifest"), (b"[" * 9999, "corrupt"),
     (b"{}", "no 'format'"), (json.dumps({"format": "other"}).encode(), "its format is 'other'"),
-    (json.dumps({"format": "mrcore-output", "version": 6}).encode(), "version 6, and this mrcore reads versions 1 to"),
+    (json.dumps({"format": "mrcore-output", "version": 99}).encode(), "version 99, and this mrcore reads versions 1"),
     (json.dumps({"format": "mrcore-output", "version": "1"}).encode(), "version '1', and this mrcore reads"),
     ({}, "part 0: file is not"), (PART | {"bytes": "1"}, "part 0: bytes is not"),
     (PART | {"xxh3": 1}, "part 0: xxh3 is"),
