@@ -78,7 +78,7 @@ def test_a_job_is_submitted_watched_cancelled_resumed_and_its_output_and_trace_f
     assert json.loads(download(page, "Chrome JSON"))["traceEvents"]
     check_looks(page)
     for tab, text in {"Counters": "Value", "Plan": "Stage 0", "Tasks": "committed", "Logs": "at hold"}.items():
-        press(page, tab, "link")
+        open_tab(page, tab)
         see(page, text)
         check_looks(page)
 
