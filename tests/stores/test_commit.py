@@ -289,6 +289,7 @@ def test_a_lease_that_is_renewed_is_not_taken_over(job):
     held = job.proxy.stall(when=is_upload)
     with job.start() as first:
         assert held.fired.wait(PATIENCE_S)
+        job.shell.write("quick.py", QUICK_LEASE.replace("600, 0.02", "600, 600").encode())  # the others wait silently
         assert job.run("--overwrite").failed(4, "another job is writing there")
         assert job.run("--overwrite", "--tmp", ".").failed(4, "another job is writing there")
         held.release()
