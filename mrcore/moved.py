@@ -7,6 +7,7 @@ finder to ``sys.meta_path``, which Python asks only for modules that do not exis
 
 from __future__ import annotations
 
+import functools
 import importlib.util
 import sys
 from importlib.machinery import ModuleSpec
@@ -20,26 +21,35 @@ SPLIT_PACKAGES = {
     "mrcore.streaming": ("mrcore.streaming.operators", "mrcore.streaming.state", "mrcore.streaming.worker"),
     "mrcore.streaming.sources": ("mrcore.connectors.files", "mrcore.connectors.listen"),
 }
-"""Packages of 0.9.0, and the packages to which their modules have moved under the same names."""
-RENAMED_MODULES: dict[str, str] = {
+"""Packages, and the packages to which their modules have moved under the same names."""
+RENAMED_MODULES: dict[str, str] = {}
+"""Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
+MERGED_MODULES = {
     "mrcore.plan.part_nodes": "mrcore.plan.nodes",
     "mrcore.plan.time_nodes": "mrcore.plan.nodes",
 }
-"""Modules that were merged or renamed, and the modules that have their classes and functions."""
+"""Modules that were merged into others, and the modules that have their classes and functions."""
 
 
 def find_moved(name: str) -> ModuleSpec | None:
-    """Returns the spec of an alias for a module that has moved; None for any other name."""
+    """Returns the spec of an alias for a module that has moved; None for any other name.
+
+    The alias may lead to a name that has moved again, whose import comes back here.
+    """
     package, _, last = name.rpartition(".")
     places = (f"{place}.{last}" for place in SPLIT_PACKAGES.get(package, ()))
-    target = RENAMED_MODULES.get(name) or next(filter(importlib.util.find_spec, places), None)
+    target = RENAMED_MODULES.get(name) or MERGED_MODULES.get(name)
+    target = target or next(filter(importlib.util.find_spec, places), None)
     return None if target is None else ModuleSpec(name, _AliasLoader(), loader_state=target)  # type: ignore[arg-type]
 
 
+@functools.cache
 def original_name(name: str) -> str:
-    """Returns the name that a module had before it moved. Fingerprints use it, so that a move keeps jobs resumable."""
+    """Returns the name that a module had before all its moves. Fingerprints use it, so that jobs stay resumable."""
     package, _, last = name.rpartition(".")
-    return next((f"{old}.{last}" for old, places in SPLIT_PACKAGES.items() if package in places), name)
+    earlier_names = [old for old, new in RENAMED_MODULES.items() if new == name]
+    earlier_names += [f"{old}.{last}" for old, places in SPLIT_PACKAGES.items() if package in places]
+    return original_name(earlier_names[0]) if earlier_names else name
 
 
 class _AliasLoader:

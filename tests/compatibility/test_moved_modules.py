@@ -1,4 +1,4 @@
-"""The names that modules had in 0.9.0, which pickles and programs use, lead to today's classes."""
+"""The names that modules had in earlier releases, which pickles and programs use, lead to today's classes."""
 
 import importlib
 import pickle
@@ -6,7 +6,7 @@ import pickle
 import pytest
 
 import mrcore as mr
-from mrcore.moved import RENAMED_MODULES
+from mrcore import moved
 from mrcore.streaming.operators import row_windows
 
 
@@ -23,9 +23,16 @@ def test_pickled_cuts_and_sources_have_the_classes_of_today(name):
     assert pickle.loads(f"cmrcore.streaming.sources.{module}\n{cls}\n.".encode()) is today
 
 
-def test_a_merged_module_is_the_one_that_it_went_into():
-    for old, new in RENAMED_MODULES.items():
+def test_a_renamed_or_merged_module_is_the_one_of_today():
+    for old, new in (moved.RENAMED_MODULES | moved.MERGED_MODULES).items():
         assert importlib.import_module(old) is importlib.import_module(new)
+
+
+def test_a_module_that_moved_twice_answers_to_its_first_name(monkeypatch):
+    monkeypatch.setitem(moved.RENAMED_MODULES, "mrcore.engine.rows.earlier", "mrcore.version")
+    monkeypatch.setattr(moved, "original_name", moved.original_name.__wrapped__)  # without the cache
+    assert importlib.import_module("mrcore.engine.earlier") is importlib.import_module("mrcore.version")
+    assert moved.original_name("mrcore.version") == "mrcore.engine.earlier"
 
 
 @pytest.mark.parametrize("name", ["mrcore.engine.nothing", "mrcore.storage.moments", "mrcore.nothing"])
