@@ -54,6 +54,12 @@ def _read(name: str, results: Results, partition: int) -> Read:
     return name, tuple([os.path.basename(one.output) for one in results if one.records_out]), partition
 
 
+def _partitions_of(name: str, results: Results, partitions: range) -> list[list[Read]]:
+    """Returns the inputs of a task for each partition. All share one tuple of file names, which may be long."""
+    _, files, _ = _read(name, results, WHOLE)
+    return [[(name, files, partition)] for partition in partitions]
+
+
 class Passes:
     """One run of a job."""
 
@@ -158,9 +164,12 @@ class Passes:
     def _runs(self, partitions: int) -> ShuffleWrite:
         return ShuffleWrite(max(1, partitions), compress=self._compress)
 
-    def _spec(self, name: str, task: int, source: Any, reads: Sequence[Read], target: Any, **more: Any) -> TaskSpec:
-        more["run_bytes"] = max(RUN_LEAST, self._steps.sizing.input_bytes // RUNS_AIM)
-        operator = CorpusTask(name, msgspec.msgpack.encode(Arguments(self._job, self._step, **more)), tuple(reads))
+    def _arguments(self, **more: Any) -> bytes:
+        run_bytes = max(RUN_LEAST, self._steps.sizing.input_bytes // RUNS_AIM)
+        return msgspec.msgpack.encode(Arguments(self._job, self._step, run_bytes=run_bytes, **more))
+
+    def _spec(self, name: str, task: int, source: Any, reads: list[Read], target: Any, arguments: bytes) -> TaskSpec:
+        operator = CorpusTask(name, arguments, tuple(reads))
         is_synced = getattr(target, "is_result", False)  # a resumed run checks the others, and makes them again
         return TaskSpec(task, source, (operator,), target, self._steps.grant.memory, is_synced)
 
@@ -172,17 +181,18 @@ class Passes:
         return self._steps.run(0, Step(operator.function, specs, stays=stays, **how), take, phase=operator.function)[0]
 
     def _reduce(
-        self, name: str, reads: Sequence[Sequence[Read]], target: Any, *, is_interim: bool = False,
+        self, name: str, reads: Sequence[list[Read]], target: Any, *, is_interim: bool = False,
         take: Callable[[TaskResult], None] | None = None, **more: Any,
     ) -> Results:  # fmt: skip
         """Runs a task for each list of inputs."""
-        specs = [self._spec(name, task, _NOTHING, some, target, **more) for task, some in enumerate(reads)]
+        arguments = self._arguments(**more)  # shared by all tasks, because they may list every input file
+        specs = [self._spec(name, task, _NOTHING, some, target, arguments) for task, some in enumerate(reads)]
         results = self._run(specs, take, is_interim=is_interim)
         self._steps.counters.add_reduces(results, native=True)
         return results
 
     def _each(self, results: Results, first: int = 0) -> list[list[Read]]:
-        return [[_read("runs", results, first + partition)] for partition in range(self._partitions)]
+        return _partitions_of("runs", results, range(first, first + self._partitions))
 
     def _scan(
         self, name: str, target: Any, columns: Sequence[str] = (), reads: Sequence[Read] = (), *, source: int = 0,
@@ -196,14 +206,15 @@ class Passes:
         """
         steps, specs, is_first = self._steps, [], bool(source) or self._logged < 0
         more |= {"first_task": self._first_task(source), "logged": -1 if source else self._logged}
+        arguments = self._arguments(**more)
         for task, spans in enumerate(self._splits[source].tasks):
             rows = RowSource(spans, self._sources[source].form, (), skips=steps.options.retries.skip_bad)
             if target is None:
                 more["outputs"] = tuple(map(self._output.form_of, spans))
+                arguments = self._arguments(**more)
             own = target or PartWrite("files", not any(is_piece for _, is_piece in more["outputs"]))
-            specs.append(
-                self._spec(name, task, rows, [*reads, *([] if is_first else self._earlier(task))], own, **more)
-            )
+            earlier = [] if is_first else self._earlier(task)
+            specs.append(self._spec(name, task, rows, [*reads, *earlier], own, arguments))
 
         def took(result: TaskResult) -> None:
             if is_first:
@@ -285,7 +296,8 @@ class Passes:
         if step.near:
             labels = self._components(keys, sum(one.records_in for one in (*own, *others)))
             signed = [*enumerate(own), *enumerate(others, self._first_task(self._reference))]
-            reads = [[_read("runs", labels, task), _read("signatures", [one], OWN)] for task, one in signed]
+            roots = _partitions_of("runs", labels, range(self._first_task(self._reference + 1)))
+            reads = [[*roots[task], _read("signatures", [one], OWN)] for task, one in signed]
             members = self._reduce("gather", reads, self._runs(self._partitions), is_interim=True)
             verdicts = self._reduce("check", self._each(members), to_tasks)
             counts, largest = zip(*[one.sizes for one in verdicts], strict=True)
@@ -293,7 +305,8 @@ class Passes:
         else:
             verdicts = self._reduce("compare", keys, to_tasks)
         repeats = [[_read(f"repeats {self._step}", [one], OWN)] * step.rewrites for one in own]
-        self._verdicts[self._step] = lambda task: [_read(name, verdicts, task), *repeats[task]]
+        removals = _partitions_of(name, verdicts, range(self._tasks))
+        self._verdicts[self._step] = lambda task: [*removals[task], *repeats[task]]
 
     def _components(self, bands: list[list[Read]], documents: int) -> Results:
         """Returns the roots of the documents that share a band with another, partitioned by their tasks."""
@@ -357,7 +370,7 @@ class Passes:
         runs = self._scan("scatter", self._runs(FIRST + parts * pieces), layout=layout, inputs=inputs)
         is_piece = pieces > 1 or output.is_single
         self._reduce(
-            "write", [[_read("runs", runs, FIRST + partition)] for partition in range(parts * pieces)],
+            "write", _partitions_of("runs", runs, range(FIRST, FIRST + parts * pieces)),
             PartWrite("files", not is_piece), take=lambda result: output.take(result, are_pieces=is_piece),
             numbers=(pieces,), outputs=((output.compressions[0], is_piece),), layout=layout, inputs=inputs,
         )  # fmt: skip

@@ -1,8 +1,8 @@
 """What a driver sends to workers on other machines for the tasks of a step.
 
 Each task has its spec, which is that of a task on the driver's machine. What all tasks of the step share is on a
-*sheet*: which blobs the files of the driver are in, and what the input files looked like. The coordinator passes both
-on, and looks into neither.
+*sheet*: which blobs the files of the driver are in, what the input files looked like, and the long values of the specs.
+The coordinator passes both on, and looks into neither.
 
 The tasks of a step are in one blob, from which a coordinator reads one after the other::
 
@@ -72,6 +72,7 @@ class Sheet(msgspec.Struct, frozen=True):
         folder: of the driver, where workers that see it put the outputs of the tasks; None: outputs stay with them.
         trace: of the job, if it has one.
         attachments: the blob with the job's variables and data files, and its size.
+        values: to which the specs refer (:mod:`mrcore.distributed.shared_values`).
     """
 
     job: str
@@ -82,6 +83,7 @@ class Sheet(msgspec.Struct, frozen=True):
     folder: tuple[bytes, bytes, bytes] | None = None
     trace: Trace | None = None
     attachments: tuple[str, int] | None = None
+    values: tuple[bytes, ...] = ()
 
 
 class SentTask(msgspec.Struct, frozen=True, array_like=True):
@@ -89,7 +91,7 @@ class SentTask(msgspec.Struct, frozen=True, array_like=True):
 
     Attributes:
         sheet: the blob with the sheet, and its size.
-        spec: see :func:`mrcore.engine.spec.encode_spec`.
+        spec: see :func:`mrcore.distributed.shared_values.encode_specs`.
         runs: the step, and the stage in it, whose outputs a reduce task merges; None: it merges none without a name.
         run_count: how many these are.
         hedge: whether to ask others for outputs that are late.

@@ -27,9 +27,11 @@ from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
     from mrcore.engine.spec import Span, TaskSpec
+
+    FileList = tuple[bytes, ...] | tuple[Span, ...]
 
 WHOLE = -1
 
@@ -48,43 +50,56 @@ class Need(NamedTuple):
 
 def needs_of(spec: TaskSpec) -> list[Need]:
     """Returns the files that a spec names, each once. What the step's map tasks write for a reduce task has no name."""
-    return list(dict.fromkeys(_needs(spec)))
+    partitions: dict[bytes, int] = {}
+    for files, partition in _file_lists(spec):
+        for name in _names_of(files):
+            is_same = partitions.get(name, partition) == partition
+            partitions[name] = partition if is_same else WHOLE
+    return [Need(name, partition) for name, partition in partitions.items()]
 
 
-def _needs(spec: TaskSpec) -> Iterator[Need]:
+def names_in(specs: Iterable[TaskSpec]) -> list[bytes]:
+    """Returns the names of the files that any of some specs needs, each once.
+
+    Cost: a list of files that several specs share, as the same object, is read once.
+    """
+    lists = {id(files): files for spec in specs for files, _ in _file_lists(spec)}
+    return list(dict.fromkeys(name for files in lists.values() for name in _names_of(files)))
+
+
+def _file_lists(spec: TaskSpec) -> Iterator[tuple[FileList, int]]:
+    """Yields each list of files in a spec, and the partition that the task reads of them."""
     for operator in spec.operators:
         if isinstance(operator, CallFunctions):
-            yield Need(operator.code.name)
+            yield (operator.code.name,), WHOLE
         elif isinstance(operator, IndexKeys) and operator.documents:
-            yield Need(operator.documents)
+            yield (operator.documents,), WHOLE
         elif isinstance(operator, CorpusTask):
-            found: dict[bytes, int] = {}
-            for _, names, partition in operator.reads:
-                found |= {name: WHOLE if name in found else partition for name in names}
-            yield from (Need(*one) for one in found.items())
+            yield from ((names, partition) for _, names, partition in operator.reads)
     source = spec.source
     if isinstance(source, RunSource):
         partition = WHOLE if source.whole else spec.partition
-        yield from (Need(name, partition) for name in (*source.names, *source.behind))
+        yield source.names, partition
+        yield source.behind, partition
     elif isinstance(source, ElementSource):
-        yield from (Need(one.name, one.partition) for one in source.segments)
+        yield from (((segment.name,), segment.partition) for segment in source.segments)
     else:
-        yield from (Need(span.path) for span in _spans(source) if span.document == NO_DOCUMENT)
-
-
-def _spans(source: TextSource | RowSource) -> Iterator[Span]:
-    yield from source.spans
+        yield source.spans, WHOLE
     if isinstance(source, RowSource):
-        for side in source.sides:
-            yield from _spans(side)
+        yield from ((side.spans, WHOLE) for side in source.sides)
+
+
+def _names_of(files: FileList) -> Iterator[bytes]:
+    for file in files:
+        if isinstance(file, bytes):
+            yield file
+        elif file.document == NO_DOCUMENT:
+            yield file.path
 
 
 def inputs_of(spec: TaskSpec) -> list[Span]:
-    """Returns the spans of the job's input that a task reads."""
-    source = spec.source
-    if not isinstance(source, TextSource | RowSource):
-        return []
-    return [span for span in _spans(source) if span.document != NO_DOCUMENT]
+    """Returns the spans of the job's input that a task reads. The sides of joins are never among them."""
+    return [span for span in spec.spans if span.document != NO_DOCUMENT]
 
 
 def with_inputs(spec: TaskSpec, place: Callable[[Span], Span]) -> TaskSpec:
@@ -107,7 +122,6 @@ def with_modules(spec: TaskSpec, place: Callable[[tuple[bytes, ...]], tuple[byte
 def _placed(source: TextSource | RowSource, place: Callable[[Span], Span]) -> TextSource | RowSource:
     spans = tuple([span if span.document == NO_DOCUMENT else place(span) for span in source.spans])
     if isinstance(source, RowSource):
-        sides = tuple([_placed(side, place) for side in source.sides])
-        return msgspec.structs.replace(source, spans=spans, sides=sides)
+        return msgspec.structs.replace(source, spans=spans)
     rows = None if source.rows is None else _placed(source.rows, place)
     return msgspec.structs.replace(source, spans=spans, rows=rows)

@@ -4,6 +4,9 @@ A task is deterministic given its spec: the same spec gives the same output byte
 often it runs. A spec names inputs and modules, and says nothing else about the machine that runs it. The
 :mod:`environment <mrcore.engine.environment>` knows where the job's files are, to which file the attempt writes, and
 how much disk it may use.
+
+Where the N tasks of a step read the same M files, their specs must share one tuple of them, and not have equal copies.
+The driver then holds N + M items, and a cluster is sent no more (:mod:`mrcore.distributed.shared_values`).
 """
 
 from __future__ import annotations

@@ -13,8 +13,9 @@ import os
 from mrcore.distributed.driver.submissions import Payload, TaskBlob
 from mrcore.distributed.sent_modules import modules_of
 from mrcore.distributed.sent_tasks import SentFile, SentInput, SentTask, Sheet, encode_sheet, encode_tasks
-from mrcore.engine.needs import inputs_of, needs_of
-from mrcore.engine.spec import NO_KEYS, encode_spec
+from mrcore.distributed.shared_values import encode_specs
+from mrcore.engine.needs import inputs_of, names_in
+from mrcore.engine.spec import NO_KEYS
 from mrcore.formats.growing import FILES_MAX
 from mrcore.ids import parse_attempt
 from mrcore.scheduler.spec import StageSpec
@@ -80,9 +81,8 @@ class TaskPacker:
             run_count: how many these are.
             stays: the outputs stay on the machines that make them; otherwise the driver wants them.
         """
-        names = dict.fromkeys([need.name for spec in specs for need in needs_of(spec)])
         read, files = dict[tuple[str, int], None](), list[SentFile]()
-        for name in names:
+        for name in names_in(specs):
             output = self._output_of(name)
             if output is not None:
                 read[output] = None
@@ -93,14 +93,16 @@ class TaskPacker:
         modules = modules_of(places, self._name_and_size)
         folder = None if stays else self._marked_folder()
         attached = self._attached()
+        encoded_specs, shared_values = encode_specs(specs)
         sheet = Sheet(
             self._job, os.uname().nodename, tuple(files), self._inputs(specs), modules, folder, self._trace,
-            None if attached is None else (attached.name, attached.size),
+            None if attached is None else (attached.name, attached.size), shared_values,
         )  # fmt: skip
         sheet_blob, sheet_path = self._write(encode_sheet(sheet))
         sent = [
-            SentTask((sheet_blob.name, sheet_blob.size), encode_spec(spec), *merged, self._hedge)
-            for spec in specs for merged in [(None, 0) if spec.keys == NO_KEYS else (runs, run_count)]
+            SentTask((sheet_blob.name, sheet_blob.size), encoded, *merged, self._hedge)
+            for spec, encoded in zip(specs, encoded_specs, strict=True)
+            for merged in [(None, 0) if spec.keys == NO_KEYS else (runs, run_count)]
         ]  # fmt: skip
         tasks_blob, tasks_path = self._write(encode_tasks(sent))
         paths = {sheet_blob.name: sheet_path, tasks_blob.name: tasks_path}

@@ -98,7 +98,6 @@ class JobHere:
         name, size = waiting.task.sheet
         self._place.blobs.pin(os.fsdecode(self.folder), [name])
         self._place.puller.want(name, size, lambda error: self._go_on(attempt, self._take_sheet, error))
-        self.add_inputs(attempt, start.inputs)
 
     def learn_keys(self, keys: Sequence[JobKey]) -> None:
         """Takes the keys with which outputs of steps may be fetched."""
@@ -107,7 +106,9 @@ class JobHere:
     def add_inputs(self, attempt: AttemptId, inputs: Sequence[InputFile]) -> None:
         """Fetches those of some outputs that an attempt needs and that are not here."""
         waiting = self._waiting.get(attempt)
-        if waiting is not None:
+        if waiting is not None and waiting.early_inputs is not None:
+            waiting.early_inputs += inputs
+        elif waiting is not None:
             self._go_on(attempt, lambda attempt: self._bring(attempt, waiting, inputs))
 
     def _bring(self, attempt: AttemptId, waiting: WaitingAttempt, inputs: Sequence[InputFile]) -> None:
@@ -205,7 +206,9 @@ class JobHere:
     def _take_sheet(self, attempt: AttemptId) -> None:
         waiting = self._waiting[attempt]
         sheet = self._sheets[attempt] = self._place.sheets.get(waiting.task.sheet[0])
+        announced = waiting.take_sheet(sheet)
         files = [one for name, one in sheet.files.items() if waiting.outputs.pop(name, None)]
+        self._bring(attempt, waiting, announced)
         wanted = [(one.name, one.blob, one.size) for one in files]
         read = [sheet.inputs.get(path) for path in dict.fromkeys(span.path for span in inputs_of(waiting.spec))]
         wanted += [(name_here(one), one.blob, one.size) for one in read if one and one.blob and not state_here(one)]

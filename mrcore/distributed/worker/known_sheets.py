@@ -19,7 +19,7 @@ class KnownSheet:
     """What a sheet says: see :class:`mrcore.distributed.sent_tasks.Sheet`.
 
     Attributes:
-        host, folder, trace, modules, attachments: as there.
+        host, folder, trace, modules, attachments, values: as there.
         files: by the last part of their names.
         inputs: by their paths in spans.
     """
@@ -27,6 +27,7 @@ class KnownSheet:
     def __init__(self, sheet: Sheet) -> None:
         self.host, self.folder, self.trace = sheet.host, sheet.folder, sheet.trace
         self.attachments = sheet.attachments
+        self.values = sheet.values
         self.modules: tuple[SentModule, ...] = sheet.modules
         self.files: dict[bytes, SentFile] = {os.path.basename(one.name): one for one in sheet.files}
         self.inputs: dict[bytes, SentInput] = {one.path: one for one in sheet.inputs}

@@ -5,15 +5,17 @@ from __future__ import annotations
 import os
 
 from mrcore.distributed.sent_tasks import decode_task
+from mrcore.distributed.shared_values import decode_with_values
 from mrcore.engine.needs import needs_of
-from mrcore.engine.spec import decode_spec
 from mrcore.ids import parse_attempt, task_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from mrcore.distributed.worker.known_sheets import KnownSheet
     from mrcore.engine.needs import Need
+    from mrcore.engine.spec import TaskSpec
     from mrcore.ids import AttemptId
     from mrcore.wire import cluster_messages as wire
     from mrcore.wire.cluster_fields import InputFile
@@ -32,7 +34,9 @@ class WaitingAttempt:
     """An attempt that was started, and whose files are not all here.
 
     Attributes:
-        task, spec: what the driver has sent.
+        task: what the driver has sent.
+        spec: exists once the sheet is here, because it refers to that.
+        early_inputs: the outputs that were announced before the sheet came; None: it has come.
         blobs: how many blobs it waits for.
         outputs: by name, the outputs of earlier steps that it waits for.
         runs: by task, those of its own step that are here.
@@ -41,11 +45,20 @@ class WaitingAttempt:
 
     def __init__(self, start: wire.StartAttempt) -> None:
         self.start, self.task = start, decode_task(start.spec)
-        self.spec = decode_spec(self.task.spec)
+        self.spec: TaskSpec
+        self.early_inputs: list[InputFile] | None = list(start.inputs)
         self.blobs = 1  # the sheet
-        self.outputs: dict[bytes, Need] = {os.path.basename(need.name): need for need in needs_of(self.spec)}
+        self.outputs: dict[bytes, Need] = {}
         self.runs: dict[str, InputFile] = {}
         self.coming: set[str] = set()
+
+    def take_sheet(self, sheet: KnownSheet) -> list[InputFile]:
+        """Finds out what the attempt needs; returns the outputs that were announced so far."""
+        self.spec = decode_with_values(self.task.spec, sheet.values)
+        self.outputs = {os.path.basename(need.name): need for need in needs_of(self.spec)}
+        announced = self.early_inputs or []
+        self.early_inputs = None
+        return announced
 
     @property
     def is_ready(self) -> bool:
@@ -59,7 +72,7 @@ class WaitingAttempt:
             output = parse_attempt(f"{name.decode()}.0")
             if output.task_name not in self.coming:
                 found.setdefault((output.job, output.stage), []).append(output.task)
-        if self.task.runs is not None:
+        if self.early_inputs is None and self.task.runs is not None:
             step, stage = self.task.runs
             names = [(number, task_name(step, stage, number)) for number in range(self.task.run_count)]
             found.setdefault((step, stage), []).extend(
@@ -69,7 +82,7 @@ class WaitingAttempt:
 
     def partition_of(self, output: AttemptId) -> int | None:
         """Returns which partition of an output it reads; WHOLE: all of it; None: it does not read the output."""
-        if self.task.runs == (output.job, output.stage):
+        if self.early_inputs is None and self.task.runs == (output.job, output.stage):
             return self.spec.partition
         need = self.outputs.get(output.task_name.encode())
         return None if need is None else need.partition

@@ -65,9 +65,10 @@ def test_a_sheet_that_cannot_be_is_a_failure_of_its_attempt(tmp_path, sheet):
     assert machine.job.running() == [] and os.listdir(tmp_path / "job") == []
 
 
-@pytest.mark.parametrize("task", [b"", b"\xc1", task_with(("a" * 64, 5), b"\x90")])
+@pytest.mark.parametrize("task", [b"", b"\xc1", task_with((name_of_bytes(sheet_with()), len(sheet_with())), b"\x90")])
 def test_a_task_that_cannot_be_is_a_failure_of_its_attempt(tmp_path, task):
     machine = Machine(tmp_path)
+    machine.there.put(name_of_bytes(sheet_with()), sheet_with())
     machine.start(task)
     assert [end.failure for end in machine.said] == [FailureClass.DEFECT]
 

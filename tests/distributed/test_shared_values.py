@@ -1,0 +1,123 @@
+"""What a driver holds and submits for a step grows with its tasks plus the files that they read, not their product."""
+
+import operator
+import os
+import pickle
+
+import pytest
+
+import mrcore as mr
+from mrcore.distributed.driver.task_packer import TaskPacker
+from mrcore.distributed.sent_tasks import decode_sheet, decode_task, read_task
+from mrcore.distributed.shared_values import ITEMS_MAX, decode_with_values
+from mrcore.engine.needs import needs_of
+from mrcore.executors.base import NOBODY
+from mrcore.executors.inline import Inline
+from mrcore.plan.physical import sizing
+from mrcore.runtime.job_scope import JobScope
+from mrcore.runtime.stages import python_tasks
+
+FEW, MANY = 12, 36
+
+
+def write_inputs(folder, files):
+    folder.mkdir(parents=True)
+    for file in range(files):
+        texts = [" ".join(f"w{number}x{word}" for word in range(8)) for number in range(file * 100, file * 100 + 150)]
+        (folder / f"{file:03}.jsonl").write_text("".join(f'{{"text": "{text}", "n": 1}}\n' for text in texts))
+    return folder
+
+
+def shared_shuffle(folder, output, how):
+    """Both rounds read the run files of one shuffle of the pairs."""
+    pairs = mr.read_text(folder).map(lambda line: (line, 1))
+    counts = pairs.map(tuple)
+    for _ in range(2):
+        counts = pairs.union(counts).reduce_by_key(operator.add).map(tuple)
+    return counts.reduce_by_key(operator.add).write_tsv(output, **how)
+
+
+def broadcast_join(folder, output, how):
+    rows = mr.read_jsonl(folder)
+    few = rows.where(mr.col("text").str.contains("00x0"))
+    return rows.join(few, on="text").group_by("n").agg(rows=mr.count()).write_csv(output, **how)
+
+
+JOBS = {
+    "dedup": lambda folder, output, how: mr.read_jsonl(folder).dedup("text").write_like(output, **how),
+    "near dedup": lambda folder, output, how: mr.read_jsonl(folder).dedup("text", near=True).write_like(output, **how),
+    "shuffle": lambda folder, output, how: mr.read_jsonl(folder).shuffle().write_like(output, **how),
+    "shared shuffle": shared_shuffle,
+    "broadcast join": broadcast_join,
+}
+
+
+class Measuring(Inline):
+    """Packs each step as for a cluster, and notes the most bytes a task that the driver holds and that it submits."""
+
+    held = submitted = files_read = 0
+
+    def run(self, step, watcher=NOBODY):
+        self._measure(step.tasks)
+        yield from super().run(step._replace(merge=step.merge and self._measuring(step.merge)), watcher)
+
+    def _measuring(self, merge):
+        def specs(maps):
+            self._measure(reduces := merge.specs(maps))
+            return reduces
+
+        return merge._replace(specs=specs)
+
+    def _measure(self, specs):
+        if len(specs) < FEW:
+            return
+        packer = TaskPacker("job", self._folder, 0, 1000, hedge=False)
+        packer._output_of = lambda name: ("earlier", 0)
+        _, payload, paths = packer.pack(specs, None, 0, stays=True)
+        with open(paths[payload.tasks[0].name], "rb") as file:
+            tasks = file.read()
+        with open(paths[decode_task(read_task(tasks, 0)).sheet[0]], "rb") as file:
+            sheet = file.read()
+        packer.clear()
+        values = decode_sheet(sheet).values
+        for number, spec in enumerate(specs):
+            assert decode_with_values(decode_task(read_task(tasks, number)).spec, values) == spec
+        self.held = max(self.held, len(pickle.dumps(specs)) / len(specs))  # a pickle has a shared object once
+        self.submitted = max(self.submitted, (len(tasks) + len(sheet)) / len(specs))
+        self.files_read = max(self.files_read, len(needs_of(specs[0])))
+
+
+def measure(job, folder, files, monkeypatch):
+    """Runs a job with as many slots, map tasks and reduce tasks as it has files."""
+    executors = []
+
+    def executor(scope, *args, **how):
+        executors.append(Measuring(scope.work.path, scope.disk))
+        return executors[-1]
+
+    monkeypatch.setattr(JobScope, "executor", executor)
+    monkeypatch.setattr(sizing, "_local_slots", lambda *args, **how: files)
+    monkeypatch.setattr(python_tasks, "python_partitions", lambda *args, **how: files)
+    how = {"split": "file", "executor": mr.Inline()} | ({} if "dedup" in job else {"reducers": files})
+    JOBS[job](write_inputs(folder / "in", files), folder / "out", how)
+    return executors[-1]
+
+
+@pytest.mark.parametrize("job", JOBS)
+def test_the_bytes_of_a_task_do_not_grow_with_the_files_of_the_step_before(job, tmp_path, monkeypatch):
+    few, many = [measure(job, tmp_path / str(files), files, monkeypatch) for files in (FEW, MANY)]
+    assert many.files_read >= 2 * few.files_read > ITEMS_MAX, "the tasks of no step read all files of another"
+    assert many.held < few.held + MANY - FEW  # less than a byte for each further file
+    assert many.submitted < few.submitted + MANY - FEW
+
+
+@pytest.mark.parametrize("job", ["near dedup", pytest.param("broadcast join", marks=pytest.mark.slow)])
+def test_workers_fetch_the_files_that_only_the_sheet_names(job, cluster, tmp_path):
+    folder = write_inputs(tmp_path / "in", ITEMS_MAX + 2)
+    there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
+    for name, executor in (("here", mr.Inline()), ("there", there)):
+        JOBS[job](folder, tmp_path / name, {"split": "file", "executor": executor})
+    names = sorted(name for name in os.listdir(tmp_path / "here") if not name.startswith("_"))
+    assert names
+    for name in names:
+        assert (tmp_path / "there" / name).read_bytes() == (tmp_path / "here" / name).read_bytes()
