@@ -1,6 +1,7 @@
 #include "mr_math.h"
 
 #include <math.h>
+#include <stdbool.h>
 #include <string.h>
 
 #include "mr_decimal.h"
@@ -104,6 +105,7 @@ static void of_floats(mr_math_operation operation, uint64_t *restrict to, const 
         break;
     case MR_MATH_FLOOR: ROWS to[i] = down(x[i]); return;
     case MR_MATH_CEIL: ROWS to[i] = down(x[i] ^ SIGN_BIT) ^ SIGN_BIT; return;
+    case MR_MATH_FLOAT32: ROWS to[i] = bits_of((float)real(x[i])); break;
     case MR_MATH_IS_NAN: ROWS to[i] = is_nan(x[i]); return;
     case MR_MATH_IS_FINITE: ROWS to[i] = ((x[i] & INT64_MAX) - INFINITY_BITS) >> 63; return;
     case MR_MATH_IS_INFINITE: ROWS to[i] = (((x[i] & INT64_MAX) ^ INFINITY_BITS) - 1) >> 63; return;
@@ -243,12 +245,33 @@ static mr_status require(mr_column *out, const mr_column *a, const mr_column *b,
     return MR_OK;
 }
 
+static mr_status narrow(bool is_strict, mr_column *out, const mr_column *a, const mr_column *least,
+                        const mr_column *most, size_t rows, size_t *failed)
+{
+    mr_nulls_join(out, a, a, rows);
+    ROWS {
+        int64_t value = (int64_t)a->numbers[i];
+        out->numbers[i] = (uint64_t)value;
+        if ((value >= (int64_t)least->numbers[i] && value <= (int64_t)most->numbers[i]) || mr_is_null(a, i))
+            continue;
+        if (is_strict) {
+            *failed = i;
+            return MR_CORRUPT;
+        }
+        mr_nulls_add(out, i, rows);
+    }
+    mr_nulls_clear(out, rows);
+    return MR_OK;
+}
+
 mr_status mr_math(mr_math_operation operation, mr_column *out, const mr_column *a, const mr_column *b,
                   const mr_column *c, size_t rows, size_t *failed)
 {
     mr_status status = MR_OK;
     if (operation == MR_MATH_REQUIRED)
         return require(out, a, b, rows, failed);
+    if (operation == MR_MATH_NARROW || operation == MR_MATH_CHECK_RANGE)
+        return narrow(operation == MR_MATH_CHECK_RANGE, out, a, b, c, rows, failed);
     if (operation == MR_MATH_HASH) {
         out->nulls = 0;
         hash(out->numbers, a, rows ? b->numbers[0] : 0, rows);

@@ -291,8 +291,10 @@ cdef class Computer:
         if count and _c.mr_type_is_text(given.type):
             text = (<const char *>given.strings[first].at)[:given.strings[first].size]
             self.failures.append((step, count, text if given.type == _c.MR_TYPE_BINARY else text.decode()))
+        elif count and given.type == _c.MR_TYPE_INT:
+            self.failures.append((step, count, <int64_t>given.numbers[first]))
         elif count:
-            self.failures.append((step, count, float("nan")))  # the only number that no int stands for
+            self.failures.append((step, count, float("nan")))  # the only float that no int stands for
         return 0
 
     def run(self, Columns columns not None):

@@ -7,13 +7,14 @@ from mrcore.kernels.function cimport Function
 cdef extern from "mr_math.h" nogil:
     ctypedef enum mr_math_operation:
         MR_MATH_POW
+        MR_MATH_CHECK_RANGE
     mr_status mr_math(
         mr_math_operation, mr_column *, const mr_column *, const mr_column *, const mr_column *, size_t, size_t *
     )
 
 NAMES = (  # in the order of mr_math_operation
-    "sqrt", "exp", "log", "log10", "log1p", "pow", "floor", "ceil", "is_nan", "is_finite", "is_infinite", "sign",
-    "clip", "least", "greatest", "hash", "required",
+    "sqrt", "exp", "log", "log10", "log1p", "pow", "floor", "ceil", "is_nan", "is_finite", "is_infinite", "float32",
+    "sign", "clip", "least", "greatest", "hash", "required", "narrow", "check_range",
 )
 
 
@@ -27,6 +28,11 @@ def not_converted(value):
     return OverflowError(f"cannot convert {repr(value)[:100]}: write strict=False to make such values null")
 
 
+def not_in_range(value):
+    """Returns the error of a strict cast to a narrow int."""
+    return OverflowError(f"{value} is out of range: cast to a wider type, or write strict=False to keep such values")
+
+
 cdef class _Math(Function):
     cdef mr_math_operation operation
 
@@ -37,12 +43,14 @@ cdef class _Math(Function):
         cdef mr_status status = mr_math(self.operation, out, a, b, c, rows, &row)
         if status == _c.MR_CORRUPT:
             with gil:
-                self.explain(b, row)
+                self.explain(a, b, row)
         return status
 
-    cdef void explain(self, const mr_column *b, size_t row) noexcept:
+    cdef void explain(self, const mr_column *a, const mr_column *b, size_t row) noexcept:
         if self.operation == MR_MATH_POW:
             self.error = negative_exponent(<int64_t>b.numbers[row])
+        elif self.operation == MR_MATH_CHECK_RANGE:
+            self.error = not_in_range(<int64_t>a.numbers[row])
         elif _c.mr_type_is_text(b.type):
             value = (<const char *>b.strings[row].at)[:b.strings[row].size]
             self.error = not_converted(value if b.type == _c.MR_TYPE_BINARY else value.decode(errors="replace"))
@@ -55,7 +63,7 @@ cdef class _Math(Function):
 def bind(name, types, options):
     """Returns the function of an operation."""
     cdef _Math made = _Math()
-    cdef int number = NAMES.index(name)
+    cdef int number = NAMES.index("narrow" if name == "in_range" else name)  # only their notes differ
     made.operation = <mr_math_operation>number
     made.is_cached = name in ("exp", "log", "log10", "log1p", "pow")
     return made

@@ -94,3 +94,22 @@ def test_a_required_value_names_what_it_was_made_of():
     assert both(made, types, [{"a": "1"}, {"a": None}]) == [1, None]
     with pytest.raises(OverflowError, match=r"^to_int\(a\): cannot convert 'é': write strict=False"):
         native(made, types, [{"a": None}, {"a": "é"}])
+
+
+@pytest.mark.parametrize("name", ["math.narrow", "math.in_range"])
+def test_an_int_beyond_a_range_becomes_null(name):
+    rows = [{"a": one} for one in (-129, -128, None, 127, 128, INT_MAX)]
+    assert both(call(name, a, -128, 127), {"a": "int"}, rows) == [None, -128, None, 127, None, None]
+
+
+def test_a_checked_range_names_the_first_int_beyond_it():
+    checked = call("math.check_range", a, 1, 255)
+    assert both(checked, {"a": "int"}, [{"a": 1}, {"a": None}, {"a": 255}]) == [1, None, 255]
+    with pytest.raises(OverflowError, match=r"^math.check_range\(a, 1, 255\): 256 is out of range"):
+        native(checked, {"a": "int"}, [{"a": None}, {"a": 256}, {"a": 0}])
+
+
+def test_floats_round_to_32_bits():
+    rows = [{"a": one} for one in (0.1, 2.0**24 + 1, 1e39, -1e-50, None, math.nan)]
+    rounded = both(call("math.float32", a), {"a": "float"}, rows)
+    assert repr(rounded) == repr([0.10000000149011612, 2.0**24, math.inf, -0.0, None, math.nan])

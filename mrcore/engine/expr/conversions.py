@@ -15,15 +15,24 @@ if TYPE_CHECKING:
 _NOT_CONVERTED = "values_not_converted"
 _NO_TIMES = "are not dates or times"
 _ADVICE = "give their format, as in format='%d/%m/%Y %H:%M'; format='DMY' or 'MDY' gives only the order"
-_TIME = (_NOT_CONVERTED, _NO_TIMES, _ADVICE)
+_TIME = (_NOT_CONVERTED, f"{_NO_TIMES} became null", _ADVICE)
+_RANGE_CHECKS = ("math.narrow", "math.in_range")
 _FAILURES = {
-    "to_int": (_NOT_CONVERTED, "are not ints", ""),
-    "to_float": (_NOT_CONVERTED, "are not numbers", ""),
-    "to_text": (_NOT_CONVERTED, "are not UTF-8", ""),
-    "extract": ("values_not_matched", "do not match {}", ""),
+    "to_int": (_NOT_CONVERTED, "are not ints became null", ""),
+    "to_float": (_NOT_CONVERTED, "are not numbers became null", ""),
+    "to_text": (_NOT_CONVERTED, "are not UTF-8 became null", ""),
+    "extract": ("values_not_matched", "do not match {} became null", ""),
     **dict.fromkeys(("to_date", "to_timestamp", "year", "month", "day", "hour", "minute", "second"), _TIME),
-    **dict.fromkeys(("parse_date", "parse_timestamp"), (_NOT_CONVERTED, _NO_TIMES + " in the format {}", "")),
-}
+    **dict.fromkeys(
+        ("parse_date", "parse_timestamp"), (_NOT_CONVERTED, _NO_TIMES + " in the format {} became null", "")
+    ),
+    "math.narrow": (_NOT_CONVERTED, "are not in the range {} to {} became null", "cast to a wider type"),
+    # A cast that uses this one takes the original value in place of the null.
+    "math.in_range": (
+        "values_out_of_range", "are not in the range {} to {} are kept as 64-bit ints",
+        "cast(..., strict=True) fails on them, and cast(..., narrow=True) makes them null",
+    ),
+}  # fmt: skip
 CONVERSIONS = frozenset(_FAILURES)
 """The operations that give null for some values of their first argument."""
 
@@ -35,7 +44,7 @@ def failures_of(operation: str, shown: Sequence[str]) -> Kind:
         shown: its arguments, as a user may have written them.
     """
     counter, what, advice = _FAILURES[operation]
-    return Kind(counter, f"values of {shown[0]} that {what.format(*shown[1:])} became null", advice)
+    return Kind(counter, f"values of {shown[0]} that {what.format(*shown[1:])}", advice)
 
 
 def failures_of_group(name: str, kind: str) -> Kind:
@@ -60,6 +69,8 @@ def may_fail_on(operation: str, kind: str) -> bool:
     """Whether an operation is a conversion that can give null for values of a type."""
     if operation == "to_text":
         return kind == "binary"
+    if operation in _RANGE_CHECKS:
+        return True
     return operation in CONVERSIONS and (kind == "string" or (operation, kind) == ("to_int", "float"))
 
 

@@ -5,6 +5,7 @@ Functions of floats follow IEEE 754: where Python raises, they give NaN or an in
 
 from __future__ import annotations
 
+import array
 import datetime
 import math
 import operator
@@ -19,7 +20,7 @@ from mrcore.engine.expr.expressions import INT_MAX, Call, Expression, Lit, Opera
 from mrcore.engine.expr.wide_types import widened
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import WIDE_DECIMALS, WIDE_TYPES
-from mrcore.kernels.math_functions import negative_exponent, not_converted
+from mrcore.kernels.math_functions import negative_exponent, not_converted, not_in_range
 from mrcore.kernels.value import DECIMALS, counted
 
 TYPE_CHECKING = False
@@ -126,6 +127,16 @@ def _required(made: Any, given: Any) -> Any:
     return made
 
 
+def _narrow(value: int, least: int, most: int) -> int | None:
+    return value if least <= value <= most else None
+
+
+def _check_range(value: int, least: int, most: int) -> int:
+    if not least <= value <= most:
+        raise not_in_range(value)
+    return value
+
+
 def _of(operation: str, *arguments: Typed) -> Typed:
     return typed_call(Call(operation, tuple([one for one, _ in arguments])), arguments)
 
@@ -191,6 +202,11 @@ OPERATIONS = {
     "greatest": Operation(("same",) * 2, "same", _extreme(operator.gt), takes_nulls=True),
     "hash": Operation(("any", "int"), "int", _hash, takes_nulls=True, typed=_typed_hash),
     "required": Operation(("any", "any"), "any", _required, takes_nulls=True, may_fail=True, typed=_typed_required),
+    "float32": Operation(_FLOAT, "float", lambda x: array.array("f", [x])[0]),
+    "check_range": Operation(("int",) * 3, "int", _check_range, may_fail=True),
+    # These two differ only in the note on the values that they make null; see mrcore.engine.expr.conversions.
+    "narrow": Operation(("int",) * 3, "int", _narrow),
+    "in_range": Operation(("int",) * 3, "int", _narrow),
     # With known types, these two become other operations.
     "to_bool": Operation(("any",), "bool", lambda x: x + 0 != 0, typed=_typed_to_bool),
     "addend": Operation(_NUMBER, "number", lambda x: int(x) if type(x) is bool else x, typed=_typed_addend),
