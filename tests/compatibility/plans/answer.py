@@ -1,0 +1,161 @@
+"""Runs programs with the mrcore of this interpreter, and prints what each one gives as a line of JSON.
+
+``python -P answer.py PROGRAMS.json`` runs in the folder of the inputs. Earlier releases run it too, so it uses only
+the public API and imports nothing of the tests.
+
+An answer maps aspects, such as ``error``, ``files``, ``counter records_out`` and ``content result/part-00000``, to
+values. An aspect that depends on the version of a library ends with that version in brackets.
+"""
+
+import faulthandler
+import hashlib
+import json
+import lzma
+import os
+import shutil
+import sys
+import traceback
+from importlib.metadata import version
+from pathlib import Path
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+import mrcore as mr
+
+OUTPUT = Path("out")
+SECONDS_MAX = 240  # of one plan; then the process ends with a traceback
+CODECS = {
+    b"\x1f\x8b": "gzip",
+    b"\x28\xb5\x2f\xfd": "zstd",
+    b"\x04\x22\x4d\x18": "lz4",
+    b"BZh": "bz2",
+    b"\xfd7zXZ": "xz",
+}
+LIBRARIES = {"parquet": "pyarrow", "arrow": "pyarrow", "gzip": "isal", "zstd": "backports.zstd", "lz4": "lz4"}
+
+
+def answer_of(program):
+    OUTPUT.mkdir()
+    variables = {"__name__": "__main__"}
+    try:
+        exec(program, variables)
+        answer = {"error": None}
+    except Exception as error:
+        answer = {"error": type(error).__name__, "message": "".join(traceback.format_exception_only(error))[:600]}
+    paths = sorted(path for path in OUTPUT.rglob("*") if path.is_file() and path.name != "_identity")
+    answer["files"] = [str(path.relative_to(OUTPUT)) for path in paths]
+    if answer["error"] is None:
+        # Sizes and checksums of encoded files are in manifests and counters too.
+        encodings = sorted({encoding_of(path.read_bytes()) for path in paths} - {None})
+        libraries = "".join(f" [{library_of(encoding)}]" for encoding in encodings)
+        answer |= describe_result(variables["result"], libraries)
+        answer["schema"] = schema_of(variables.get("rows"))
+        for path in paths:
+            answer |= describe_file(path, libraries)
+    shutil.rmtree(OUTPUT)
+    return answer
+
+
+def describe_result(result, libraries):
+    if isinstance(result, mr.JobResults):
+        described = [describe_result(sink_result, libraries) for sink_result in result]
+        return {
+            f"sink {index} {key}": value for index, aspects in enumerate(described) for key, value in aspects.items()
+        }
+    if isinstance(result, pa.Table):
+        return {"arrow schema": show_schema(result.schema), "elements": show_elements(result.to_pylist())}
+    if not isinstance(result, mr.JobResult):
+        return {"elements": show_elements(result) if isinstance(result, list) else result}
+    answer = {f"counter {name}{libraries if name == 'bytes_out' else ''}": n for name, n in result.counters.items()}
+    answer["outputs"] = [os.path.relpath(path, OUTPUT) for path in result.outputs]
+    answer["number"] = result.number
+    answer["skipped"] = [without_wording(record) for record in result.skipped]
+    if result.elements is not None:
+        answer["elements"] = show_elements(list(result.elements))
+    return answer
+
+
+def describe_file(path, libraries):
+    name = path.relative_to(OUTPUT)
+    content = path.read_bytes()
+    if path.name in ("_manifest.json", "_report.json"):
+        leaves = flatten(json.loads(content), f"key {name} ")
+        return {key + (libraries if key.endswith((".bytes", ".xxh3")) else ""): leaf for key, leaf in leaves.items()}
+    if path.name == "_skipped.jsonl":
+        return {f"content {name}": [without_wording(json.loads(line)) for line in content.splitlines()]}
+    encoding = encoding_of(content)
+    if encoding is None:
+        return {f"content {name}": show_bytes(content)}
+    answer = {f"encoding {name}": encoding, f"bytes {name} [{library_of(encoding)}]": digest(content)}
+    if encoding in ("parquet", "arrow"):
+        table = pq.ParquetFile(path).read() if encoding == "parquet" else pa.ipc.open_file(content).read_all()
+        answer[f"arrow schema {name}"] = show_schema(table.schema)
+        answer[f"content {name}"] = show_elements(table.to_pylist())
+    elif encoding == "xz":
+        answer[f"content {name}"] = show_bytes(lzma.decompress(content))
+    else:
+        answer[f"content {name}"] = show_bytes(pa.CompressedInputStream(pa.BufferReader(content), encoding).read())
+    return answer
+
+
+def schema_of(rows):
+    try:
+        return None if rows is None else ", ".join(f"{name} {kind}" for name, kind in rows.schema.items())
+    except mr.UsageError:
+        return "unknown"
+
+
+def encoding_of(content):
+    signatures = {b"PAR1": "parquet", b"ARROW1": "arrow", **CODECS}
+    return next((encoding for signature, encoding in signatures.items() if content.startswith(signature)), None)
+
+
+def library_of(encoding):
+    library = LIBRARIES.get(encoding)
+    if library is None or (encoding == "zstd" and sys.version_info >= (3, 14)):
+        return f"Python {sys.version}"
+    return f"{library} {version(library)}"
+
+
+def without_wording(skipped_record):
+    """The text of a reason is not public, and the folder differs between runs."""
+    return skipped_record | {"reason": None, "file": os.path.basename(skipped_record["file"] or "")}
+
+
+def flatten(value, prefix):
+    """Returns the leaves of a JSON value by their paths."""
+    if not value or not isinstance(value, dict | list):
+        return {prefix: value}
+    leaves = {}
+    for key, child in value.items() if isinstance(value, dict) else enumerate(value):
+        leaves |= flatten(child, f"{prefix}.{key}")
+    return leaves
+
+
+def digest(content):
+    return hashlib.sha256(content).hexdigest()[:12]
+
+
+def show_bytes(content):
+    return f"{len(content.splitlines())} lines, {digest(content)}"
+
+
+def show_elements(elements):
+    # A time zone is a class of pytz or of zoneinfo, depending on what is installed.
+    shown = repr(elements) if "tzinfo=" not in repr(elements) else repr(json.loads(json.dumps(elements, default=str)))
+    return f"{len(elements)} elements, {digest(shown.encode())}"
+
+
+def show_schema(schema):
+    return ", ".join(f"{field.name} {field.type}{'' if field.nullable else ' not null'}" for field in schema)
+
+
+def main():
+    for program in json.loads(Path(sys.argv[1]).read_text()):
+        faulthandler.dump_traceback_later(SECONDS_MAX, exit=True)
+        print(json.dumps(answer_of(program)), flush=True)
+
+
+if __name__ == "__main__":
+    main()

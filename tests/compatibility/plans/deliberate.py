@@ -1,0 +1,52 @@
+"""The differences from 0.10.0 that are meant. Each is as narrow as it can be, and has its reason.
+
+A corrected result or default also needs a row in ``docs/reference/compatibility.md``.
+"""
+
+import re
+from typing import NamedTuple
+
+
+class Change(NamedTuple):
+    """A kind of difference. It explains those in which all of its regular expressions are found.
+
+    Attributes:
+        example: a recorded plan that differs in this way. A test checks that it still does.
+        program: in the text of the plan, where a dot also matches a line end.
+        aspect: in the name of the aspect that differs.
+        earlier, today: in its two values.
+    """
+
+    reason: str
+    example: str
+    program: str
+    aspect: str
+    earlier: str = ""
+    today: str = ""
+
+    def explains(self, program, difference):
+        patterns = (self.program, self.aspect, self.earlier, self.today)
+        texts = (program, difference.aspect, str(difference.earlier), str(difference.today))
+        return all(re.search(pattern, text, re.DOTALL) for pattern, text in zip(patterns, texts, strict=True))
+
+
+DELIBERATE = [
+    Change(
+        "Parquet's INTERVAL is text, and was 12 bytes",
+        example="corrections-0",
+        program=r'typed_duckdb.parquet"\).select\("span"\)',
+        aspect="^(schema|content|counter bytes_out)",
+    ),
+    Change(
+        "the preset c4 needs 5 words a line, and needed 3",
+        example="corrections-1",
+        program=r'quality\("c4"\)',
+        aspect="^(content|counter)",
+    ),
+    Change(
+        "a single CSV file quotes column names that look like numbers",
+        example="corrections-2",
+        program=r'rename\({"id": "10"}\)',
+        aspect="^(content|counter bytes_out)",
+    ),
+]

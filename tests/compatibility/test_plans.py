@@ -1,0 +1,73 @@
+"""Seeded plans give what they gave in 0.10.0. ``python -m tests.compatibility.plans --help`` has more choices."""
+
+import sys
+
+import pytest
+
+from tests.compatibility.plans import comparison
+from tests.compatibility.plans.comparison import ABSENT, Difference, differences
+from tests.compatibility.plans.deliberate import DELIBERATE
+from tests.compatibility.plans.generator import FAMILIES, plan_names, program_of
+
+
+def compare(folder, names):
+    runner = comparison.Runner(folder)
+    recorded = comparison.load_answers(comparison.RECORDED)
+    programs = {name: program_of(name) for name in names}
+    is_recorded = all(runner.key_of(program) in recorded for program in programs.values())
+    assert is_recorded, "plans or inputs have changed: record the answers again, as docs/internals/testing.md says"
+    return runner.compare(sys.executable, programs, recorded)
+
+
+def assert_no_unexplained_difference(outcomes):
+    if differing := [outcome.show() for outcome in outcomes if outcome.unexplained]:
+        pytest.fail("\n".join(differing), pytrace=False)
+
+
+def test_the_first_plans_of_the_quick_families_give_the_recorded_answers(tmp_path):
+    quick_families = [family for family in FAMILIES if family not in ("budgets", "workers")]
+    assert_no_unexplained_difference(compare(tmp_path, plan_names(quick_families, range(3))))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("family", FAMILIES)
+def test_all_plans_give_the_recorded_answers(family, tmp_path):
+    assert_no_unexplained_difference(compare(tmp_path, plan_names([family])))
+
+
+def test_each_deliberate_change_shows_in_its_example(tmp_path):
+    outcomes = {outcome.name: outcome for outcome in compare(tmp_path, [change.example for change in DELIBERATE])}
+    for change in DELIBERATE:
+        assert change.reason in outcomes[change.example].reasons
+
+
+def test_a_plan_that_ends_the_interpreter_is_an_answer_and_the_others_still_run(tmp_path):
+    programs = ["result = 1", "import os; os._exit(3)", "result = 2"]
+    answers = comparison.Runner(tmp_path).answers(sys.executable, programs)
+    assert [(answer["error"], answer.get("elements")) for answer in answers] == [(None, 1), ("crash", None), (None, 2)]
+
+
+@pytest.mark.parametrize(
+    ("earlier", "today", "is_different"),
+    [
+        ({"counter records_out": 1}, {"counter records_out": 2}, True),
+        ({"counter spills": 1}, {"counter spills": 2}, False),
+        ({"counter spills": 1}, {}, True),
+        ({}, {"counter new": 1}, False),
+        ({}, {"content part-00001": "a"}, True),
+        ({"bytes x [pyarrow 1]": "a"}, {"bytes x [pyarrow 1]": "b"}, True),
+        ({"bytes x [pyarrow 1]": "a"}, {"bytes x [pyarrow 2]": "b"}, False),
+        ({"counter records_in": 9}, {"counter records_in": 5}, True),
+        ({"counter records_in": 9}, {"counter records_in": 5, "counter row_groups_skipped": 1}, False),
+        ({"counter row_groups_skipped": 2}, {"counter row_groups_skipped": 1}, True),
+    ],
+)
+def test_what_counts_as_a_difference(earlier, today, is_different):
+    assert bool(differences({"error": None} | earlier, {"error": None} | today)) == is_different
+
+
+def test_a_deliberate_change_excuses_no_other_plan_or_aspect():
+    change = DELIBERATE[0]
+    assert change.explains(program_of(change.example), Difference("schema", "a", "b"))
+    assert not change.explains(program_of(change.example), Difference("files", ["a"], ABSENT))
+    assert not change.explains(program_of("types-2"), Difference("schema", "a", "b"))
