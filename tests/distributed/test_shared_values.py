@@ -33,7 +33,7 @@ def shared_shuffle(folder, output, how):
     pairs = mr.read_text(folder).map(lambda line: (line, 1))
     counts = pairs.map(tuple)
     for _ in range(2):
-        counts = pairs.union(counts).reduce_by_key(operator.add).map(tuple)
+        counts = pairs.union(counts).group_by_key().map(lambda pair: (pair[0], sum(pair[1])))
     return counts.reduce_by_key(operator.add).write_tsv(output, **how)
 
 
