@@ -27,7 +27,7 @@ from mrcore.formats.epoch_folders import CURRENT, without_replaced
 from mrcore.formats.paths import Operands, options_of
 from mrcore.formats.skipping import INCLUDE, Skipping, check_unversioned, some_of
 from mrcore.storage import standard_input
-from mrcore.storage.files import read_error, reading
+from mrcore.storage.files import NEW, read_error, reading
 from mrcore.storage.manifest import REPORTS
 from mrcore.storage.mapped import GROWS, STDIN, FileState, changed, open_input, read_unchanged, shown_name, state_of
 from mrcore.storage.remote_files import (
@@ -42,7 +42,6 @@ from mrcore.storage.remote_files import (
     remember_object,
 )
 from mrcore.storage.replaced import REPLACED, where_it_is
-from mrcore.storage.small_files import NEW
 from mrcore.tuples import NamedTuple
 from mrcore.urls import is_url
 

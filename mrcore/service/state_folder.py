@@ -12,6 +12,7 @@ import time
 from mrcore.errors import MrcoreError, UsageError, reason, shown
 from mrcore.service.access import Caller, hash_of, make_token, revoke_token
 from mrcore.service.messages import NewToken
+from mrcore.storage.files import PRIVATE, write_atomically
 from mrcore.storage.history_files import is_locked, make_folders, service_folder
 from mrcore.storage.locks import NoLocksError, try_lock
 
@@ -67,9 +68,7 @@ def own_token(db: sqlite3.Connection, folder: str) -> bytes:
         revoke_token(db, ON_MACHINE, OWNER)
     secret, path = make_token(db, ON_MACHINE, NewToken(OWNER, "admin")).token, os.path.join(folder, "token")
     assert secret is not None
-    with open(path + ".new", "w", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
-        file.write(f"{secret}\n")
-    os.rename(path + ".new", path)
+    write_atomically(os.fsencode(path), f"{secret}\n".encode(), sync=False, mode=PRIVATE)
     return hash_of(secret)
 
 

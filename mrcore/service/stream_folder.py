@@ -15,6 +15,7 @@ import msgspec
 
 from mrcore.kernels.process import signal_if
 from mrcore.service.stream_messages import NewStream
+from mrcore.storage.files import PRIVATE, write_atomically
 from mrcore.storage.history_files import LOCK, is_locked, make_folders, service_folder
 from mrcore.storage.locks import lock_file
 from mrcore.storage.removal import remove_tree
@@ -185,12 +186,7 @@ class StreamFolder:
             return None
 
     def _replace(self, name: str, content: object) -> None:
-        new = f"{name}.{os.getpid()}"
-        with open(self._open(new, os.O_TRUNC), "wb") as file:
-            file.write(msgspec.json.encode(content))
-            file.flush()
-            os.fsync(file.fileno())
-        os.rename(self._in(new), self._in(name))
+        write_atomically(os.fsencode(self._in(name)), msgspec.json.encode(content), mode=PRIVATE, concurrent=True)
 
 
 def write_pid(lock: int, pid: int) -> None:

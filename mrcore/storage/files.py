@@ -22,6 +22,10 @@ if TYPE_CHECKING:
 WRITEBACK_BYTES = 8 << 20
 """Writers start to send bytes to the disk in pieces of this size, so that the sync at the end has little left to do."""
 
+NEW = b".new"
+"""What the name of a file ends with while :func:`write_atomically` writes it."""
+PRIVATE = 0o600
+
 ELSEWHERE = "choose another location with --tmp or -o"  # what a job can do about a full disk
 NO_SPACE = "no space left"
 """Begins the text of errors of a full disk."""
@@ -166,7 +170,7 @@ def link_or_copy(source: str | bytes, target: str | bytes) -> None:
 
 
 def _open_private(path: str, flags: int) -> int:
-    return os.open(path, flags, 0o600)
+    return os.open(path, flags, PRIVATE)
 
 
 def publish(source: bytes, target: bytes) -> None:
@@ -175,33 +179,48 @@ def publish(source: bytes, target: bytes) -> None:
         os.rename(source, target)
 
 
-def replace_file(path: bytes, data: bytes) -> None:
-    """Writes a small file in the place of an earlier one, whole and durable, or leaves that.
+def write_atomically(
+    path: bytes, content: bytes, *, sync: bool = True, mode: int = 0o666, concurrent: bool = False
+) -> None:
+    """Writes a file as ``PATH.new`` and renames it, so that a reader finds the old content or the new one, whole.
+
+    A crash may leave ``PATH.new``, which the next call replaces. An error leaves nothing.
+
+    Args:
+        sync: make the file and its name survive a power failure.
+        mode: the permissions, before the umask; ``PRIVATE`` for the owner alone.
+        concurrent: other threads or processes may write this path at the same time. The temporary name then has the
+            id of the thread too.
 
     Raises:
-        MrcoreError: it cannot be written.
+        OSError: :func:`writing` turns it into an error for users.
     """
-    new = path + b".new"
-    with writing(path):
-        try:
-            with open(new, "wb") as file:
-                file.write(data)
+    temporary = path + (b".%d" % threading.get_native_id() if concurrent else b"") + NEW
+    # A leftover is not opened again: it may have wider permissions, or be a link to another file.
+    with contextlib.suppress(FileNotFoundError):
+        os.unlink(temporary)
+    try:
+        with open(open_apart(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
+            file.write(content)
+            if sync:
                 file.flush()
                 os.fsync(file.fileno())
-            os.replace(new, path)
-        except BaseException:
-            with contextlib.suppress(OSError):
-                os.unlink(new)
-            raise
+        os.rename(temporary, path)
+    except BaseException:
+        with contextlib.suppress(OSError):
+            os.unlink(temporary)
+        raise
+    if sync:
+        sync_directory(os.path.dirname(path) or b".")
 
 
-def open_apart(path: bytes | str, flags: int) -> int:
+def open_apart(path: bytes | str, flags: int, mode: int = 0o666) -> int:
     """Opens a file with a descriptor above 2, even if a user's function has closed the standard ones.
 
     Otherwise printed text would go into the file, or a program would read it as its input. This function can be the
     ``opener`` of ``open``.
     """
-    fd = os.open(path, flags | os.O_CLOEXEC, 0o666)
+    fd = os.open(path, flags | os.O_CLOEXEC, mode)
     return fd if fd > 2 else _moved(fd)
 
 

@@ -15,6 +15,7 @@ import msgspec
 
 from mrcore.errors import plain_text, reason
 from mrcore.ids import parse_attempt, parse_step
+from mrcore.storage.files import PRIVATE, write_atomically
 from mrcore.storage.history_files import (
     CANCEL,
     EVENTS,
@@ -240,15 +241,7 @@ class JobRecord:
 
     def _replace(self, name: str, content: dict[str, object]) -> None:
         path = os.path.join(self.folder, name.encode())
-        with contextlib.suppress(FileNotFoundError):
-            os.unlink(path + b".new")
-        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
-        fd = os.open(path + b".new", flags, 0o600)
-        try:
-            _write_all(fd, msgspec.json.encode(_plain(content)) + b"\n")
-        finally:
-            os.close(fd)
-        os.rename(path + b".new", path)
+        write_atomically(path, msgspec.json.encode(_plain(content)) + b"\n", sync=False, mode=PRIVATE)
 
     def _stop_events(self) -> None:
         fd, self._events = self._events, -1

@@ -14,14 +14,13 @@ the next writer replaces. Only one process may write a name at a time.
 
 from __future__ import annotations
 
-import contextlib
 import os
 import struct
 
 from xxhash import xxh3_64
 
 from mrcore.errors import CorruptionError, shown
-from mrcore.storage.files import publish, reading, sync_directory, writing
+from mrcore.storage.files import PRIVATE, reading, write_atomically, writing
 from mrcore.storage.ownership import open_plain_file, own_opener
 
 VERSION = 1
@@ -39,19 +38,8 @@ def write_sealed(path: bytes, data: bytes) -> None:
         OutputExistsError: the place cannot be written.
         DiskFullError: no space is left. The old file is still there.
     """
-    new = path + b".new"
-    try:
-        with writing(path), open(_make(new), "wb") as file:
-            file.write(seal(data))
-            file.flush()
-            os.fsync(file.fileno())
-        publish(new, path)
-    except BaseException:
-        with contextlib.suppress(OSError):
-            os.unlink(new)
-        raise
     with writing(path):
-        sync_directory(os.path.dirname(path) or b".")
+        write_atomically(path, seal(data), mode=PRIVATE)
 
 
 def seal(data: bytes) -> bytes:
@@ -105,13 +93,6 @@ def _check_of(numbers: bytes, data: bytes) -> int:
     check = xxh3_64(numbers)
     check.update(data)
     return check.intdigest()
-
-
-def _make(path: bytes) -> int:
-    """Opens a new file that only its owner may read, in place of one that a crash left there."""
-    with contextlib.suppress(FileNotFoundError):
-        os.unlink(path)
-    return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
 
 
 def _corrupt(path: bytes, at: int, what: str) -> CorruptionError:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import stat
 
 from mrcore.errors import InputError, OutputExistsError, shown
-from mrcore.storage.files import reading, sync_file, writing
+from mrcore.storage.files import PRIVATE, reading, write_atomically, writing
 
 SIZE_MAX = 1 << 20
 """Bytes that are read at most. No secret is as long; a file that was named by mistake may be."""
@@ -51,14 +50,6 @@ def write_secret(path: bytes, data: bytes, *, replace: bool = False) -> None:
     """
     if not replace and os.path.lexists(path):
         raise OutputExistsError(f"file exists: {shown(path)}: choose another name, or replace it (--replace)")
-    folder = os.path.dirname(path) or b"."
-    new = path + b".%d.new" % os.getpid()
     with writing(path):
-        os.makedirs(folder, mode=0o700, exist_ok=True)
-        with contextlib.suppress(FileNotFoundError):  # of a process that had our number
-            os.unlink(new)
-        with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600), "wb") as file:
-            file.write(data)
-        sync_file(new)
-        os.rename(new, path)
-        sync_file(folder)
+        os.makedirs(os.path.dirname(path) or b".", mode=0o700, exist_ok=True)
+        write_atomically(path, data, mode=PRIVATE, concurrent=True)

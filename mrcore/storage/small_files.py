@@ -5,15 +5,12 @@ from __future__ import annotations
 import os
 
 from mrcore.errors import InputError
-from mrcore.storage.files import read_error, reading, sync_file, writing
+from mrcore.storage.files import read_error, reading, write_atomically, writing
 from mrcore.storage.ownership import open_plain_file, own_opener
-
-NEW = b".new"
-"""What the name of a file ends with while it is written."""
 
 
 def replace_file(path: bytes, data: bytes, *, sync: bool = True) -> None:
-    """Writes a file, in place of one that has its name. Whoever reads it finds the old one or the new one, whole.
+    """Calls :func:`~mrcore.storage.files.write_atomically`, and raises errors for users.
 
     Args:
         sync: whether it must survive a power failure.
@@ -23,13 +20,7 @@ def replace_file(path: bytes, data: bytes, *, sync: bool = True) -> None:
         DiskFullError: no space is left.
     """
     with writing(path):
-        with open(path + NEW, "wb") as file:
-            file.write(data)
-        if sync:
-            sync_file(path + NEW)
-        os.rename(path + NEW, path)
-        if sync:
-            sync_file(os.path.dirname(path) or b".")
+        write_atomically(path, data, sync=sync)
 
 
 def read_own_file(path: bytes) -> bytes | None:

@@ -6,12 +6,12 @@ import contextlib
 import os
 
 from mrcore.errors import InputError, OutputExistsError, shown
-from mrcore.storage.files import writing
+from mrcore.storage.files import NEW, writing
 from mrcore.storage.locks import try_lock, unlock_file
 from mrcore.storage.output_guard import is_job_running
 from mrcore.storage.ownership import open_own_file
 from mrcore.storage.removal import list_names
-from mrcore.storage.small_files import NEW, read_own_file, replace_file
+from mrcore.storage.small_files import read_own_file, replace_file
 
 _NAME = b"_stream"
 _ID_BYTES_MAX = 256

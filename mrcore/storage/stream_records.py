@@ -13,7 +13,6 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import threading
 import time
 from typing import TypeVar
 
@@ -21,7 +20,7 @@ import msgspec
 from xxhash import xxh3_64_hexdigest
 
 from mrcore.storage.disk import LOCK
-from mrcore.storage.files import is_file_locked
+from mrcore.storage.files import PRIVATE, is_file_locked, write_atomically
 from mrcore.storage.history_files import jobs_folder, make_folders
 from mrcore.storage.ownership import open_own_file
 
@@ -107,12 +106,8 @@ def write_status(state: bytes, status: bytes) -> None:
     Raises:
         OSError: it cannot be written.
     """
-    path = _status_beside(_path_of(state))
-    try:
-        _replace(path, status, b".%d" % threading.get_native_id())  # the last one comes when the state is free
-    except OSError:
-        os.unlink(path + b".%d" % threading.get_native_id())
-        raise
+    # The last status of a run comes when the state is free, and the next run may have begun.
+    write_atomically(_status_beside(_path_of(state)), status, sync=False, mode=PRIVATE, concurrent=True)
 
 
 def read_status(state: bytes, kind: type[T]) -> T | None:
@@ -184,13 +179,8 @@ def _read(path: bytes) -> StreamRecord | None:
 
 def _write(record: StreamRecord) -> None:
     text = json.dumps(msgspec.to_builtins(record))  # paths may be no UTF-8, which msgspec refuses
-    _replace(_path_of(os.fsencode(record.state)), text.encode(), b".new")  # one stream has this state at a time
-
-
-def _replace(path: bytes, content: bytes, new: bytes) -> None:
-    with open(path + new, "wb", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW, 0o600)) as file:
-        file.write(content)
-    os.rename(path + new, path)
+    # One stream has this state at a time, so nobody else writes its record.
+    write_atomically(_path_of(os.fsencode(record.state)), text.encode(), sync=False, mode=PRIVATE)
 
 
 def _remove(path: bytes) -> None:

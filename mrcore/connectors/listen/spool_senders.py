@@ -12,7 +12,7 @@ import os
 
 from mrcore.connectors.listen.spool import Spool
 from mrcore.errors import CorruptionError, shown
-from mrcore.storage.files import open_apart, publish, reading, sync_file, writing
+from mrcore.storage.files import open_apart, reading, write_atomically, writing
 from mrcore.storage.remote_files import count_byte
 
 SENDERS_MAX = 10_000
@@ -72,18 +72,9 @@ class Senders:
 
     def _write_anew(self) -> None:
         text = _HEAD + b"".join([f"{sender} {lines} 0 0 0 0\n".encode() for sender, lines in self.lines.items()])
-        new = self._path + b".new"
         with writing(self._path):
-            fd = open_apart(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_APPEND | os.O_NOFOLLOW)
-            try:
-                with open(fd, "wb", closefd=False) as file:
-                    file.write(text)
-                os.fsync(fd)
-                publish(new, self._path)
-                sync_file(self._spool.work)
-            except BaseException:
-                os.close(fd)
-                raise
+            write_atomically(self._path, text)
+            fd = open_apart(self._path, os.O_WRONLY | os.O_APPEND | os.O_NOFOLLOW)
         if self._fd >= 0:
             os.close(self._fd)
         self._fd, self._size = fd, len(text)

@@ -19,11 +19,11 @@ from mrcore.formats.compression import compression_in
 from mrcore.formats.inputs import OUTPUT_EXTRAS, OUTPUT_MANIFEST, OUTPUT_RECEIPT, find_inputs
 from mrcore.formats.text_encoder import plain_copy
 from mrcore.net.signatures import SignatureBook
-from mrcore.storage.files import replace_file
 from mrcore.storage.manifest import PART, read_parts, read_verb
 from mrcore.storage.output_digests import file_digest, tree_root
 from mrcore.storage.partfile import measure_file
 from mrcore.storage.secret_files import read_public
+from mrcore.storage.small_files import replace_file
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

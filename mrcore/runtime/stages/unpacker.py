@@ -20,7 +20,7 @@ from mrcore.formats.compressed import HEAD_BYTES, packing_of
 from mrcore.formats.decompression import planned_text, text_reader
 from mrcore.formats.inputs import STREAM
 from mrcore.storage import streams
-from mrcore.storage.files import open_apart, writing
+from mrcore.storage.files import open_apart, write_atomically, writing
 from mrcore.storage.locks import lock_file
 from mrcore.storage.mapped import open_input
 
@@ -95,7 +95,7 @@ class Unpacker:
     def _empty(self, spec: TaskSpec) -> None:
         """Puts an empty file in the place of a piece, which says that nobody will write it again."""
         path = self._path(spec)
-        _put(path, b"")
+        write_atomically(path, b"", sync=False)
         os.unlink(path + TEXT)
 
     def _clear(self) -> None:
@@ -169,7 +169,7 @@ class Unpacker:
                 self._disk.give(self._taken)
             else:
                 self._held[spec.task] = self._taken
-                _put(path, piece.encode())
+                write_atomically(path, piece.encode(), sync=False)
 
     def _wait(self) -> None:
         """Waits until there are few pieces, or until a task has to have another one."""
@@ -201,16 +201,6 @@ class Unpacker:
                     if not self._held or (waited > 3 * PATIENCE_S and self._is_asked()):
                         raise  # those who could give some back may wait for this piece
                     waited = 0.0 if self._changed.wait(PATIENCE_S) else waited + PATIENCE_S
-
-
-def _put(path: bytes, data: bytes) -> None:
-    """Writes a small file, which appears whole."""
-    fd = open_apart(path + b".new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
-    try:
-        os.write(fd, data)
-    finally:
-        os.close(fd)
-    os.rename(path + b".new", path)
 
 
 def _is_piece(spec: TaskSpec) -> bool:
