@@ -1,19 +1,19 @@
-"""Reads the answer of an OTLP collector: its status, ``Retry-After``, and the partial success in its body."""
+"""Decodes the answer of an OTLP collector: its status, ``Retry-After``, and the partial success in its body."""
 
 from __future__ import annotations
 
 import io
 import json
 import time
-from typing import BinaryIO
+import zlib
 
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from email.message import Message
 
-HEAD_BYTES_MAX, BODY_BYTES_MAX = 16 << 10, 64 << 10
+BODY_BYTES_MAX = 64 << 10
 MESSAGE_MAX = 200
 
 
@@ -31,72 +31,17 @@ class Answer(NamedTuple):
     message: str = ""
 
 
-def read_answer(receive: Callable[[int], bytes]) -> Answer:
-    """Returns the final answer. A body that is damaged or does not arrive counts as empty: the status decides.
-
-    Args:
-        receive: returns up to so many bytes of the connection, and none at its end.
-
-    Raises:
-        OSError: the answer is no HTTP, or ``receive`` fails before the status.
-    """
-    reader = io.BufferedReader(_Connection(receive))
-    status, headers = _read_head(reader)
-    if status >= 300 or status == 204:
-        return Answer(status, _delay_s(headers.get("retry-after", "")))
+def decode_answer(status: int, headers: Message, body: bytes) -> Answer:
+    """Returns what a response says. A damaged body counts as empty: the status decides."""
+    if status >= 300:
+        return Answer(status, _delay_s(headers.get("retry-after", "").strip()))
     try:
-        rejected, message = _partial_success(_read_body(reader, headers), headers.get("content-type", ""))
-    except (OSError, ValueError, TypeError, AttributeError, OverflowError, RecursionError):
+        if headers.get("content-encoding", "").strip().lower() == "gzip":
+            body = zlib.decompressobj(wbits=31).decompress(body, BODY_BYTES_MAX)
+        rejected, message = _partial_success(body, headers.get("content-type", ""))
+    except (zlib.error, ValueError, TypeError, AttributeError, OverflowError, RecursionError):
         return Answer(status)
     return Answer(status, None, max(0, rejected), message[:MESSAGE_MAX])
-
-
-class _Connection(io.RawIOBase):
-    def __init__(self, receive: Callable[[int], bytes]) -> None:
-        self._receive = receive
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: memoryview) -> int:  # type: ignore[override]
-        data = self._receive(len(buffer))
-        buffer[: len(data)] = data
-        return len(data)
-
-
-def _read_head(reader: BinaryIO) -> tuple[int, dict[str, str]]:
-    """Skips answers from 100 to 199, which only say that another one follows."""
-    left = HEAD_BYTES_MAX
-    while left > 0:
-        line, headers = reader.readline(left), {}
-        words, left = line.split(), left - len(line)
-        if not (line.startswith(b"HTTP/1.") and len(words) > 1 and len(words[1]) == 3 and words[1].isdigit()):
-            break
-        while line.strip():
-            line = reader.readline(left)
-            left -= len(line)
-            name, _, value = line.decode("latin-1").partition(":")
-            headers[name.lower()] = value.strip()
-        if int(words[1]) >= 200:
-            return int(words[1]), headers
-    raise OSError("its response is not HTTP")
-
-
-def _read_body(reader: BinaryIO, headers: dict[str, str]) -> bytes:
-    if "chunked" in headers.get("transfer-encoding", "").lower():
-        body = b""
-        while 0 < (size := int(reader.readline(256).partition(b";")[0], 16)) <= BODY_BYTES_MAX - len(body):
-            body += reader.read(size + 2)[:size]
-    else:
-        body = reader.read(max(0, min(int(headers.get("content-length", BODY_BYTES_MAX)), BODY_BYTES_MAX)))
-    if headers.get("content-encoding", "").lower() != "gzip":
-        return body
-    import zlib
-
-    try:
-        return zlib.decompressobj(31).decompress(body, BODY_BYTES_MAX)
-    except zlib.error:
-        return b""
 
 
 def _partial_success(body: bytes, content_type: str) -> tuple[int, str]:

@@ -1,5 +1,6 @@
 """Real jobs send their spans to a real endpoint, and come to no harm from it."""
 
+import contextlib
 import gzip
 import ipaddress
 import os
@@ -9,6 +10,7 @@ import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import pytest
@@ -160,7 +162,9 @@ def test_a_wrong_variable_is_one_line_and_the_job_goes_on(collector, text, monke
 @pytest.mark.parametrize(("answer", "said"), [
     (b"HTTP/1.1 401 No\r\n\r\n", "status 401"), (b"\x00\xff" * 9000, "not HTTP"), (b"", "not HTTP"),
     (b"HTTP/1.1 100 Soon\r\n\r\n" * 1000, "not HTTP"),
-], ids=["refusal", "nonsense", "nothing", "promises"])  # fmt: skip
+    (b"HTTP/1.1 103 Hints\r\n\r\nHTTP/1.1 403 No\r\n\r\n", "status 403"),
+    (b"HTTP/1.1 100 Soon\r\n\r\n" * 5000 + b"HTTP/1.1 200 OK\r\n\r\n", "not HTTP"),
+], ids=["refusal", "nonsense", "nothing", "promises", "interim", "too-long"])  # fmt: skip
 def test_a_collector_that_takes_nothing_is_one_line(collector, text, capsys, answer, said):
     collector.answers = [answer] * 9
     count(text)
@@ -224,6 +228,32 @@ def test_a_request_has_its_time_limit(monkeypatch):
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "ftp://host")
     with pytest.raises(UsageError):
         Collector()
+
+
+def test_the_time_limit_holds_for_a_response_that_trickles(monkeypatch):
+    def trickle():
+        with server.accept()[0] as connection, contextlib.suppress(OSError):
+            connection.sendall(b"HTTP/1.1 200 OK\r\nX-Endless: ")
+            while not is_over.wait(0.01):
+                connection.sendall(b"x")
+
+    is_over = threading.Event()
+    with socket.create_server(("127.0.0.1", 0)) as server, ThreadPoolExecutor(1) as pool:
+        monkeypatch.setenv("OTEL_EXPORTER_OTLP_ENDPOINT", f"http://127.0.0.1:{server.getsockname()[1]}")
+        monkeypatch.setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "200")
+        pool.submit(trickle)
+        try:
+            with pytest.raises(TimeoutError):
+                Collector().post("application/json", b"{}")
+        finally:
+            is_over.set()
+
+
+def test_the_thread_of_a_job_loads_no_http_client(monkeypatch):
+    monkeypatch.setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "https://127.0.0.1")  # nothing is sent
+    script = "import sys; from mrcore.runtime.trace.export import Collector; Collector(); print(*sys.modules)"
+    modules = subprocess.check_output([sys.executable, "-P", "-c", script], text=True).split()
+    assert "mrcore.runtime.trace.collector" in modules and not {"http.client", "ssl"} & set(modules)
 
 
 def test_batches_go_while_the_job_runs_again_if_need_be_and_the_queue_has_a_limit(collector, monkeypatch, capsys):
