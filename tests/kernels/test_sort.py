@@ -1,4 +1,4 @@
-"""The stable radix sort against sorted(): the order of bytes, equal keys in their order."""
+"""The stable radix sort of ``mr_sort.c`` against sorted(): the order of bytes, equal keys in their order."""
 import random
 
 import pytest
@@ -7,7 +7,8 @@ from each import each
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mrcore.kernels.sort import argsort
+from mrcore.kernels.radix import SortBuffer
+from mrcore.kernels.table import CountTable
 
 SMALL = 24  # mr_sort.c: up to so many keys, insertion sort
 WORD = 7  # MR_WORD_BYTES: key bytes of one prefix word
@@ -15,7 +16,27 @@ DEPTH_MAX = 16 * WORD  # MR_SORT_DEPTH_MAX: shared bytes after which a merge sor
 SIZES = [0, 1, 2, 3, SMALL - 1, SMALL, SMALL + 1, 255, 256, 257, 1000, 5000]
 
 
+def argsort(keys: list[bytes]) -> list[int]:
+    """Returns the indices that sort keys without LF, through a sort buffer whose one bucket is sorted in one call.
+
+    Each key is a line of its own document. The postings of equal keys only decode if the documents still ascend.
+    """
+    table = CountTable("lines", False, 16 << 20, small=True)
+    buffer = SortBuffer(32 << 20, kind="posting")
+    for index, key in enumerate(keys):
+        table.feed(key + b"\n", 0, len(key) + 1, True)
+        buffer.take(table, index)
+        table.clear()
+    indices = []
+    if buffer.begin_run():
+        run = b"".join([bytes(block) for block in buffer.blocks(0, 1 << 20)])
+        for _, postings in reference.decode_bytes_records(run):
+            indices += [document for document, _ in reference.decode_postings(postings)]
+    return indices
+
+
 def check(keys: list[bytes]) -> None:
+    keys = [key.replace(b"\n", b"\v") for key in keys]
     assert argsort(keys) == reference.sort(keys)
 
 
@@ -107,13 +128,3 @@ def test_any_few_keys_many_times(some: list[bytes], size: int, draw: random.Rand
 @given(st.lists(st.binary(max_size=20), max_size=100))
 def test_any_bytes(some: list[bytes]) -> None:
     check(some)
-
-
-def test_arguments_are_left_as_they_were_and_must_be_bytes() -> None:
-    given_keys = [b"b", b"a"]
-    assert argsort(given_keys) == [1, 0]
-    assert given_keys == [b"b", b"a"]
-    with pytest.raises(TypeError):
-        argsort(["b", "a"])  # type: ignore[list-item]
-    with pytest.raises(TypeError):
-        argsort(None)  # type: ignore[arg-type]
