@@ -22,7 +22,36 @@ SPLIT_PACKAGES = {
     "mrcore.streaming.sources": ("mrcore.connectors.files", "mrcore.connectors.listen"),
 }
 """Packages, and the packages to which their modules have moved under the same names."""
-RENAMED_MODULES: dict[str, str] = {}
+RENAMED_MODULES: dict[str, str] = {
+    "mrcore.connectors.files.lending": "mrcore.connectors.files.delegation",
+    "mrcore.connectors.files.stillness": "mrcore.connectors.files.idle_timer",
+    "mrcore.connectors.files.trail": "mrcore.connectors.files.lineage_finder",
+    "mrcore.distributed.coordinator.cluster_news": "mrcore.distributed.coordinator.driver_notifier",
+    "mrcore.distributed.coordinator.driver_desk": "mrcore.distributed.coordinator.driver_session",
+    "mrcore.distributed.coordinator.home": "mrcore.distributed.coordinator.backend",
+    "mrcore.distributed.coordinator.step_images": "mrcore.distributed.coordinator.step_snapshots",
+    "mrcore.distributed.coordinator.task_books": "mrcore.distributed.coordinator.task_reader",
+    "mrcore.distributed.datasets.dataset_desk": "mrcore.distributed.datasets.dataset_catalog",
+    "mrcore.distributed.members.lines": "mrcore.distributed.members.connections",
+    "mrcore.distributed.members.ring_keeper": "mrcore.distributed.members.ring_membership",
+    "mrcore.distributed.pbft.client_desk": "mrcore.distributed.pbft.client_sessions",
+    "mrcore.distributed.pbft.ordered_home": "mrcore.distributed.pbft.ordered_backend",
+    "mrcore.distributed.pbft.standings": "mrcore.distributed.pbft.status_query",
+    "mrcore.distributed.raft.acquaintances": "mrcore.distributed.raft.known_peers",
+    "mrcore.distributed.raft.file_keeper": "mrcore.distributed.raft.blob_retention",
+    "mrcore.distributed.raft.founding": "mrcore.distributed.raft.bootstrap",
+    "mrcore.distributed.raft.lobby": "mrcore.distributed.raft.pending_connections",
+    "mrcore.distributed.raft.raft_home": "mrcore.distributed.raft.raft_backend",
+    "mrcore.distributed.raft.succession": "mrcore.distributed.raft.takeover",
+    "mrcore.distributed.worker.child_desk": "mrcore.distributed.worker.coordinator_proxy",
+    "mrcore.executors.beginning": "mrcore.executors.worker_startup",
+    "mrcore.executors.departure": "mrcore.executors.worker_shutdown",
+    "mrcore.service.job_desk": "mrcore.service.job_controller",
+    "mrcore.service.stream_desk": "mrcore.service.stream_controller",
+    "mrcore.service.view_shelf": "mrcore.service.view_catalog",
+    "mrcore.testing.stories.stranger": "mrcore.testing.stories.unauthenticated_peer",
+    "mrcore.transfer.idle_lines": "mrcore.transfer.connection_pool",
+}
 """Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
 MERGED_MODULES = {
     "mrcore.plan.part_nodes": "mrcore.plan.nodes",

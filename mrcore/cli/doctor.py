@@ -187,7 +187,7 @@ def _system_calls() -> tuple[str, list[str]]:
 
 
 def _can_query_clock() -> bool:
-    from mrcore.distributed.raft.succession import survives_clock_query
+    from mrcore.distributed.raft.takeover import survives_clock_query
     from mrcore.resources import kernel_clock
 
     try:

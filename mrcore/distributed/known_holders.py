@@ -8,7 +8,7 @@ from mrcore.ids import parse_task
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.distributed.datasets.dataset_desk import DatasetDesk
+    from mrcore.distributed.datasets.dataset_catalog import DatasetDesk
     from mrcore.executors.coordinator.coordinator import Coordinator
 
 DATASET = "cluster:"

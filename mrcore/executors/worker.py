@@ -29,8 +29,6 @@ from mrcore import resources
 from mrcore.engine.interruption import INTERRUPT, take_no_notice
 from mrcore.engine.udf.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.executors.attach import FREE, Attach, decode_attach
-from mrcore.executors.beginning import bind_to, take_no_requests
-from mrcore.executors.departure import depart
 from mrcore.executors.forked import SignalsGivenBack
 from mrcore.executors.job_modules import BY_PYARROW, EVERY_JOB, PYARROW, load_module, warm_up
 from mrcore.executors.process_state import process_state
@@ -38,6 +36,8 @@ from mrcore.executors.questions import CLONES_MAX, MARK, answer, decode_question
 from mrcore.executors.task_log import TaskLog
 from mrcore.executors.user_modules import UserModules
 from mrcore.executors.worker_process import MARK_VARIABLE
+from mrcore.executors.worker_shutdown import depart
+from mrcore.executors.worker_startup import bind_to, take_no_requests
 from mrcore.formats.arrow_library import NumPy
 from mrcore.ids import FileKind, kind_of_file
 from mrcore.kernels.process import clone, die_with_parent, end_children, mark_process

@@ -22,7 +22,7 @@ from socket import SHUT_RDWR
 
 from mrcore.engine.interruption import INTERRUPT, Interrupted
 from mrcore.executors.attempt_runner import Outcome, Runner
-from mrcore.executors.departure import depart, let_dead_go
+from mrcore.executors.worker_shutdown import depart, let_dead_go
 from mrcore.ids import AttemptId, FailureClass, parse_attempt
 from mrcore.net.process_clock import process_clock
 from mrcore.wire import cluster_messages as wire

@@ -10,13 +10,13 @@ from mrcore.service.cluster_watch import ClusterWatch
 from mrcore.service.command_line import CommandLines
 from mrcore.service.commands import Commands
 from mrcore.service.gate import Gate
-from mrcore.service.job_desk import JobDesk
+from mrcore.service.job_controller import JobDesk
 from mrcore.service.job_meters import JobMeters
 from mrcore.service.job_watch import JobWatch
 from mrcore.service.output_checks import recover_owners
-from mrcore.service.stream_desk import StreamDesk
+from mrcore.service.stream_controller import StreamDesk
 from mrcore.service.upkeep import Upkeep
-from mrcore.service.view_shelf import ViewShelf
+from mrcore.service.view_catalog import ViewShelf
 from mrcore.telemetry.metrics import Metric
 
 TYPE_CHECKING = False

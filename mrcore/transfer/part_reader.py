@@ -13,7 +13,7 @@ import time
 
 from mrcore.errors import CorruptionError, InputError, MrcoreError, ProtocolError, shown
 from mrcore.storage.checked_parts import CheckedFile
-from mrcore.transfer.idle_lines import keep_line, take_line
+from mrcore.transfer.connection_pool import keep_line, take_line
 from mrcore.transfer.remote_reader import CUT, PATIENCE_S, DataLine, PortReader
 from mrcore.wire.fetch_messages import WHOLE, Answer, Kind
 

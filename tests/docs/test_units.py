@@ -101,7 +101,7 @@ def test_a_stream_stops_cleanly_and_is_not_restarted_after_a_usage_error(shell, 
 
 
 def test_a_filter_that_kills_for_the_clock_query_is_survived(tmp_path):
-    program = "from mrcore.distributed.raft.succession import uncertainty; print(uncertainty().uncertainty_ns)"
+    program = "from mrcore.distributed.raft.takeover import uncertainty; print(uncertainty().uncertainty_ns)"
     traced("coordinator", tmp_path)
     kill = ["-e", "trace=adjtimex,clock_adjtime", "-e", "inject=adjtimex,clock_adjtime:signal=SIGKILL"]
     filtered = "import mrcore.resources as r; r.has_syscall_filter = lambda: True; "

@@ -9,7 +9,7 @@ import os
 import time
 
 from mrcore.cli.entry import entry
-from mrcore.distributed.raft import succession
+from mrcore.distributed.raft import takeover
 from mrcore.resources import KernelClock
 
 SWITCH = "ahead"
@@ -24,5 +24,5 @@ def time_ns() -> int:
 
 if __name__ == "__main__":
     time.time_ns, time.time = time_ns, lambda: time_ns() / 1e9
-    succession.kernel_clock = lambda: KernelClock(WRONG_NS, True)  # type: ignore[attr-defined]
+    takeover.kernel_clock = lambda: KernelClock(WRONG_NS, True)  # type: ignore[attr-defined]
     entry()

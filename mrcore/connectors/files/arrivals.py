@@ -19,6 +19,7 @@ import msgspec
 
 from mrcore.connectors.files.copies import Match, compare, is_beginning_of
 from mrcore.connectors.files.identity import HEAD_BYTES, FileStatus, Key, Position, end_of, resolved, status_of
+from mrcore.connectors.files.idle_timer import LONG_AGO_S, Stillness
 from mrcore.connectors.files.known_files import Finished, KnownFiles, Place
 from mrcore.connectors.files.open_file import opened
 from mrcore.connectors.files.renamed_logs import log_of
@@ -30,7 +31,6 @@ from mrcore.connectors.files.rotation import (
     rotated_file,
     stem_of,
 )
-from mrcore.connectors.files.stillness import LONG_AGO_S, Stillness
 from mrcore.connectors.files.writers import Writer
 from mrcore.errors import InputError, shown
 from mrcore.formats.compressed import has_packed_name

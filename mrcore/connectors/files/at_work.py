@@ -21,7 +21,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.connectors.files.lending import LentLineage
+    from mrcore.connectors.files.delegation import LentLineage
 
 Begun = tuple[Place, Key | None, Key]
 """A partition that has opened a file: its place, the folder in which it was found, and what its file is known by."""

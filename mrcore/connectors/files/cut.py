@@ -8,10 +8,10 @@ import msgspec
 
 from mrcore.connectors.files.copies import Match
 from mrcore.connectors.files.identity import FileStatus, Position
+from mrcore.connectors.files.lineage_finder import Trail
 from mrcore.connectors.files.remount import remounted
 from mrcore.connectors.files.renamed_logs import log_of
 from mrcore.connectors.files.rotation import is_compressed
-from mrcore.connectors.files.trail import Trail
 from mrcore.errors import CorruptionError, InputError, shown
 from mrcore.storage.epoch_records import FutureRows
 from mrcore.storage.mapped import GROWS, FileState

@@ -22,14 +22,14 @@ from mrcore.connectors.files.at_work import AtWork, Begun, Partition
 from mrcore.connectors.files.copies import Match
 from mrcore.connectors.files.cut import path_now
 from mrcore.connectors.files.identity import FileStatus, Key, Position, name_of, not_followed, status_of
+from mrcore.connectors.files.idle_timer import Stillness
 from mrcore.connectors.files.known_files import SLACK_NS, Finished, KnownFiles, Memory, Place
 from mrcore.connectors.files.lineage import Lineage, Rules
+from mrcore.connectors.files.lineage_finder import Trail
 from mrcore.connectors.files.listing import list_files
 from mrcore.connectors.files.remount import remounted, remounted_key
 from mrcore.connectors.files.renamed_logs import log_of
 from mrcore.connectors.files.rotation import has_log_name, is_rotated_name
-from mrcore.connectors.files.stillness import Stillness
-from mrcore.connectors.files.trail import Trail
 from mrcore.connectors.files.unseen_logs import NO_FILE, FirstLook, UnseenLogs, blank_at, decode_look
 from mrcore.connectors.files.wake_up import WakeUp
 from mrcore.errors import CorruptionError, InputError, UsageError

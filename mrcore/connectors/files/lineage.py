@@ -21,13 +21,13 @@ import msgspec
 from mrcore.config import show_size
 from mrcore.connectors.files.copies import Match
 from mrcore.connectors.files.identity import FileStatus, Key, Position, name_of, resolved, status_of
+from mrcore.connectors.files.idle_timer import LONG_AGO_S, Stillness
+from mrcore.connectors.files.lineage_finder import Next, Trail
 from mrcore.connectors.files.open_file import OpenFile, open_file
 from mrcore.connectors.files.packed_file import PackedFile
 from mrcore.connectors.files.remount import remounted
 from mrcore.connectors.files.renamed_logs import log_of, open_handle
 from mrcore.connectors.files.rotation import has_log_name, is_rotated_name
-from mrcore.connectors.files.stillness import LONG_AGO_S, Stillness
-from mrcore.connectors.files.trail import Next, Trail
 from mrcore.connectors.files.writers import Writer
 from mrcore.errors import InputError, shown
 from mrcore.formats.compressed import HEAD_BYTES, large_window, packing_of

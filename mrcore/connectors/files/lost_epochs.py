@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from mrcore.connectors.files.changed_inputs import position_of
 from mrcore.connectors.files.identity import Key, Position
+from mrcore.connectors.files.lineage_finder import Trail
 from mrcore.connectors.files.remount import remounted
-from mrcore.connectors.files.trail import Trail
 from mrcore.storage.epoch_records import Epoch, PartitionCut, Snapshot
 
 TYPE_CHECKING = False

@@ -11,9 +11,9 @@ import re
 import msgspec
 
 from mrcore.connectors.files.identity import FileStatus, Key, Position
+from mrcore.connectors.files.idle_timer import LONG_AGO_S
+from mrcore.connectors.files.lineage_finder import Trail
 from mrcore.connectors.files.open_file import OpenFile, open_file
-from mrcore.connectors.files.stillness import LONG_AGO_S
-from mrcore.connectors.files.trail import Trail
 from mrcore.connectors.files.writers import Writer, Writers
 from mrcore.errors import InputError
 

@@ -17,10 +17,10 @@ import time
 import msgspec
 
 from mrcore.connectors.files.identity import FileId, FileStatus, Key, Position, status_of
+from mrcore.connectors.files.lineage_finder import Trail
 from mrcore.connectors.files.open_file import opened
 from mrcore.connectors.files.remount import remounted
 from mrcore.connectors.files.rotation import has_log_name, is_rotated_name, original_names, rotated_file, stem_of
-from mrcore.connectors.files.trail import Trail
 from mrcore.errors import CorruptionError, InputError
 from mrcore.formats.patterns import find_matches
 

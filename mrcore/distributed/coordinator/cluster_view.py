@@ -15,7 +15,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from mrcore.distributed.coordinator.driver_desk import DriverDesk
+    from mrcore.distributed.coordinator.driver_session import DriverDesk
     from mrcore.distributed.coordinator.server_ends import WorkerEnd
     from mrcore.executors.coordinator.coordinator import Coordinator
     from mrcore.scheduler.ledger import JobLedger

@@ -10,7 +10,7 @@ import time
 from typing import Protocol
 
 from mrcore.distributed.coordinator.port_checks import PortChecks
-from mrcore.distributed.coordinator.task_books import TaskBooks
+from mrcore.distributed.coordinator.task_reader import TaskBooks
 from mrcore.net.event_loop import EventLoop
 from mrcore.net.process_clock import process_clock
 from mrcore.net.write_thread import journal_writer
@@ -52,7 +52,7 @@ class Ports(Protocol):
 
 
 class Books(Protocol):
-    """See :class:`mrcore.distributed.coordinator.task_books.TaskBooks`."""
+    """See :class:`mrcore.distributed.coordinator.task_reader.TaskBooks`."""
 
     def task(self, step: str, payload: bytes, stage: int, number: int) -> bytes: ...
     def forget(self, step: str) -> None: ...

@@ -7,7 +7,7 @@ import os
 import threading
 from typing import Generic, TypeVar
 
-from mrcore.distributed.coordinator.home import BLOB_BYTES_MAX, Door
+from mrcore.distributed.coordinator.backend import BLOB_BYTES_MAX, Door
 from mrcore.distributed.coordinator.state_folder import claim_state, own_folder
 from mrcore.distributed.limited_log import LimitedLog
 from mrcore.net.event_loop import EventLoop

@@ -21,17 +21,17 @@ import select
 from typing import NamedTuple
 
 from mrcore.distributed.contained import contained
+from mrcore.distributed.coordinator.backend import FileHome
 from mrcore.distributed.coordinator.cluster_members import ClusterMembers
 from mrcore.distributed.coordinator.cluster_metrics import ClusterMetrics
-from mrcore.distributed.coordinator.cluster_news import ClusterNews
 from mrcore.distributed.coordinator.cluster_view import clocks_of
-from mrcore.distributed.coordinator.driver_desk import DriverDesk
-from mrcore.distributed.coordinator.home import FileHome
+from mrcore.distributed.coordinator.driver_notifier import ClusterNews
+from mrcore.distributed.coordinator.driver_session import DriverDesk
 from mrcore.distributed.coordinator.input_questions import InputQuestions
 from mrcore.distributed.coordinator.server_ends import DriverEnd, WorkerEnd
-from mrcore.distributed.coordinator.step_images import StepImages
+from mrcore.distributed.coordinator.step_snapshots import StepImages
 from mrcore.distributed.coordinator.step_waits import StepWaits
-from mrcore.distributed.datasets.dataset_desk import DatasetDesk
+from mrcore.distributed.datasets.dataset_catalog import DatasetDesk
 from mrcore.distributed.driver.submissions import check_tasks, names_of
 from mrcore.distributed.limited_log import LimitedLog
 from mrcore.errors import MrcoreError
@@ -50,7 +50,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.distributed.coordinator.home import Home
+    from mrcore.distributed.coordinator.backend import Home
     from mrcore.distributed.driver.submissions import Submission, TaskBlob
     from mrcore.executors.coordinator.coordinator import Batch
     from mrcore.ids import AttemptId, LossReason
@@ -189,7 +189,7 @@ class ClusterServer:
         """Writes a line into the log."""
         self._note(text)
 
-    # ---- what desks ask: see mrcore.distributed.coordinator.driver_desk.DeskControl -----------------------------
+    # ---- what desks ask: see mrcore.distributed.coordinator.driver_session.DeskControl -----------------------------
 
     def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
         """Calls ``told`` when later coordinators will have the blobs of a step."""
@@ -197,7 +197,7 @@ class ClusterServer:
 
     @property
     def safe(self) -> str:
-        """See :class:`mrcore.distributed.coordinator.home.Home`."""
+        """See :class:`mrcore.distributed.coordinator.backend.Home`."""
         return self._home.safe
 
     def confirm(self, told: Callable[[SeenLog | None], None]) -> None:

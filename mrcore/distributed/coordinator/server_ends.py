@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from mrcore.cluster.clocks.offset import ClockOffset
-    from mrcore.distributed.coordinator.driver_desk import DriverDesk
+    from mrcore.distributed.coordinator.driver_session import DriverDesk
     from mrcore.distributed.coordinator.machine import Ports, Time
     from mrcore.executors.coordinator.coordinator import Coordinator
     from mrcore.executors.coordinator.session import Session

@@ -14,7 +14,7 @@ from xxhash import xxh3_64
 from mrcore.errors import DiskFullError, MrcoreError, ProtocolError, shown
 from mrcore.storage.mapped import open_input
 from mrcore.storage.remote_files import read_at
-from mrcore.transfer.idle_lines import keep_line, take_line
+from mrcore.transfer.connection_pool import keep_line, take_line
 from mrcore.transfer.remote_reader import CUT, SILENCE_S, DataLine
 from mrcore.wire.dataset_messages import list_name
 from mrcore.wire.fetch_messages import PIECE_BYTES_MAX, Kind

@@ -18,10 +18,10 @@ import msgspec
 from mrcore.cluster.membership.member import MemberStatus
 from mrcore.cluster.membership.membership import Membership, ReportMember, SendMessage
 from mrcore.distributed.contained import told
+from mrcore.distributed.members.connections import MemberLines
 from mrcore.distributed.members.contact import Contact, contact_of, parse_contact
-from mrcore.distributed.members.lines import MemberLines
 from mrcore.distributed.members.ring import CONFIG, Ring
-from mrcore.distributed.members.ring_keeper import Invitation, RingKeeper, main_ring
+from mrcore.distributed.members.ring_membership import Invitation, RingKeeper, main_ring
 from mrcore.errors import ProtocolError
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 from mrcore.wire.member_messages import name_of

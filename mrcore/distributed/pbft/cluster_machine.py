@@ -29,8 +29,8 @@ from mrcore.distributed.contained import told
 from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
 from mrcore.distributed.pbft.clients import is_coordinator, key_of_client
 from mrcore.distributed.pbft.membership import certificate
+from mrcore.distributed.pbft.ordered_backend import FileKeeper, OrderClock, OrderedHome, OrderedMachine, OrderTime
 from mrcore.distributed.pbft.ordered_connection import OrderedConnection
-from mrcore.distributed.pbft.ordered_home import FileKeeper, OrderClock, OrderedHome, OrderedMachine, OrderTime
 from mrcore.distributed.pbft.receipts import certified
 from mrcore.distributed.pbft.step_loop import StepLoop
 from mrcore.errors import ProtocolError

@@ -25,7 +25,7 @@ from mrcore.cluster.pbft.messages import Message, encode
 from mrcore.distributed.coordinator.blob_copies import BlobCopies
 from mrcore.distributed.coordinator.replicated import ReplicatedCoordinator
 from mrcore.distributed.coordinator.state_folder import PBFT
-from mrcore.distributed.pbft.client_desk import ClientDesk
+from mrcore.distributed.pbft.client_sessions import ClientDesk
 from mrcore.distributed.pbft.clients import is_coordinator, key_of_client, number_of_coordinator, speaking
 from mrcore.distributed.pbft.cluster_machine import AWAY_NS, ClusterMachine, Facts
 from mrcore.distributed.pbft.pbft_disk import PbftDisk, open_disk
@@ -171,7 +171,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         self._pinned.pop(owner, None)
         self._files.soon(lambda: self.blobs.unpin(owner))
 
-    # ---- client requests: see mrcore.distributed.pbft.client_desk.DeskOwner --------------------------------------
+    # ---- client requests: see mrcore.distributed.pbft.client_sessions.DeskOwner --------------------------------------
 
     @property
     def standing(self) -> Standing:

@@ -20,7 +20,7 @@ from mrcore.distributed.pbft.clients import listening, name_of_client, speaking
 from mrcore.distributed.pbft.membership import certificate, decode_membership
 from mrcore.distributed.pbft.quorum_connection import QuorumConnection
 from mrcore.distributed.pbft.quorum_files import NEVER, QuorumFiles, QuorumProofs
-from mrcore.distributed.pbft.standings import Standings
+from mrcore.distributed.pbft.status_query import Standings
 from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, UsageError
 from mrcore.net.addresses import parse_addresses
 from mrcore.net.greeting import Known

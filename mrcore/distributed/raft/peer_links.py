@@ -4,7 +4,7 @@ So a message goes one way on a connection, and its answer comes on another one. 
 that breaks, or because too much waits for a slow coordinator.
 
 The first message on each connection says who speaks. Nothing else counts of somebody who knows other coordinators, or
-whose votes might count twice (:mod:`mrcore.distributed.raft.acquaintances`).
+whose votes might count twice (:mod:`mrcore.distributed.raft.known_peers`).
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from typing import Any
 import msgspec
 
 from mrcore.cluster.raft.messages import Append, Appended, AskVote, ChunkTaken, Message, SendChunk, Vote
-from mrcore.distributed.raft.acquaintances import Acquaintances
 from mrcore.distributed.raft.group_changes import number_of
+from mrcore.distributed.raft.known_peers import Acquaintances
 from mrcore.errors import AuthenticationError, ProtocolError, UsageError
 from mrcore.net.process_clock import process_clock
 from mrcore.net.reconnecting import ReplicaConnection

@@ -24,15 +24,15 @@ from mrcore.distributed.coordinator.blob_copies import BlobCopies
 from mrcore.distributed.coordinator.replicated import CLOSE_S, ReplicatedCoordinator
 from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
 from mrcore.distributed.coordinator.state_folder import RAFT
-from mrcore.distributed.raft.file_keeper import FileKeeper
-from mrcore.distributed.raft.founding import open_disk
+from mrcore.distributed.raft.blob_retention import FileKeeper
+from mrcore.distributed.raft.bootstrap import open_disk
 from mrcore.distributed.raft.group_changes import number_of
-from mrcore.distributed.raft.lobby import Lobby
 from mrcore.distributed.raft.peer_links import PeerLinks
-from mrcore.distributed.raft.raft_home import RaftHome, RaftLog
+from mrcore.distributed.raft.pending_connections import Lobby
+from mrcore.distributed.raft.raft_backend import RaftHome, RaftLog
 from mrcore.distributed.raft.raft_runner import RaftRunner
 from mrcore.distributed.raft.replica import Replica
-from mrcore.distributed.raft.succession import Succession, uncertainty
+from mrcore.distributed.raft.takeover import Succession, uncertainty
 from mrcore.errors import MrcoreError
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.greetings import Role
@@ -225,7 +225,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         return not self._is_over and (node.role, node.term) == (RaftRole.LEADER, term)
 
     def propose(self, term: int, data: Sequence[bytes], told: Callable[[int], None]) -> None:
-        """See :class:`mrcore.distributed.raft.raft_home.Leader`."""
+        """See :class:`mrcore.distributed.raft.raft_backend.Leader`."""
         index = self.runner.propose(data) if self.leads(term) else 0
         if not index or index <= self._applied:
             told(index)

@@ -6,7 +6,7 @@ import os
 import time
 
 from mrcore.distributed.contained import told
-from mrcore.distributed.worker.child_desk import GENERATION, ChildDesk
+from mrcore.distributed.worker.coordinator_proxy import GENERATION, ChildDesk
 from mrcore.executors.local.local_supply import STOP_S, LocalSupply
 from mrcore.ids import AttemptId, FailureClass
 from mrcore.wire import cluster_messages as wire
@@ -81,7 +81,7 @@ class JobAttempts:
         self._supply.release(kill=False, part=lambda: None)
         self._listener.close()
 
-    # ---- what processes do: see mrcore.distributed.worker.child_desk.DeskOwner ---------------------------
+    # ---- what processes do: see mrcore.distributed.worker.coordinator_proxy.DeskOwner ---------------------------
 
     def began(self, worker: str, attempt: AttemptId) -> None:
         """Notes which process runs an attempt."""

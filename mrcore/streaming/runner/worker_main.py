@@ -18,11 +18,11 @@ import time
 import traceback
 from typing import Any
 
-from mrcore.connectors.files.lending import DistantFiles, IsFree
+from mrcore.connectors.files.delegation import DistantFiles, IsFree
 from mrcore.connectors.files.wake_up import WakeUp
 from mrcore.errors import MrcoreError, class_name
-from mrcore.executors.beginning import bind_to, take_no_requests
 from mrcore.executors.worker_process import MARK_VARIABLE
+from mrcore.executors.worker_startup import bind_to, take_no_requests
 from mrcore.kernels.process import clone, end_children, mark_process
 from mrcore.net.unix_socket import receive_with_descriptors
 from mrcore.streaming.epochs.events import Cut, Read
@@ -43,7 +43,7 @@ from mrcore.wire.frames import FrameDecoder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.connectors.files.lending import Note
+    from mrcore.connectors.files.delegation import Note
     from mrcore.connectors.files.lineage import Lineage
     from mrcore.streaming.operators.operator_choice import Functions
 

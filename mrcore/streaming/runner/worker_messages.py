@@ -48,7 +48,7 @@ class Begin(NamedTuple):
 
 
 class Given(NamedTuple):
-    """A partition, with its lineage as :meth:`mrcore.connectors.files.lending.Lender.lend` has made it."""
+    """A partition, with its lineage as :meth:`mrcore.connectors.files.delegation.Lender.lend` has made it."""
 
     assign: Assign
     lineage: bytes
@@ -61,7 +61,7 @@ class Finish(NamedTuple):
 
 
 class Answer(NamedTuple):
-    """The answer to a :class:`mrcore.connectors.files.lending.IsFree`."""
+    """The answer to a :class:`mrcore.connectors.files.delegation.IsFree`."""
 
     is_free: bool
 

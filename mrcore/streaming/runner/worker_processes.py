@@ -11,7 +11,7 @@ import os
 import select
 import socket
 
-from mrcore.connectors.files.lending import IsFree, Lender, Note
+from mrcore.connectors.files.delegation import IsFree, Lender, Note
 from mrcore.net.unix import LocalConnection
 from mrcore.streaming.epochs.events import Assign, Lost
 from mrcore.streaming.runner.worker_messages import Answer, Begin, Failed, Finish, Given, decode_message, encode_message

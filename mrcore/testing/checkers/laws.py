@@ -27,7 +27,7 @@ from mrcore.testing.checkers.room import Room
 from mrcore.testing.checkers.same_output import SameOutput
 from mrcore.testing.checkers.slots_yielded import SlotsYielded
 from mrcore.testing.checkers.waits_kept import WaitsKept
-from mrcore.testing.stories import coordinator_node, fetching, ports, stranger, worker_node
+from mrcore.testing.stories import coordinator_node, fetching, ports, unauthenticated_peer, worker_node
 from mrcore.testing.stories.story import play
 from mrcore.testing.world import disk, network
 from mrcore.testing.world.coverage import Coverage
@@ -76,7 +76,7 @@ def declared() -> Coverage:
         "network": tuple(kind for kind in network.KINDS if kind != "overflow"),
         "port": ports.KINDS,
         "shared": ("power_cut",),
-        "stranger": stranger.KINDS,
+        "stranger": unauthenticated_peer.KINDS,
         "worker": worker_node.KINDS,
     }
     names = [f"{where}.{kind}" for where, some in kinds.items() for kind in some]

@@ -13,7 +13,7 @@ from mrcore.testing.stories.collector import Collector
 from mrcore.testing.stories.context import COORDINATOR, ClusterContext
 from mrcore.testing.stories.coordinator_node import CoordinatorNode
 from mrcore.testing.stories.outputs import Outputs
-from mrcore.testing.stories.stranger import Stranger
+from mrcore.testing.stories.unauthenticated_peer import Stranger
 from mrcore.testing.stories.worker_node import WorkerNode
 from mrcore.testing.world.host import Host
 from mrcore.testing.world.world import World

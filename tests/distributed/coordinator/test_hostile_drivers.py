@@ -9,8 +9,8 @@ import time
 import msgspec
 import pytest
 
-from mrcore.distributed.coordinator import driver_desk
-from mrcore.distributed.coordinator.task_books import TaskBooks
+from mrcore.distributed.coordinator import driver_session
+from mrcore.distributed.coordinator.task_reader import TaskBooks
 from mrcore.distributed.driver.driver_link import link_to_leader
 from mrcore.errors import ProtocolError
 from mrcore.executors.local.pool import worker_pool
@@ -87,7 +87,7 @@ def test_the_coordinator_believes_a_driver_no_size_of_a_blob(cluster):
 
 
 def test_steps_whose_blobs_never_come_do_not_fill_the_memory(cluster, monkeypatch):
-    monkeypatch.setattr(driver_desk, "WAITING_BYTES_MAX", 1000)
+    monkeypatch.setattr(driver_session, "WAITING_BYTES_MAX", 1000)
     driver = Driver(cluster)
     data = submission([("a" * 64, 9)])
     for _ in range(20):  # the same step again is no further one

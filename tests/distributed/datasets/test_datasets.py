@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from each import some
 
-from mrcore.distributed.datasets import dataset_desk, dataset_writer, part_store, part_upkeep
+from mrcore.distributed.datasets import dataset_catalog, dataset_writer, part_store, part_upkeep
 from mrcore.distributed.datasets.dataset_finder import find_parts
 from mrcore.distributed.datasets.dataset_writer import DatasetWriter, PartSource
 from mrcore.distributed.driver.cluster_place import cluster_at
@@ -103,7 +103,7 @@ def test_parts_of_a_lost_host_are_copied_and_go_when_it_is_back(cluster, tmp_pat
 @pytest.mark.slow
 def test_a_part_that_a_worker_has_lost_while_it_was_away_is_copied(cluster, tmp_path, say, monkeypatch):
     monkeypatch.setattr(part_upkeep, "AWAY_S", 3.0)
-    monkeypatch.setattr(dataset_desk, "LISTED_S", 1.0)
+    monkeypatch.setattr(dataset_catalog, "LISTED_S", 1.0)
     (tmp_path / "a").write_bytes(b"a")
     say("put", "logs", tmp_path / "a", "--replicas", 3)
     cluster.stop_worker(1)
@@ -114,7 +114,7 @@ def test_a_part_that_a_worker_has_lost_while_it_was_away_is_copied(cluster, tmp_
 
 @pytest.mark.slow
 def test_a_driver_hears_why_there_are_no_copies(cluster, tmp_path, say, monkeypatch):
-    monkeypatch.setattr(dataset_desk, "ANSWER_S", 0.3)
+    monkeypatch.setattr(dataset_catalog, "ANSWER_S", 0.3)
     monkeypatch.setattr(dataset_writer, "STUCK_S", 0.5)
     begin = part_store.PartStore.begin
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mrcore.distributed.datasets import dataset_desk
+from mrcore.distributed.datasets import dataset_catalog
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire import dataset_messages as datasets
 from mrcore.wire import driver_messages as told
@@ -27,14 +27,14 @@ def commit(output="", name="logs", dataset=ID):
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("output", ["", "no output", "j1-p0.0.7", "j1-p0.99.99", "../x.0.0"])
 def test_parts_that_nobody_has_are_missing(driver, say, monkeypatch, output):
-    monkeypatch.setattr(dataset_desk, "ANSWER_S", 0.1)
+    monkeypatch.setattr(dataset_catalog, "ANSWER_S", 0.1)
     driver.say(commit(output))
     assert driver.next() == datasets.DatasetProgress(False, (0,), 3, 1)
     assert say("ls")[1] == "no dataset\n"
 
 
 def test_a_worker_that_has_a_part_that_cannot_be_is_told_to_drop_it(cluster, driver, monkeypatch):
-    monkeypatch.setattr(dataset_desk, "ANSWER_S", 0.1)
+    monkeypatch.setattr(dataset_catalog, "ANSWER_S", 0.1)
     driver.say(commit())
     driver.next()
     liar = RawPeer(cluster, Role.WORKER, "liar")
@@ -62,7 +62,7 @@ def test_a_driver_that_breaks_the_bounds_loses_its_connection(driver, say, messa
 
 
 def test_of_two_drivers_that_skip_the_claim_one_gets_the_name(cluster, driver, monkeypatch):
-    monkeypatch.setattr(dataset_desk, "ANSWER_S", 0.1)
+    monkeypatch.setattr(dataset_catalog, "ANSWER_S", 0.1)
     driver.say(commit(), commit(dataset=OTHER))
     answers = [driver.next(), driver.next()]
     assert [one.error[:21] for one in sorted(answers, key=lambda one: one.error)] == ["", "somebody else writes "]

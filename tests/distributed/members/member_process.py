@@ -24,7 +24,7 @@ import threading
 import time
 
 from mrcore.cluster import ORMap, ORSet, Replica, place_of
-from mrcore.distributed.members import ring_keeper
+from mrcore.distributed.members import ring_membership
 from mrcore.distributed.members.entries import decode_entry, encode_entry
 from mrcore.distributed.members.node import MemberNode, Self
 from mrcore.net.certificates import own_certificate
@@ -128,7 +128,7 @@ class Process:
 
 
 def main():
-    ring_keeper.SETTLE_NS = 0  # there is no older ring
+    ring_membership.SETTLE_NS = 0  # there is no older ring
     process = Process(*sys.argv[1:4])
     for line in sys.stdin:
         word, *rest = line.split()

@@ -9,7 +9,7 @@ from mrcore.cli.main import main
 from mrcore.cluster import Membership
 from mrcore.distributed.driver import task_packer
 from mrcore.distributed.driver.input_finder import look_where_told
-from mrcore.distributed.members import own_entries, ring_keeper
+from mrcore.distributed.members import own_entries, ring_membership
 from mrcore.storage import remote_files
 from tests.distributed.small_cluster import SmallCluster, wait_for
 
@@ -19,7 +19,7 @@ FILES = 8
 @pytest.fixture
 def start(tmp_path, monkeypatch):
     """Returns what starts a cluster of four hosts."""
-    monkeypatch.setattr(ring_keeper, "SETTLE_NS", 0)
+    monkeypatch.setattr(ring_membership, "SETTLE_NS", 0)
     monkeypatch.setattr(own_entries, "WRITE_S", 0)
     monkeypatch.setattr(remote_files, "_finders", [])
     with contextlib.ExitStack() as stack:

@@ -5,13 +5,13 @@ import time
 import pytest
 
 from mrcore.cli.main import main
-from mrcore.distributed.members import ring_keeper
+from mrcore.distributed.members import ring_membership
 from tests.distributed.small_cluster import SmallCluster, wait_for
 
 
 @pytest.fixture(params=[4, 2])
 def cluster(tmp_path, monkeypatch, request):
-    monkeypatch.setattr(ring_keeper, "SETTLE_NS", 0)
+    monkeypatch.setattr(ring_membership, "SETTLE_NS", 0)
     cluster = SmallCluster(tmp_path / "cluster", request.param, has_hosts=True)
     nodes = [worker._members.node for worker in cluster.workers]
     wait_for(lambda: all(len(node.workers) == request.param for node in nodes))

@@ -7,7 +7,7 @@ import pytest
 
 import mrcore as mr
 from mrcore.cluster import place_of
-from mrcore.distributed.members import ring_keeper
+from mrcore.distributed.members import ring_membership
 from tests.distributed.small_cluster import SmallCluster, wait_for
 
 FILES = 10
@@ -44,7 +44,7 @@ def waiting_in(cluster):
 @pytest.mark.parametrize("hosts", [4, 3])  # with three, there is no ring
 def test_attempts_fetch_to_the_end(tmp_path, monkeypatch, hosts):
     """The last map task ends when the coordinator is gone, so nobody tells the reduce task where its output is."""
-    monkeypatch.setattr(ring_keeper, "SETTLE_NS", 0)
+    monkeypatch.setattr(ring_membership, "SETTLE_NS", 0)
     go, reduced = tmp_path / "go", tmp_path / "reduced"
     inputs = [tmp_path / f"in-{number}" for number in range(FILES)]
     for path in inputs:
@@ -87,7 +87,7 @@ def owner_of(node, key):
 @pytest.mark.timeout(180)
 def test_the_others_go_on_for_a_minute(tmp_path, monkeypatch, record_property):
     """Then the job goes on with what was done: only the task that ran has to run again."""
-    monkeypatch.setattr(ring_keeper, "SETTLE_NS", 0)
+    monkeypatch.setattr(ring_membership, "SETTLE_NS", 0)
     go, begun, lookups = tmp_path / "go", tmp_path / "begun", 0
     inputs = [tmp_path / f"in-{number}" for number in range(FILES)]
     for path in inputs:

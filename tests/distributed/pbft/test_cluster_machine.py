@@ -13,7 +13,7 @@ from mrcore.distributed.pbft import cluster_machine
 from mrcore.distributed.pbft.clients import name_of_client, name_of_coordinator
 from mrcore.distributed.pbft.cluster_machine import ClusterMachine, Facts
 from mrcore.distributed.pbft.membership import Membership, certificate
-from mrcore.distributed.pbft.ordered_home import OrderClock, OrderTime
+from mrcore.distributed.pbft.ordered_backend import OrderClock, OrderTime
 from mrcore.net.signatures import SigningKey
 from mrcore.wire.cluster_messages import FROM_WORKER, Heartbeat, Register
 from mrcore.wire.greetings import Role

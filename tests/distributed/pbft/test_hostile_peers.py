@@ -7,7 +7,7 @@ import time
 import msgspec
 import pytest
 
-from mrcore.distributed.coordinator.home import Door
+from mrcore.distributed.coordinator.backend import Door
 from mrcore.distributed.pbft.clients import name_of_coordinator, number_of_coordinator
 from mrcore.distributed.pbft.key_files import WORKER
 from mrcore.distributed.pbft.quorum_link import QuorumLink, party_at

@@ -15,7 +15,7 @@ from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
 from mrcore.distributed.driver import opening
 from mrcore.distributed.raft import raft_coordinator
 from mrcore.distributed.raft.peer_links import Group
-from mrcore.distributed.raft.raft_home import RaftHome
+from mrcore.distributed.raft.raft_backend import RaftHome
 from mrcore.errors import UsageError
 from mrcore.executors.base import Watcher
 from mrcore.executors.job_events import AttemptBegan

@@ -12,7 +12,7 @@ from each import some
 from mrcore.distributed.coordinator import replicated
 from mrcore.distributed.coordinator.blob_copies import BlobCopies
 from mrcore.distributed.coordinator.server import ClusterServer
-from mrcore.distributed.raft import raft_coordinator, raft_home
+from mrcore.distributed.raft import raft_backend, raft_coordinator
 from mrcore.errors import MrcoreError
 from mrcore.executors.base import Step
 from mrcore.scheduler.records import DriverLeft
@@ -113,7 +113,7 @@ def test_a_clock_that_was_an_hour_ahead_keeps_nobody_from_leading(group, tmp_pat
     class Clock:
         monotonic, time_ns = time.monotonic, staticmethod(lambda: time.time_ns() + 3600 * 10**9)
 
-    monkeypatch.setattr(raft_home, "time", Clock)
+    monkeypatch.setattr(raft_backend, "time", Clock)
     run_job(group, tmp_path / "job")
     monkeypatch.undo()
     group.stop_seat(group.leader)

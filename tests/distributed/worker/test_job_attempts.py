@@ -8,7 +8,7 @@ import time
 import pytest
 from task_specs import map_spec, python_map_spec
 
-from mrcore.distributed.worker import child_desk
+from mrcore.distributed.worker import coordinator_proxy
 from mrcore.distributed.worker.job_attempts import JobAttempts
 from mrcore.engine.spec import Span, encode_spec
 from mrcore.engine.udf.program import Program, write_program
@@ -106,7 +106,7 @@ def test_a_process_that_somebody_has_stopped_is_killed(here, monkeypatch):
     def stop(record, ctx):
         os.kill(os.getpid(), signal.SIGSTOP)
 
-    monkeypatch.setattr(child_desk, "_STOPPED_NS", 10**9)
+    monkeypatch.setattr(coordinator_proxy, "_STOPPED_NS", 10**9)
     spec, places = calling(here.folder, stop)
     attempt = here.start(spec, places)
     end = here.end()

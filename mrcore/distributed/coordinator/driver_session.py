@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.coordinator.cluster_metrics import ClusterMetrics
     from mrcore.distributed.coordinator.input_questions import InputQuestions
     from mrcore.distributed.coordinator.machine import Time
-    from mrcore.distributed.datasets.dataset_desk import DatasetDesk
+    from mrcore.distributed.datasets.dataset_catalog import DatasetDesk
     from mrcore.distributed.driver.submissions import Submission, TaskBlob
     from mrcore.executors.coordinator.session import Connection
     from mrcore.ids import AttemptId, LossReason

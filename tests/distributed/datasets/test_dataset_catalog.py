@@ -6,8 +6,8 @@ import types
 
 import pytest
 
-from mrcore.distributed.datasets import dataset_desk, orphans
-from mrcore.distributed.datasets.dataset_desk import DatasetDesk
+from mrcore.distributed.datasets import dataset_catalog, orphans
+from mrcore.distributed.datasets.dataset_catalog import DatasetDesk
 from mrcore.scheduler.ledger import Ledger
 from mrcore.wire import dataset_messages as wire
 
@@ -91,7 +91,7 @@ def test_who_has_not_heard_that_his_dataset_was_written_does_not_write_it_again(
 
 
 def test_a_part_with_other_bytes_is_missing_and_goes_when_the_right_one_is_there(office, monkeypatch):
-    monkeypatch.setattr(dataset_desk, "ANSWER_S", 0.0)
+    monkeypatch.setattr(dataset_catalog, "ANSWER_S", 0.0)
     office.hold("a", held(size=4))  # before the driver says how it should be
     answer, = office.ask(commit())
     assert answer.missing == (0,) and office.records == []

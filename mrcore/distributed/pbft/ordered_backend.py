@@ -200,7 +200,7 @@ class ClaimedBlobs(BlobStore):
 
 
 class OrderedHome:
-    """See :class:`mrcore.distributed.coordinator.home.Home`.
+    """See :class:`mrcore.distributed.coordinator.backend.Home`.
 
     Attributes:
         admit: takes a new connection.

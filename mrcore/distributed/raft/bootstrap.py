@@ -11,7 +11,7 @@ import os
 from mrcore.cluster.raft.entries import Group as Voters
 from mrcore.cluster.raft.log import Snapshot
 from mrcore.distributed.coordinator.state_folder import RAFT, own_folder, own_secret
-from mrcore.distributed.raft.acquaintances import belongs_to_group, forget_group
+from mrcore.distributed.raft.known_peers import belongs_to_group, forget_group
 from mrcore.distributed.raft.raft_disk import RaftDisk
 from mrcore.distributed.raft.replica import encode_image
 from mrcore.errors import CorruptionError, UsageError, shown

@@ -5,8 +5,8 @@ import select
 import socket
 import time
 
-from mrcore.distributed.members import lines as member_lines
-from mrcore.distributed.members.lines import QUEUE_BYTES, MemberLines
+from mrcore.distributed.members import connections as member_lines
+from mrcore.distributed.members.connections import QUEUE_BYTES, MemberLines
 from mrcore.net.event_loop import EventLoop
 from mrcore.net.process_clock import ProcessClock
 from mrcore.transfer import segment_server

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from mrcore.cluster.clocks.interval import IntervalClock
-from mrcore.distributed.raft.raft_home import RaftHome, RaftLog
+from mrcore.distributed.raft.raft_backend import RaftHome, RaftLog
 from mrcore.distributed.raft.replica import Decided, Replica
 from mrcore.net.event_loop import EventLoop
 from mrcore.net.greeting import Known

@@ -1,6 +1,6 @@
 """What drivers are told who have just submitted a step, or have come back."""
 
-from mrcore.distributed.coordinator.step_images import StepImages
+from mrcore.distributed.coordinator.step_snapshots import StepImages
 from mrcore.scheduler.ledger import Ledger, decode_ledger
 from mrcore.scheduler.records import JobAdmitted
 from mrcore.scheduler.spec import JobOptions, StageSpec

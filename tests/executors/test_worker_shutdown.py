@@ -2,7 +2,7 @@
 
 import os
 
-from mrcore.executors import departure
+from mrcore.executors import worker_shutdown
 
 
 def in_a_process_without_children(scenario):
@@ -18,7 +18,7 @@ def in_a_process_without_children(scenario):
 
 
 def test_the_oldest_dead_are_let_go_beyond_a_number(monkeypatch):
-    monkeypatch.setattr(departure, "CHILDREN_MAX", 6)
+    monkeypatch.setattr(worker_shutdown, "CHILDREN_MAX", 6)
 
     def scenario():
         pids = []
@@ -28,10 +28,10 @@ def test_the_oldest_dead_are_let_go_beyond_a_number(monkeypatch):
                 os._exit(7)
             os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
             pids.append(pid)
-        departure.let_dead_go()
-        left = departure.resources.children(os.getpid())
+        worker_shutdown.let_dead_go()
+        left = worker_shutdown.resources.children(os.getpid())
         ends = [os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) for pid in left]
-        departure.let_dead_go()
+        worker_shutdown.let_dead_go()
         return left == pids[-3:] and ends == [7, 7, 7]
 
     assert in_a_process_without_children(scenario)

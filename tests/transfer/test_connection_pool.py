@@ -4,8 +4,8 @@ import os
 
 import pytest
 
-from mrcore.transfer import idle_lines
-from mrcore.transfer.idle_lines import LINES_MAX, keep_line, take_line
+from mrcore.transfer import connection_pool
+from mrcore.transfer.connection_pool import LINES_MAX, keep_line, take_line
 
 
 class Line:
@@ -19,7 +19,7 @@ class Line:
 
 @pytest.fixture(autouse=True)
 def _none_before(monkeypatch):
-    monkeypatch.setattr(idle_lines, "_lines", [])
+    monkeypatch.setattr(connection_pool, "_lines", [])
 
 
 def test_a_line_is_taken_once_by_who_needs_the_same():
@@ -41,7 +41,7 @@ def test_old_lines_and_too_many_are_closed(monkeypatch):
     for number, line in enumerate(lines):
         keep_line("a:1", str(number), line)
     assert [line.is_closed for line in lines].count(True) == 2 and lines[0].is_closed
-    monkeypatch.setattr(idle_lines, "IDLE_S", 0)
+    monkeypatch.setattr(connection_pool, "IDLE_S", 0)
     keep_line("a:1", "9", late := Line())
     assert take_line("a:1", "9") is None and late.is_closed
 

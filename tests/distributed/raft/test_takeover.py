@@ -5,9 +5,9 @@ import time
 import pytest
 
 from mrcore.cluster.clocks.interval import IntervalClock
-from mrcore.distributed.raft import succession
+from mrcore.distributed.raft import takeover
 from mrcore.distributed.raft.replica import Replica
-from mrcore.distributed.raft.succession import Succession, uncertainty
+from mrcore.distributed.raft.takeover import Succession, uncertainty
 from mrcore.resources import KernelClock
 
 MS = 1_000_000
@@ -29,7 +29,7 @@ class Leader:
 
 
 def test_it_must_know_all_that_was_final_and_have_the_files_of_jobs(monkeypatch):
-    monkeypatch.setattr(succession, "uncertainty", lambda: IntervalClock(0, is_exact=True))
+    monkeypatch.setattr(takeover, "uncertainty", lambda: IntervalClock(0, is_exact=True))
     leader = Leader(0)
     waiting = Succession(leader, 1)
     assert not waiting.is_over(7) and not leader.fetches
@@ -43,8 +43,8 @@ def test_it_must_know_all_that_was_final_and_have_the_files_of_jobs(monkeypatch)
 def test_what_it_shows_was_written_in_the_past_by_any_clock(monkeypatch):
     """The clock of the last leader is ahead by 200 ms, and both know their clocks to 100 ms."""
     now = [time.time_ns()]
-    monkeypatch.setattr(succession.time, "time_ns", lambda: now[0])
-    monkeypatch.setattr(succession, "uncertainty", lambda: IntervalClock(100 * MS))
+    monkeypatch.setattr(takeover.time, "time_ns", lambda: now[0])
+    monkeypatch.setattr(takeover, "uncertainty", lambda: IntervalClock(100 * MS))
     written = IntervalClock(100 * MS).now(now[0] + 200 * MS).latest_ns
     leader = Leader(written)
     waiting = Succession(leader, 1)
@@ -62,5 +62,5 @@ def test_what_it_shows_was_written_in_the_past_by_any_clock(monkeypatch):
     (KernelClock(3 * MS, True), 3), (KernelClock(3 * MS, False), 250), (KernelClock(9000 * MS, True), 250),
 ])  # fmt: skip
 def test_a_clock_is_as_wrong_as_the_system_says_but_not_more_than_a_cluster_bears(monkeypatch, known, wrong_ms):
-    monkeypatch.setattr(succession, "kernel_clock", lambda: known)
+    monkeypatch.setattr(takeover, "kernel_clock", lambda: known)
     assert uncertainty().uncertainty_ns == wrong_ms * MS

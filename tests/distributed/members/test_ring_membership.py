@@ -5,7 +5,7 @@ import random
 import pytest
 
 from mrcore.distributed.members.contact import Contact, contact_of, is_true, parse_contact
-from mrcore.distributed.members.ring_keeper import AGAIN_NS, FEW_NS, SETTLE_NS, RingKeeper
+from mrcore.distributed.members.ring_membership import AGAIN_NS, FEW_NS, SETTLE_NS, RingKeeper
 from mrcore.errors import ProtocolError, UsageError
 
 HOSTS = 4

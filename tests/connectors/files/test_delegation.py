@@ -4,8 +4,8 @@ import time
 
 import msgspec
 
+from mrcore.connectors.files.delegation import Completed, Ended, Lender, Taken
 from mrcore.connectors.files.followed import Followed
-from mrcore.connectors.files.lending import Completed, Ended, Lender, Taken
 
 
 def test_a_file_grows_when_it_was_read_to_its_end_and_before_that_is_heard(tmp_path):

@@ -1,6 +1,6 @@
 """Where a coordinator lives: its log, what the next coordinator needs besides, and the door through which others come.
 
-:class:`FileHome` is a directory on one machine. :class:`mrcore.distributed.raft.raft_home.RaftHome` is for several
+:class:`FileHome` is a directory on one machine. :class:`mrcore.distributed.raft.raft_backend.RaftHome` is for several
 coordinators, of which one leads.
 """
 

@@ -3,7 +3,7 @@
 import pytest
 
 from mrcore.cluster.pbft.messages import encode, make_request
-from mrcore.distributed.pbft.client_desk import ASKED_BYTES_MAX, ClientDesk
+from mrcore.distributed.pbft.client_sessions import ASKED_BYTES_MAX, ClientDesk
 from mrcore.distributed.pbft.clients import listening, name_of_client
 from mrcore.distributed.pbft.step_loop import StepLoop
 from mrcore.net.greeting import Known

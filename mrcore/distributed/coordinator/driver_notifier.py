@@ -36,12 +36,12 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.distributed.coordinator.cluster_metrics import ClusterMetrics
-    from mrcore.distributed.coordinator.driver_desk import DriverDesk
+    from mrcore.distributed.coordinator.driver_session import DriverDesk
     from mrcore.distributed.coordinator.input_questions import InputQuestions
     from mrcore.distributed.coordinator.machine import Ports
     from mrcore.distributed.coordinator.server_ends import WorkerEnd
-    from mrcore.distributed.coordinator.step_images import StepImages
-    from mrcore.distributed.datasets.dataset_desk import DatasetDesk
+    from mrcore.distributed.coordinator.step_snapshots import StepImages
+    from mrcore.distributed.datasets.dataset_catalog import DatasetDesk
     from mrcore.executors.coordinator.coordinator import Coordinator
     from mrcore.scheduler.records import Record
     from mrcore.wire.cluster_fields import RunningAttempt

@@ -125,7 +125,7 @@ class RaftLog:
 
 
 class RaftHome:
-    """See the module, and :class:`mrcore.distributed.coordinator.home.Home`.
+    """See the module, and :class:`mrcore.distributed.coordinator.backend.Home`.
 
     Args:
         leader: see there.
