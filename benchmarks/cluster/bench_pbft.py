@@ -29,7 +29,7 @@ from mrcore.distributed.pbft.clients import name_of_client
 from mrcore.distributed.pbft.key_files import coordinator_file, make_keys
 from mrcore.distributed.pbft.pbft_coordinator import PbftCoordinator
 from mrcore.distributed.pbft.start import start_coordinator
-from mrcore.net.signatures import SignatureBook, SigningKey
+from mrcore.net.signatures import SignatureVerifier, SigningKey
 from mrcore.net.tokens import TokenSource
 from tests.distributed.raft.small_group import free_addresses
 
@@ -53,15 +53,15 @@ class Room:
         self.done = self.writes = self.now_ns = 0
         self.replicas = {}
         for number, key in self.keys.items():
-            verify = self.verifier(SignatureBook())
+            verify = self.verifier(SignatureVerifier())
             self.replicas[number] = PbftReplica(number, config, key.sign, verify, {}, 0)
 
-    def verifier(self, book: SignatureBook):
+    def verifier(self, signatures: SignatureVerifier):
         """Returns what checks signatures for one replica, which believes no other one."""
 
         def verify(who, data, signature):
             key = self.keys[who] if isinstance(who, int) else self.clients[who]
-            return book.holds(key.public, data, signature)
+            return signatures.holds(key.public, data, signature)
 
         return verify
 
@@ -146,7 +146,7 @@ def coordinate(folder: str, number: int, seconds: float) -> None:
         time.sleep(WARM_S)
         clients, begun = Clients(coordinator), time.perf_counter()
         time.sleep(seconds)
-        assert coordinator.standing.view == 0, "another coordinator has led meanwhile"
+        assert coordinator.replica_status.view == 0, "another coordinator has led meanwhile"
         print(f"{clients.done / (time.perf_counter() - begun):,.0f} batches/s", flush=True)
     sys.stdin.read()
 

@@ -95,7 +95,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.service.settings import PORT
 
     try:
-        from mrcore.service.server import Door, HttpService
+        from mrcore.service.server import HttpService, ListenOptions
     except ModuleNotFoundError as error:
         if (error.name or "").startswith("mrcore"):
             raise
@@ -113,12 +113,14 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.no_bundles:
         _check_border(settings, arguments)
     scheme = "http" if arguments.tls_cert is None else "https"
-    door = Door(lambda: _listen(scheme, address, endpoint, arguments.host), arguments.tls_cert, arguments.tls_key)
+    listen_options = ListenOptions(
+        lambda: _listen(scheme, address, endpoint, arguments.host), arguments.tls_cert, arguments.tls_key
+    )
 
     def start(note: Callable[[str], None]) -> HttpService:
         from mrcore.client.links import public_url
 
-        service = HttpService(settings, door, note)
+        service = HttpService(settings, listen_options, note)
         note(f"listens at {service.url}; jobs may use {', '.join(map(shown, settings.roots))}")
         note(f"the admin's token is in {shown(service.folder)}/token")
         proxied = f"https://{settings.proxies[0]}" if settings.proxies else ""

@@ -8,7 +8,7 @@ from mrcore.ids import parse_task
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.distributed.datasets.dataset_catalog import DatasetDesk
+    from mrcore.distributed.datasets.dataset_catalog import DatasetCatalog
     from mrcore.executors.coordinator.coordinator import Coordinator
 
 DATASET = "cluster:"
@@ -18,7 +18,7 @@ class Knowing(Protocol):
     """The coordinator's process."""
 
     coordinator: Coordinator
-    datasets: DatasetDesk
+    datasets: DatasetCatalog
 
 
 def known_holders(server: Knowing, key: str) -> dict[str, tuple[str, ...]]:

@@ -60,15 +60,15 @@ def fork_worker(release: Callable[[], None]) -> WorkerProcess:
     Raises:
         OSError: the system has no room for another process.
     """
-    from mrcore.executors.worker_process import Line, WorkerProcess, worker_variables
+    from mrcore.executors.worker_process import WorkerChannel, WorkerProcess, worker_variables
 
-    line = Line()
+    channel = WorkerChannel()
     try:
-        pid = _fork(*line.theirs, worker_variables({}), release)
+        pid = _fork(*channel.theirs, worker_variables({}), release)
     except BaseException:
-        line.close()
+        channel.close()
         raise
-    made = WorkerProcess(clone=(line, pid))
+    made = WorkerProcess(clone=(channel, pid))
     made.refuses_user_code = True
     return made
 

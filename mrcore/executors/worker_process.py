@@ -41,7 +41,7 @@ MARK_VARIABLE = "MRCORE_WORKER"
 """A variable in a worker's environment, which all programs that users' functions start there inherit."""
 
 
-class Line:
+class WorkerChannel:
     """What connects a worker with its parent: a socket pair, and the page on which a worker names the record at work.
 
     Attributes:
@@ -91,7 +91,7 @@ class WorkerProcess:
     Args:
         module: what it runs.
         has_stream: whether it reads this process's standard input; only one worker may.
-        clone: the line and the process id of a worker that was forked or cloned; None: spawn a new one.
+        clone: the channel and the process id of a worker that was forked or cloned; None: spawn a new one.
         variables: of a new process, beside those of this one.
 
     Attributes:
@@ -108,33 +108,33 @@ class WorkerProcess:
     """
 
     def __init__(
-        self, module: str = _MODULE, *, has_stream: bool = False, clone: tuple[Line, int] | None = None,
+        self, module: str = _MODULE, *, has_stream: bool = False, clone: tuple[WorkerChannel, int] | None = None,
         variables: Mapping[str, str] | None = None,
     ) -> None:  # fmt: skip
         self._status: int | None = None
         self._is_killed = False  # by us, together with all that it started
         self.jobs, self.refuses_user_code = 0, False
         if clone is not None:
-            self._line, self.pid = clone
+            self._channel, self.pid = clone
             self.jobs = 1
         else:
-            self._line = Line()
+            self._channel = WorkerChannel()
             try:
                 self.pid = self._start(module, has_stream, variables or {})
             except BaseException:
-                self._line.close()
+                self._channel.close()
                 raise
-        self._line.hand_over()
-        self.control = self._line.control
+        self._channel.hand_over()
+        self.control = self._channel.control
         self.pidfd = pidfd_open(self.pid)
 
     def _start(self, module: str, has_stream: bool, variables: Mapping[str, str]) -> int:
-        theirs = self._line.theirs
+        theirs = self._channel.theirs
         return os.posix_spawn(
             sys.executable,
             # -P: the current directory is not searched, so no file in it can pose as a module of ours
             [sys.executable, "-P", "-m", module, *map(str, (*theirs, os.getpid(), int(has_stream)))],
-            worker_variables(variables) | {MARK_VARIABLE: self._line.mark},
+            worker_variables(variables) | {MARK_VARIABLE: self._channel.mark},
             # Each descriptor is copied onto itself, which clears close-on-exec. Another number could be that of
             # an input such as /dev/fd/3, which the worker inherits.
             file_actions=[
@@ -150,23 +150,23 @@ class WorkerProcess:
         with contextlib.suppress(OSError):
             self.control.sendall(encode_frame(encode_attach(attach)))
 
-    def ask(self, payload: bytes, clones: Sequence[Line] = ()) -> None:
+    def ask(self, payload: bytes, clones: Sequence[WorkerChannel] = ()) -> None:
         """Sends a question of :mod:`mrcore.executors.questions`. It must be free. If that fails, it ends.
 
         Args:
             payload: the question.
-            clones: lines for the workers that this one is to make of itself.
+            clones: channels for the workers that this one is to make of itself.
         """
         self.jobs += 1
         frame = memoryview(encode_frame(payload))
         try:
-            sent = socket.send_fds(self.control, [frame], [fd for line in clones for fd in line.theirs])
+            sent = socket.send_fds(self.control, [frame], [fd for channel in clones for fd in channel.theirs])
             self.control.sendall(frame[sent:])
         except OSError:  # it is dead, or the system has no room: who waits for an answer sees that it ends
             with contextlib.suppress(OSError):
                 self.control.shutdown(socket.SHUT_RDWR)
-        for line in clones:
-            line.hand_over()
+        for channel in clones:
+            channel.hand_over()
 
     def is_alive(self) -> bool:
         """Whether the process has not ended; reaps it if it has."""
@@ -199,7 +199,7 @@ class WorkerProcess:
 
     def record(self) -> tuple[bytes, int] | None:
         """Returns the record that a user's function was working on, as file and offset; None if there was none."""
-        return None if self._line.page is None else RecordPage(self._line.page).read()
+        return None if self._channel.page is None else RecordPage(self._channel.page).read()
 
     def has_children(self) -> bool:
         """Whether users' functions have left processes below this one."""
@@ -223,20 +223,20 @@ class WorkerProcess:
             with contextlib.suppress(ChildProcessError):
                 self._status = os.waitpid(self.pid, 0)[1]
         elif not self._is_killed:  # it died by itself, and what it started has other parents now
-            _kill_marked(self._line.mark)
+            _kill_marked(self._channel.mark)
 
-    def kill_clone(self, line: Line) -> None:
+    def kill_clone(self, channel: WorkerChannel) -> None:
         """Kills the clone that this process made and had no time to tell of, if there is one.
 
         Args:
-            line: the first one for a clone that this process has not told of. The process must have been killed.
+            channel: the first one for a clone that this process has not told of. The process must have been killed.
         """
-        _kill_marked(self._line.mark, line.mark)  # a new clone has the mark of its maker
+        _kill_marked(self._channel.mark, channel.mark)  # a new clone has the mark of its maker
 
     def close(self) -> None:
         """Kills the process if it lives, and closes our descriptors."""
         self.kill()
-        self._line.close()
+        self._channel.close()
         if self.pidfd >= 0:
             os.close(self.pidfd)
             self.pidfd = -1

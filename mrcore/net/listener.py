@@ -1,9 +1,9 @@
 """Accepts connections from other machines, and hands over those whose other side has proved who it is.
 
-Strangers cost little: there are ``strangers_max`` of them at most, each has :data:`mrcore.wire.handshake.TIMEOUT_NS`
-and few bytes, and none has a thread. When one more comes, the oldest goes, of those from the host that has the most. A
-worker proves itself within a few round trips, so a scanner that holds connections open, however many, does not keep it
-out.
+Unauthenticated peers cost little: there are ``unauthenticated_max`` of them at most, each has
+:data:`mrcore.wire.handshake.TIMEOUT_NS` and few bytes, and none has a thread. When one more comes, the oldest goes, of
+those from the host that has the most. A worker proves itself within a few round trips, so a scanner that holds
+connections open, however many, does not keep it out.
 
 For the verbs ``coordinator`` and ``worker``:
 
@@ -12,7 +12,7 @@ For the verbs ``coordinator`` and ``worker``:
 2. Call ``tick`` in each round of the loop, and after ``timeout_s`` at the latest.
 3. ``admit`` gets each connection whose other side is known. Watch its descriptor with a handler of your own at once,
    and handle ``known.rest`` before anything else that comes. What it may do depends on ``known.peer.role``.
-4. ``note`` gets lines for the log, about one a second at most, however many strangers there are.
+4. ``note`` gets lines for the log, about one a second at most, however many unauthenticated peers there are.
 
 A coordinator's listener begins with :func:`coordinator_greeting`. The data port of a worker has proofs of its own, made
 with the keys of jobs: it gives a ``begin`` that returns an :class:`mrcore.net.greeting.Exchange`.
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from mrcore.net.greeting import Exchange, Known
     from mrcore.net.tokens import TokenSource
 
-STRANGERS_MAX = 256
+UNAUTHENTICATED_MAX = 256
 _ACCEPTS_MAX = 16  # in one round of the loop, so that those who are known are heard, too
 _PORTS_TRIED = 64
 _REST_NS = NOTE_NS = 1_000_000_000
@@ -84,7 +84,7 @@ class Security(NamedTuple):
 
 
 class Listener:
-    """Sockets that listen, and the strangers at them.
+    """Sockets that listen, and the unauthenticated peers at them.
 
     Args:
         addresses: where to listen; of a name with several addresses, at the first. 0.0.0.0 and [::] are all of this
@@ -99,7 +99,7 @@ class Listener:
     Attributes:
         addresses: where it listens, with the ports that the system has chosen.
         notes: what the log of the process should say at its start.
-        refused: how many strangers were refused, so far.
+        refused: how many unauthenticated peers were refused, so far.
 
     Raises:
         UsageError: an address leads nowhere, or other machines could connect without TLS.
@@ -109,12 +109,12 @@ class Listener:
     def __init__(
         self, addresses: Sequence[Address], security: Security, begin: Callable[[bytes, int], Exchange],
         watch: Callable[..., None], admit: Callable[[Known], None], note: Callable[[str], None], *,
-        strangers_max: int = STRANGERS_MAX, lease_s: float = LEASE_S, or_next: bool | None = None,
+        unauthenticated_max: int = UNAUTHENTICATED_MAX, lease_s: float = LEASE_S, or_next: bool | None = None,
     ) -> None:  # fmt: skip
         self._certificate = security.certificate
         self._begin, self._watch, self._admit, self._note = begin, watch, admit, note
-        self._strangers_max, self._lease_s = strangers_max, lease_s
-        self._strangers: dict[int, Greeting] = {}  # by descriptor, the oldest first
+        self._unauthenticated_max, self._lease_s = unauthenticated_max, lease_s
+        self._unauthenticated: dict[int, Greeting] = {}  # by descriptor, the oldest first
         self._sockets: list[socket.socket] = []
         self._resting_until_ns = 0
         self.refused = self._refused_noted = self._noted_ns = 0
@@ -133,27 +133,27 @@ class Listener:
     @property
     def timeout_s(self) -> float | None:
         """Seconds until :meth:`tick` has something to do; None: it has not."""
-        due = [stranger.deadline_ns for stranger in self._strangers.values()][:1]
+        due = [pending.deadline_ns for pending in self._unauthenticated.values()][:1]
         due += [self._resting_until_ns] if self._resting_until_ns else []
         return max(0.0, (min(due) - time.monotonic_ns()) / 1e9) if due else None
 
     def tick(self, now_ns: int) -> None:
-        """Ends strangers that have had their time, and listens again after a rest."""
-        for stranger in list(self._strangers.values()):
-            if now_ns < stranger.deadline_ns:
+        """Ends unauthenticated peers that have had their time, and listens again after a rest."""
+        for pending in list(self._unauthenticated.values()):
+            if now_ns < pending.deadline_ns:
                 break
-            self._guarded(stranger, now_ns, functools.partial(stranger.check_patience, now_ns))
+            self._guarded(pending, now_ns, functools.partial(pending.check_patience, now_ns))
         if self._resting_until_ns and now_ns >= self._resting_until_ns:
             self._listen()
 
     def close(self) -> None:
-        """Stops to listen, and ends all strangers. Connections that were handed over go on."""
+        """Stops to listen, and ends all unauthenticated peers. Connections that were handed over go on."""
         for link in self._sockets:
             self._watch(link.fileno(), 0)
             link.close()
         self._sockets.clear()
-        for stranger in list(self._strangers.values()):
-            self._drop(stranger)
+        for pending in list(self._unauthenticated.values()):
+            self._drop(pending)
 
     def _starting_notes(self) -> tuple[str, ...]:
         places = ", ".join(self.addresses)
@@ -161,7 +161,7 @@ class Listener:
             return (f"listens at {places}, certificate {self._certificate.pin}",)
         return (f"listens at {places} without TLS: traffic can be read on the network",)
 
-    # ---- strangers ------------------------------------------------------------------------------
+    # ---- unauthenticated peers ------------------------------------------------------------------------------
 
     def _listen(self) -> None:
         self._resting_until_ns = 0
@@ -187,7 +187,7 @@ class Listener:
             except OSError as error:
                 if error.errno not in _NO_ROOM:
                     continue  # the other side has gone again
-                if not self._strangers:
+                if not self._unauthenticated:
                     self._note(f"cannot accept a connection: {reason(error)}: raise the open file limit (ulimit -n)")
                     self._rest()
                     return
@@ -196,7 +196,7 @@ class Listener:
             self._greet(link, str(Address(*place[:2])))
 
     def _greet(self, link: socket.socket, who: str) -> None:
-        if len(self._strangers) >= self._strangers_max:
+        if len(self._unauthenticated) >= self._unauthenticated_max:
             self._refuse_oldest()
         now_ns = time.monotonic_ns()
         try:
@@ -207,46 +207,47 @@ class Listener:
         certificate = self._certificate
         tls = None if certificate is None else TlsFilter(certificate.context, certificate.binding)
         connection = TcpConnection(link, self._watch, tls)
-        stranger = Greeting(connection, who, self._begin, now_ns + TIMEOUT_NS)
-        self._strangers[connection.fd] = stranger
-        self._watch(connection.fd, select.POLLIN, lambda mask: self._stir(stranger, mask))
-        self._guarded(stranger, now_ns, lambda: stranger.start(now_ns))
+        pending = Greeting(connection, who, self._begin, now_ns + TIMEOUT_NS)
+        self._unauthenticated[connection.fd] = pending
+        self._watch(connection.fd, select.POLLIN, lambda mask: self._stir(pending, mask))
+        self._guarded(pending, now_ns, lambda: pending.start(now_ns))
 
-    def _stir(self, stranger: Greeting, mask: int) -> None:
+    def _stir(self, pending: Greeting, mask: int) -> None:
         now_ns = time.monotonic_ns()
-        self._guarded(stranger, now_ns, lambda: stranger.handle(mask, now_ns))
+        self._guarded(pending, now_ns, lambda: pending.handle(mask, now_ns))
 
-    def _guarded(self, stranger: Greeting, now_ns: int, call: Callable[[], Known | None]) -> None:
-        """Makes a call for a stranger. Hands it over if it is known then, and ends it if it made an error."""
+    def _guarded(self, pending: Greeting, now_ns: int, call: Callable[[], Known | None]) -> None:
+        """Makes a call for a peer. Hands it over once it is authenticated, and closes it after an error."""
         try:
             known = call()
-        except Exception as error:  # also of our own: the file of tokens was spoilt, or a stranger has found a defect
-            self._refuse(stranger, str(error) if isinstance(error, MrcoreError) else repr(error), now_ns)
+        # also of our own: the file of tokens was spoilt, or an unauthenticated peer has found a defect
+        except Exception as error:
+            self._refuse(pending, str(error) if isinstance(error, MrcoreError) else repr(error), now_ns)
             return
         if known is not None:
-            del self._strangers[known.connection.fd]
+            del self._unauthenticated[known.connection.fd]
             self._admit(known)
 
     def _refuse_oldest(self) -> None:
-        """Ends the oldest stranger from the host that has the most of them, so that one scanner is in its own way."""
-        hosts = collections.Counter([stranger.host for stranger in self._strangers.values()])
+        """Closes the oldest unauthenticated peer of the host with the most, so that a scanner only evicts itself."""
+        hosts = collections.Counter([pending.host for pending in self._unauthenticated.values()])
         most = max(hosts.values())
-        stranger = next(one for one in self._strangers.values() if hosts[one.host] == most)
-        self._refuse(stranger, "too many unauthenticated connections at once", time.monotonic_ns())
+        pending = next(one for one in self._unauthenticated.values() if hosts[one.host] == most)
+        self._refuse(pending, "too many unauthenticated connections at once", time.monotonic_ns())
 
-    def _refuse(self, stranger: Greeting, why: str, now_ns: int) -> None:
-        who = stranger.who
-        self._drop(stranger)
+    def _refuse(self, pending: Greeting, why: str, now_ns: int) -> None:
+        who = pending.who
+        self._drop(pending)
         self.refused += 1
         if now_ns - self._noted_ns >= NOTE_NS:
             more = self.refused - self._refused_noted - 1
             self._note(f"refused {who}: {why}" + (f" ({more} more were refused before)" if more else ""))
             self._noted_ns, self._refused_noted = now_ns, self.refused
 
-    def _drop(self, stranger: Greeting) -> None:
-        del self._strangers[stranger.connection.fd]
-        stranger.connection.close()  # what was said last still arrives
-        stranger.connection.abort()
+    def _drop(self, pending: Greeting) -> None:
+        del self._unauthenticated[pending.connection.fd]
+        pending.connection.close()  # what was said last still arrives
+        pending.connection.abort()
 
 
 def _checked(address: Address, security: Security) -> Endpoint:

@@ -58,14 +58,14 @@ def _public_key(public: bytes) -> Any:
     return _ed25519().Ed25519PublicKey.from_public_bytes(public)
 
 
-class SignatureBook:
+class SignatureVerifier:
     """Checks signatures, and remembers those that hold. It belongs to one thread."""
 
     def __init__(self) -> None:
         self._held: dict[tuple[bytes, bytes, bytes], None] = {}
 
     def holds(self, public: bytes, data: bytes, signature: bytes) -> bool:
-        """Returns whether the owner of a public key has signed this. Nothing that a stranger sends makes it raise."""
+        """Returns whether the owner of a public key has signed this. No input makes it raise."""
         if len(public) != KEY_BYTES or len(signature) != SIGNATURE_BYTES:
             return False
         key = public, signature, hashlib.sha256(data).digest()

@@ -1,4 +1,4 @@
-"""Limits on what a stranger can do with a connection, before any request has reached the application.
+"""Limits on what an unauthenticated peer can do with a connection, before any request has reached the application.
 
 uvicorn waits for ever for the head of a request, and keeps a head of any size, and any number of connections and of
 pipelined requests. This class adds limits, by the callbacks of ``asyncio.Protocol`` and of httptools' parser. At any

@@ -98,7 +98,7 @@ class Gate:
         if is_by_cookie and request.method not in READING and "origin" not in request.headers:
             raise Refusal(403, "wrong_origin", "a write with a cookie needs the Origin header: send a token")
         if (who := self.caller_of(request)) is None:
-            raise self.stranger(request, has_tried=has_token)
+            raise self.refuse_unauthenticated(request, has_tried=has_token)
         if request.method not in READING and (wait_s := self._changes.take(who.name)):
             raise _too_many(f"token {who.name} exceeds {self._settings.rate:g} requests per second", wait_s)
         if not who.may(scope):
@@ -113,7 +113,7 @@ class Gate:
         cookie = request.cookies.get(self.cookie)
         return None if cookie is None else self._access.by_session(cookie, address_of(request))
 
-    def stranger(self, request: Request, *, has_tried: bool) -> Refusal:
+    def refuse_unauthenticated(self, request: Request, *, has_tried: bool) -> Refusal:
         """Returns the refusal of somebody without a valid token. A valid one always passes, whatever others try."""
         if has_tried:
             if wait_s := self._wrong.take(address_of(request)):

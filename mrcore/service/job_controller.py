@@ -42,8 +42,8 @@ WORK = "_work"
 _REMOVE_TRIES = 5  # whoever tests the lock of a record holds it for a moment
 
 
-class JobDesk:
-    """See the module. All calls are made on the event loop."""
+class JobController:
+    """Carries out requests about jobs. All calls are made on the event loop."""
 
     def __init__(
         self, settings: Settings, database: Database, watch: JobWatch, lines: CommandLines, changes: Changes,

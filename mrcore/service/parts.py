@@ -10,13 +10,13 @@ from mrcore.service.cluster_watch import ClusterWatch
 from mrcore.service.command_line import CommandLines
 from mrcore.service.commands import Commands
 from mrcore.service.gate import Gate
-from mrcore.service.job_controller import JobDesk
+from mrcore.service.job_controller import JobController
 from mrcore.service.job_meters import JobMeters
 from mrcore.service.job_watch import JobWatch
 from mrcore.service.output_checks import recover_owners
-from mrcore.service.stream_controller import StreamDesk
+from mrcore.service.stream_controller import StreamController
 from mrcore.service.upkeep import Upkeep
-from mrcore.service.view_catalog import ViewShelf
+from mrcore.service.view_catalog import ViewCatalog
 from mrcore.telemetry.metrics import Metric
 
 TYPE_CHECKING = False
@@ -46,10 +46,11 @@ class Service:
         self.commands, self.meters, self.tables = Commands(), JobMeters(), AttemptTables()
         self.gate = Gate(settings, folder, database, self.access)
         self.lines = CommandLines(settings, self.bundles)
-        self.views = ViewShelf(settings.views)
+        self.views = ViewCatalog(settings.views)
         self.watch = JobWatch(settings, database, self.changes, self.meters, note)
-        self.desk = JobDesk(settings, database, self.watch, self.lines, self.changes, self.commands)
-        self.streams, self.cluster = StreamDesk(settings, database, self.bundles, note), ClusterWatch(settings.cluster)
+        self.jobs = JobController(settings, database, self.watch, self.lines, self.changes, self.commands)
+        self.streams = StreamController(settings, database, self.bundles, note)
+        self.cluster = ClusterWatch(settings.cluster)
         self.upkeep = Upkeep(settings, database, self.watch, self.changes, self.bundles, note)
         self.requests = Metric("mrcore_http_requests_total", "Requests that were answered.", "route", "method", "code")
         self.document, self.listeners = b"", 0

@@ -39,7 +39,7 @@ UNREAD_MS = 60_000
 """The kernel ends a connection whose other end takes nothing for so long."""
 
 
-class Door(NamedTuple):
+class ListenOptions(NamedTuple):
     """Where the service listens.
 
     Attributes:
@@ -56,7 +56,7 @@ class HttpService:
     """A service that runs. Any thread may call it. Its jobs go on when it is closed.
 
     Attributes:
-        url: see :class:`Door`.
+        url: see :class:`ListenOptions`.
         code: lets one browser sign in as the service's own user.
 
     Raises:
@@ -64,13 +64,13 @@ class HttpService:
         MrcoreError: its files cannot be used, or it cannot listen.
     """
 
-    def __init__(self, settings: Settings, door: Door, note: Callable[[str], None]) -> None:
+    def __init__(self, settings: Settings, listen_options: ListenOptions, note: Callable[[str], None]) -> None:
         self._note, self._is_failing, self.folder = note, False, state_folder()
-        _check_tls(door)
+        _check_tls(listen_options)
         with contextlib.ExitStack() as stack:
             try:
                 stack.callback(os.close, lock := lock_state(self.folder))
-                listening, self.url = door.listen()
+                listening, self.url = listen_options.listen()
                 stack.enter_context(listening)
                 repair(self.folder, note)
                 with contextlib.closing(connect(self.folder)) as db:
@@ -85,15 +85,16 @@ class HttpService:
             listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, UNREAD_MS)
             listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self.code = self._service.access.new_code(token)
-            self._start(door, listening)
+            self._start(listen_options, listening)
             self._stack = stack.pop_all()
 
-    def _start(self, door: Door, listening: socket.socket) -> None:
-        logging.getLogger("uvicorn.error").setLevel(logging.ERROR)  # strangers could fill the log with warnings
+    def _start(self, listen_options: ListenOptions, listening: socket.socket) -> None:
+        # unauthenticated peers could fill the log with warnings
+        logging.getLogger("uvicorn.error").setLevel(logging.ERROR)
         self._server = uvicorn.Server(uvicorn.Config(
             make_app(self._service), http=limited_protocol(), ws="none", lifespan="off", interface="asgi3",
             log_config=None, access_log=False, proxy_headers=False, server_header=False, backlog=BACKLOG,
-            timeout_graceful_shutdown=CLOSE_S, ssl_certfile=door.certificate, ssl_keyfile=door.key,
+            timeout_graceful_shutdown=CLOSE_S, ssl_certfile=listen_options.certificate, ssl_keyfile=listen_options.key,
         ))  # fmt: skip
         ready: _Ready = queue.SimpleQueue()
         self._stop = asyncio.Event()
@@ -145,10 +146,12 @@ class HttpService:
                 chore.cancel()
 
 
-def _check_tls(door: Door) -> None:
-    if door.certificate is not None:
+def _check_tls(listen_options: ListenOptions) -> None:
+    if listen_options.certificate is not None:
         try:
-            ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(door.certificate, door.key, password="")
+            ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(
+                listen_options.certificate, listen_options.key, password=""
+            )
         except OSError as error:
-            files = f"{shown(door.certificate)} and {shown(door.key or '')}"
+            files = f"{shown(listen_options.certificate)} and {shown(listen_options.key or '')}"
             raise InputError(f"cannot use {files}: {reason(error)}: name PEM files without a password") from error

@@ -43,8 +43,8 @@ KEPT_MAX = 1000
 _AUDITED = {"stop": "stopped stream", "drain": "drained stream", "kill": "killed stream"}
 
 
-class StreamDesk:
-    """See the module. All calls are made on the event loop."""
+class StreamController:
+    """Carries out requests about streams. All calls are made on the event loop."""
 
     def __init__(self, settings: Settings, database: Database, bundles: Bundles, note: Callable[[str], None]) -> None:
         self._settings, self._database, self._note = settings, database, note

@@ -26,8 +26,8 @@ THREADS = 2
 """How many questions may read many keys at a time. More would take the interpreter from those for one key."""
 
 
-class ViewShelf:
-    """See the module.
+class ViewCatalog:
+    """The open views, by name.
 
     Args:
         places: each is the folder of a view, or has such folders.

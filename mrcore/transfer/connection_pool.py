@@ -12,41 +12,41 @@ from typing import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.transfer.remote_reader import DataLine
+    from mrcore.transfer.remote_reader import DataConnection
 
 IDLE_S = 5.0
 """The other side ends a connection on which nothing was asked for 10 seconds."""
-LINES_MAX = 16
+IDLE_MAX = 16
 
 
 class _Idle(NamedTuple):
     where: tuple[str, str]  # address and list
-    line: DataLine
+    connection: DataConnection
     until: float
     pid: int  # a child must not speak on the connections of its parent
 
 
-_lines: list[_Idle] = []  # the oldest first; several threads may read and send parts of one list
+_idle: list[_Idle] = []  # the oldest first; several threads may read and send parts of one list
 _lock = threading.Lock()
 
 
-def take_line(address: str, name: str) -> DataLine | None:
+def take_connection(address: str, name: str) -> DataConnection | None:
     """Returns a connection that can ask for files of a list, if there is one. It may have ended by now."""
     with _lock:
-        at = next((at for at in reversed(range(len(_lines))) if _lines[at].where == (address, name)), None)
-        idle = None if at is None else _lines.pop(at)
+        at = next((at for at in reversed(range(len(_idle))) if _idle[at].where == (address, name)), None)
+        idle = None if at is None else _idle.pop(at)
     if idle is None or idle.pid != os.getpid():
         return None
     if time.monotonic() < idle.until:
-        return idle.line
-    idle.line.close()
+        return idle.connection
+    idle.connection.close()
     return None
 
 
-def keep_line(address: str, name: str, line: DataLine) -> None:
+def keep_connection(address: str, name: str, connection: DataConnection) -> None:
     """Keeps a connection on which no answer is due. It is this module's from now on."""
     with _lock:
-        _lines.append(_Idle((address, name), line, time.monotonic() + IDLE_S, os.getpid()))
-        old = _lines.pop(0) if len(_lines) > LINES_MAX else None
+        _idle.append(_Idle((address, name), connection, time.monotonic() + IDLE_S, os.getpid()))
+        old = _idle.pop(0) if len(_idle) > IDLE_MAX else None
     if old is not None and old.pid == os.getpid():
-        old.line.close()
+        old.connection.close()

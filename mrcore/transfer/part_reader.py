@@ -13,8 +13,8 @@ import time
 
 from mrcore.errors import CorruptionError, InputError, MrcoreError, ProtocolError, shown
 from mrcore.storage.checked_parts import CheckedFile
-from mrcore.transfer.connection_pool import keep_line, take_line
-from mrcore.transfer.remote_reader import CUT, PATIENCE_S, DataLine, PortReader
+from mrcore.transfer.connection_pool import keep_connection, take_connection
+from mrcore.transfer.remote_reader import CUT, PATIENCE_S, DataConnection, PortReader
 from mrcore.wire.fetch_messages import WHOLE, Answer, Kind
 
 TYPE_CHECKING = False
@@ -42,7 +42,7 @@ class PartReader:
     def __init__(self, file: RemoteFile, path: bytes) -> None:
         self.file, self._path = file, path
         self._addresses = collections.deque(file.addresses)  # the next to ask first
-        self._line: DataLine | None = None
+        self._connection: DataConnection | None = None
         self._lock = threading.Lock()
         self._stored: CheckedFile | None = None
         if file.stored:
@@ -63,11 +63,11 @@ class PartReader:
     def _read_some(self, view: memoryview, offset: int) -> int:
         """Reads as many bytes as one holder gives."""
 
-        def ask(line: DataLine) -> int:
-            answer, done = _check(line.ask(WHOLE, self.file.number, offset, len(view)), Kind.FILE), 0
+        def ask(connection: DataConnection) -> int:
+            answer, done = _check(connection.ask(WHOLE, self.file.number, offset, len(view)), Kind.FILE), 0
             try:
                 while done < answer.behind:
-                    done += line.receive_some(view[done : answer.behind])
+                    done += connection.receive_some(view[done : answer.behind])
             except CUT:
                 if not done:
                     raise
@@ -82,7 +82,7 @@ class PartReader:
             return 0
         return self._try(
             lambda stored: stored.count(byte, start, stop),
-            lambda line: _check(line.ask(byte, self.file.number, start, stop - start), Kind.COUNT).value,
+            lambda connection: _check(connection.ask(byte, self.file.number, start, stop - start), Kind.COUNT).value,
         )
 
     def check(self) -> None:
@@ -90,19 +90,19 @@ class PartReader:
 
     def close(self) -> None:
         """Leaves the connection to the next reader, and closes the file."""
-        if self._line is not None:
-            keep_line(self._addresses[0], self.file.list, self._line)
-            self._line = None
+        if self._connection is not None:
+            keep_connection(self._addresses[0], self.file.list, self._connection)
+            self._connection = None
         if self._stored is not None:
             self._stored.close()
             self._stored = None
 
     def _hang_up(self) -> None:
-        if self._line is not None:
-            self._line.close()
-            self._line = None
+        if self._connection is not None:
+            self._connection.close()
+            self._connection = None
 
-    def _try(self, look: Callable[[CheckedFile], int], ask: Callable[[DataLine], int]) -> int:
+    def _try(self, look: Callable[[CheckedFile], int], ask: Callable[[DataConnection], int]) -> int:
         """Looks on this disk, and then asks one holder after the other until there is an answer."""
         with self._lock:
             if self._stored is not None:
@@ -113,16 +113,16 @@ class PartReader:
                     self._stored = None
             return self._ask_all(ask)
 
-    def _ask_all(self, ask: Callable[[DataLine], int]) -> int:
+    def _ask_all(self, ask: Callable[[DataConnection], int]) -> int:
         give_up, lacking, failures = time.monotonic() + PATIENCE_S, dict[str, None](), 0
         while True:
             address = self._addresses[0]
-            self._line = self._line or take_line(address, self.file.list)
-            is_new = self._line is None
+            self._connection = self._connection or take_connection(address, self.file.list)
+            is_new = self._connection is None
             try:
-                if self._line is None:
-                    self._line = DataLine(address, self.file.list, self.file.key)
-                return ask(self._line)
+                if self._connection is None:
+                    self._connection = DataConnection(address, self.file.list, self.file.key)
+                return ask(self._connection)
             except CUT as error:
                 self._hang_up()
                 if isinstance(error, _LacksError):

@@ -45,7 +45,7 @@ class PortReader:
 
     def __init__(self, file: RemoteFile, path: bytes) -> None:
         self.file, self._path = file, path
-        self._line: DataLine | None = None
+        self._connection: DataConnection | None = None
         self._lock = threading.Lock()
 
     def read(self, view: memoryview, offset: int) -> int:
@@ -54,9 +54,9 @@ class PortReader:
         if size <= 0:
             return 0
 
-        def ask(line: DataLine) -> int:
-            answer = _check(line.ask(WHOLE, self.file.number, offset, size), Kind.FILE, self._path)
-            line.receive(view[: answer.behind])
+        def ask(connection: DataConnection) -> int:
+            answer = _check(connection.ask(WHOLE, self.file.number, offset, size), Kind.FILE, self._path)
+            connection.receive(view[: answer.behind])
             return answer.behind
 
         return self._try(ask)
@@ -66,33 +66,35 @@ class PortReader:
         if start >= stop:
             return 0
         return self._try(
-            lambda line: _check(line.ask(byte, self.file.number, start, stop - start), Kind.COUNT, self._path).value
+            lambda connection: (
+                _check(connection.ask(byte, self.file.number, start, stop - start), Kind.COUNT, self._path).value
+            )
         )
 
     def check(self) -> None:
         """See :meth:`mrcore.storage.remote_files.RemoteReader.check`."""
         try:
-            with contextlib.closing(_dial(self.file)) as line:
-                _check(line.ask(0, self.file.number, 0, 1), Kind.COUNT, self._path)
+            with contextlib.closing(_dial(self.file)) as connection:
+                _check(connection.ask(0, self.file.number, 0, 1), Kind.COUNT, self._path)
         except CUT:
             return
 
     def close(self) -> None:
         """Ends the connection, if there is one."""
-        if self._line is not None:
-            self._line.close()
-            self._line = None
+        if self._connection is not None:
+            self._connection.close()
+            self._connection = None
 
-    def _try(self, ask: Callable[[DataLine], int]) -> int:
+    def _try(self, ask: Callable[[DataConnection], int]) -> int:
         """Asks on the connection that is there, or on a new one, until there is an answer."""
         give_up = time.monotonic() + PATIENCE_S
         while True:
             with self._lock:
-                is_new = self._line is None
+                is_new = self._connection is None
                 try:
-                    if self._line is None:
-                        self._line = _dial(self.file)
-                    return ask(self._line)
+                    if self._connection is None:
+                        self._connection = _dial(self.file)
+                    return ask(self._connection)
                 except CUT as error:
                     self.close()
                     if is_new and time.monotonic() >= give_up:
@@ -119,17 +121,17 @@ def _check(answer: Answer, wanted: Kind, path: bytes) -> Answer:
     return answer
 
 
-def _dial(file: RemoteFile) -> DataLine:
+def _dial(file: RemoteFile) -> DataConnection:
     last: Exception = ProtocolError("it has no address")
     for address in file.addresses:
         try:
-            return DataLine(address, file.list, file.key)
+            return DataConnection(address, file.list, file.key)
         except CUT as error:
             last = error
     raise last
 
 
-class DataLine:
+class DataConnection:
     """A connection to a data port. Its errors are those of :data:`CUT`."""
 
     def __init__(self, address: str, job: str, key: bytes) -> None:

@@ -9,9 +9,10 @@ Each connection has a thread. It waits in system calls most of the time, and the
 Members of the cluster say things to each other here, too (:mod:`mrcore.wire.member_messages`). The server passes these
 on, and answers only the first one.
 
-What a stranger can do: hold a connection for ``REQUEST_S`` seconds, and make the server keep one frame of 60 KiB. When
-there are too many strangers, the oldest goes, of those from the host that has the most. So however many connections one
-of them opens, readers get through. What a reader can have is in :mod:`mrcore.transfer.served_file`.
+What an unauthenticated peer can do: hold a connection for ``REQUEST_S`` seconds, and make the server keep one frame of
+60 KiB. When there are too many unauthenticated peers, the oldest goes, of those from the host that has the most. So
+however many connections one of them opens, readers get through. What a reader can have is in
+:mod:`mrcore.transfer.served_file`.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ if TYPE_CHECKING:
 
 STREAMS_MAX = 64  # requests that are answered at a time
 CONNECTIONS_MAX = 1024  # further ones are closed at once
-STRANGERS_MAX = 256  # of these, so many at most that have not asked for anything with a key
+UNAUTHENTICATED_MAX = 256  # of these, so many at most that have not asked for anything with a key
 REQUEST_S = 10  # from the last answer, or the beginning, until a whole request is there
 MEMBER_S = 60  # in which a member has to say something
 TAKE_S = 10  # in which a reader has to take something
@@ -93,7 +94,7 @@ class SegmentServer:
         self._buffers: list[bytearray | None] = [None] * STREAMS_MAX  # each stream needs one; made when first needed
         self._lock, self._proofs = threading.Lock(), Proofs()
         self._peers: dict[socket.socket, threading.Thread] = {}
-        self._strangers: dict[socket.socket, str] = {}  # and their hosts, the oldest first
+        self._unauthenticated: dict[socket.socket, str] = {}  # and their hosts, the oldest first
         self._is_closing = threading.Event()
         self._accepting = threading.Thread(target=self._accept, name="data-port", daemon=True)
         self._accepting.start()
@@ -158,11 +159,11 @@ class SegmentServer:
         with self._lock:
             is_welcome = len(self._peers) < CONNECTIONS_MAX
             if is_welcome:
-                self._peers[peer], self._strangers[peer] = thread, host
-            if len(self._strangers) > STRANGERS_MAX:
-                most = collections.Counter(self._strangers.values()).most_common(1)[0][0]
-                oldest = next(one for one, its in self._strangers.items() if its == most)
-                del self._strangers[oldest]
+                self._peers[peer], self._unauthenticated[peer] = thread, host
+            if len(self._unauthenticated) > UNAUTHENTICATED_MAX:
+                most = collections.Counter(self._unauthenticated.values()).most_common(1)[0][0]
+                oldest = next(one for one, its in self._unauthenticated.items() if its == most)
+                del self._unauthenticated[oldest]
                 _interrupt(oldest)
         if not is_welcome:
             return peer.close()
@@ -181,7 +182,7 @@ class SegmentServer:
 
     def _end(self, peer: socket.socket) -> None:
         with self._lock:
-            self._strangers.pop(peer, None)
+            self._unauthenticated.pop(peer, None)
             del self._peers[peer]
             peer.close()
 
@@ -197,9 +198,9 @@ class SegmentServer:
         with contextlib.closing(ServedFile(self._proofs)) as file:
             while data := _receive(peer, deadline):
                 for request in end.feed(data):
-                    if peer in self._strangers:  # it has proved that it holds a key
+                    if peer in self._unauthenticated:  # it has proved that it holds a key
                         with self._lock:
-                            self._strangers.pop(peer, None)
+                            self._unauthenticated.pop(peer, None)
                     # Without TLS, the kernel waits for the reader: one call sends a whole range.
                     peer.settimeout(None if self._tls is None else TAKE_S)
                     if isinstance(request, Told):

@@ -61,7 +61,7 @@ NAMES_BYTES_MAX = 56 << 10
 """The limit for the bytes of the names in a request, with three for each name. A request that waits behind another one
 then fits into the buffers of the sockets, so its reader can send it while the server sends, too."""
 
-REQUEST_BYTES_MAX = 60 << 10  # a payload with its MAC; all that a stranger can make a server keep
+REQUEST_BYTES_MAX = 60 << 10  # a payload with its MAC; all that an unauthenticated peer can make a server keep
 BODY_BYTES_MAX = REQUEST_BYTES_MAX - 256  # of what members say
 PARTITIONS_MAX = 1 << 31
 PIECE_BYTES_MAX = 56 << 10  # of a part, in one request

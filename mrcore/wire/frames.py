@@ -1,7 +1,7 @@
 """Divides a byte stream into frames, each of which holds one message.
 
 A frame is a length (u32, little-endian) and that many bytes. The decoder checks the length before it allocates anything
-for the frame. How large a frame may be depends on the sender: ``HANDSHAKE_FRAME_MAX`` bytes for a stranger
+for the frame. How large a frame may be depends on the sender: ``HANDSHAKE_FRAME_MAX`` bytes for an unauthenticated peer
 (:mod:`mrcore.wire.greetings`), as much as its messages need for a peer (:mod:`mrcore.wire.cluster_messages`), and
 ``FRAME_MAX`` between a process and its own child.
 """

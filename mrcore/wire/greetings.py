@@ -1,8 +1,8 @@
 """Encodes and decodes what two sides say before either trusts the other: hello, proof and refusal.
 
 :mod:`mrcore.wire.handshake` decides who sends what and when; ``docs/reference/formats/wire.md`` has the grammar. All
-layouts are fixed and have at most ``HANDSHAKE_FRAME_MAX`` bytes, so that it costs next to nothing to read a stranger's
-message.
+layouts are fixed and have at most ``HANDSHAKE_FRAME_MAX`` bytes, so that it costs next to nothing to read an
+unauthenticated peer's message.
 """
 
 from __future__ import annotations
@@ -102,7 +102,9 @@ class Proof(NamedTuple):
 
 
 class Refusal(NamedTuple):
-    """Tells the other side why this one closes. It deserves no more trust than any other word of a stranger."""
+    """Tells the other side why this one closes. It deserves no more trust than any other word of an unauthenticated
+    peer.
+    """
 
     reason: int  # a Reason, or a number that only a newer release knows
     versions: Versions  # the versions that the refusing side speaks

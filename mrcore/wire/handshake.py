@@ -1,4 +1,4 @@
-"""The handshake, by which two strangers on a connection prove to each other that they share a token.
+"""The handshake, by which two peers on a connection prove to each other that they share a token.
 
 ::
 
@@ -25,8 +25,9 @@ listener answers with a proof by the token that held. It may have several, of wh
 role. What follows the handshake is protected by TLS alone: without it, whoever can change packets between the machines
 can take over the connection.
 
-A stranger costs little: the handshake looks at no more than 220 bytes from it, in at most ``STEPS_MAX`` pieces and
-until a deadline, and never keeps a whole frame of them. The caller has to limit how many strangers there are at once.
+An unauthenticated peer costs little: the handshake looks at no more than 220 bytes from it, in at most ``STEPS_MAX``
+pieces and until a deadline, and never keeps a whole frame of them. The caller has to limit how many unauthenticated
+peers there are at once.
 
 The state machine is total: any bytes in any state lead to a :class:`Step`, never to an exception. The caller
 

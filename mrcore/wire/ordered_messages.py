@@ -10,7 +10,7 @@ from a client      says
 :class:`Listen`    tell me what the cluster says on this connection, behind this piece
 :class:`Order`     put this request into the order
 :class:`AskProof`   sign what a step of mine has come to
-:class:`AskStanding` say where you are
+:class:`AskReplicaStatus` say where you are
 :class:`OfferBlobs`, :class:`AskPiece`, :class:`BlobPiece`: files, which need no order, for their names are their hashes
 =================  =====================================================================================
 
@@ -20,7 +20,7 @@ to a client        says
 :class:`Identify`  which coordinator this is: the first message on each connection
 :class:`Said`      the next piece of what the cluster says
 :class:`Answered`  a request has run
-:class:`StepProof`, :class:`Standing`: what was asked for
+:class:`StepProof`, :class:`ReplicaStatus`: what was asked for
 :class:`HaveBlobs`, :class:`AskPiece`, :class:`BlobPiece`
 =================  =====================================================================================
 
@@ -107,11 +107,11 @@ class StepProof(_Message, frozen=True, tag="step_proof"):
     signature: Proof
 
 
-class AskStanding(_Message, frozen=True, tag="ask_standing"):
+class AskReplicaStatus(_Message, frozen=True, tag="ask_standing"):
     """See the module."""
 
 
-class Standing(_Message, frozen=True, tag="standing"):
+class ReplicaStatus(_Message, frozen=True, tag="standing"):
     """Where a coordinator is in the order. Nobody has checked it."""
 
     view: Count
@@ -119,8 +119,8 @@ class Standing(_Message, frozen=True, tag="standing"):
     said: Proof  # a hash of all that its machine has said: the same at honest ones that have executed as much
 
 
-FromClient = Listen | Order | AskProof | AskStanding | OfferBlobs | AskPiece | BlobPiece
-ToClient = Identify | Said | Answered | StepProof | Standing | HaveBlobs | AskPiece | BlobPiece
+FromClient = Listen | Order | AskProof | AskReplicaStatus | OfferBlobs | AskPiece | BlobPiece
+ToClient = Identify | Said | Answered | StepProof | ReplicaStatus | HaveBlobs | AskPiece | BlobPiece
 FROM_CLIENT: Codec[FromClient] = Codec(FromClient, 16 << 20)
 TO_CLIENT: Codec[ToClient] = Codec(ToClient, FRAME_MAX)
 

@@ -126,7 +126,7 @@ def test_one_that_is_stopped_is_known(process):
 
 def test_what_stands_on_its_page_is_read_when_it_is_dead(process):
     assert process.record() is None
-    RecordPage(process._line.page).open(b"/data/in", 17)
+    RecordPage(process._channel.page).open(b"/data/in", 17)
     process.kill()
     assert process.record() == (b"/data/in", 17)
 
@@ -170,12 +170,12 @@ def test_a_system_without_room_for_one_leaves_no_descriptor(monkeypatch):
 @pytest.mark.parametrize("marked_as", ["maker", "clone"])
 def test_a_clone_of_which_its_dead_maker_did_not_tell_is_killed(process, marked_as):
     """A clone has the mark of its maker, until it takes its own."""
-    line = worker_process.Line()
-    mark = {"maker": process._line.mark, "clone": line.mark}[marked_as]
+    channel = worker_process.WorkerChannel()
+    mark = {"maker": process._channel.mark, "clone": channel.mark}[marked_as]
     untold = subprocess.Popen(["sleep", "60"], env={**os.environ, worker_process.MARK_VARIABLE: mark})
     process.kill()
-    process.kill_clone(line)
-    line.close()
+    process.kill_clone(channel)
+    channel.close()
     assert not os.path.exists(f"/proc/{untold.pid}")
     untold.wait()
 

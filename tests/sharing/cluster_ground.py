@@ -65,7 +65,7 @@ class Ground:
         self._diallers.append(made)
         return made
 
-    def stranger(self, said: bytes = b"", host: str = "127.0.0.1") -> socket.socket:
+    def unauthenticated_peer(self, said: bytes = b"", host: str = "127.0.0.1") -> socket.socket:
         """Connects without a dialler, from an address on loopback, and says something."""
         place = resolve(parse_addresses(self.listener.addresses[0], 1)[0])[0].place[:2]
         link = socket.create_connection(place, source_address=(host, 0))
@@ -74,7 +74,7 @@ class Ground:
         return link
 
     def time_is_up(self) -> None:
-        """Lets the listener believe that all strangers have had their time."""
+        """Lets the listener believe that all unauthenticated peers have had their time."""
         self.listener.tick(time.monotonic_ns() + TIMEOUT_NS)
 
     def close(self) -> None:

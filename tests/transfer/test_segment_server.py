@@ -1,4 +1,6 @@
-"""The data port among strangers: what is not an output is never opened, and who gives or takes nothing is dropped."""
+"""The data port among unauthenticated peers: what is not an output is never opened, and who gives or takes nothing is
+dropped.
+"""
 
 import contextlib
 import os
@@ -86,7 +88,7 @@ def ended(peer):
         return True
 
 
-def test_strangers_are_dropped(port, monkeypatch):
+def test_unauthenticated_peers_are_dropped(port, monkeypatch):
     monkeypatch.setattr(segment_server, "REQUEST_S", 0.1)
     greeting = MAGIC + b"r" * 32
     half_a_frame = REQUEST_BYTES_MAX.to_bytes(4, "little") + bytes(1000)
@@ -98,16 +100,18 @@ def test_strangers_are_dropped(port, monkeypatch):
             assert ended(peer)
 
 
-def test_strangers_are_in_each_others_way_and_in_that_of_no_reader(port, monkeypatch):
-    monkeypatch.setattr(segment_server, "STRANGERS_MAX", 2)
+def test_unauthenticated_peers_are_in_each_others_way_and_in_that_of_no_reader(port, monkeypatch):
+    monkeypatch.setattr(segment_server, "UNAUTHENTICATED_MAX", 2)
     run = port.write_run("p0.0.0.1")
     with connected(port) as early, contextlib.ExitStack() as stack:
         early.ask(ask([run.name]))
         assert [kind for kind, _ in answers(early)] == [Kind.FILE]
-        strangers = [stack.enter_context(socket.create_connection(("127.0.0.1", port.port))) for _ in range(5)]
-        for peer in strangers:
+        unauthenticated_peers = [
+            stack.enter_context(socket.create_connection(("127.0.0.1", port.port))) for _ in range(5)
+        ]
+        for peer in unauthenticated_peers:
             peer.recv(GREETING_BYTES, socket.MSG_WAITALL)
-        assert all(map(ended, strangers[:3]))
+        assert all(map(ended, unauthenticated_peers[:3]))
         with connected(port) as late:
             for reader in (early, late):
                 reader.ask(ask([run.name]))

@@ -19,7 +19,7 @@ import msgspec
 
 from mrcore.connectors.files.copies import Match, compare, is_beginning_of
 from mrcore.connectors.files.identity import HEAD_BYTES, FileStatus, Key, Position, end_of, resolved, status_of
-from mrcore.connectors.files.idle_timer import LONG_AGO_S, Stillness
+from mrcore.connectors.files.idle_timer import LONG_AGO_S, IdleTimer
 from mrcore.connectors.files.known_files import Finished, KnownFiles, Place
 from mrcore.connectors.files.open_file import opened
 from mrcore.connectors.files.renamed_logs import log_of
@@ -63,7 +63,7 @@ class Arrival(NamedTuple):
     folder: Key
     key: Key
     start: Position | None  # where the file ended that was read at this path before; None: there was none
-    still: Stillness
+    idle_timer: IdleTimer
 
 
 class _Relative(NamedTuple):
@@ -109,7 +109,7 @@ class Arrivals:
     def __init__(self, known: KnownFiles, at_work: AtWork, rules: Rules) -> None:
         self.gaps = self.unsettled = 0
         self._known, self._at_work, self._rules = known, at_work, rules
-        self._waiting: dict[bytes, tuple[Stillness, float]] = {}  # with the time at which each was first seen
+        self._waiting: dict[bytes, tuple[IdleTimer, float]] = {}  # with the time at which each was first seen
 
     def check_inodes(self, listed: Iterable[Listed]) -> None:
         """Takes known files as gone whose inodes belong to other files now. Only birth times would rule that out."""
@@ -144,20 +144,20 @@ class Arrivals:
         relatives = _Relatives(self._relatives(new) if new else ())
         for each in new:
             path = each.place[1]
-            still, since_s = before.get(path) or (Stillness(), now_s)
+            idle_timer, since_s = before.get(path) or (IdleTimer(), now_s)
             known = self._known.find(each.key)
             others = [] if known is not None and each.status.born_ns else relatives.of(each)
             if path in closed and not others:
-                still.end(each.status)
-            still_s = still.seconds(each.status, now_s, by_age=False)
-            has_waited = max(still_s, 0.0 if has_packed_name(path) else now_s - since_s) >= self._rules.settle_s
+                idle_timer.end(each.status)
+            idle_for_s = idle_timer.seconds(each.status, now_s, by_age=False)
+            has_waited = max(idle_for_s, 0.0 if has_packed_name(path) else now_s - since_s) >= self._rules.settle_s
             if others:
-                verdict = self._judge(each, others, still_s, has_waited=has_waited, is_hurried=is_hurried)
+                verdict = self._judge(each, others, idle_for_s, has_waited=has_waited, is_hurried=is_hurried)
             else:
                 is_due = has_waited or each.counts_at_once or has_log_name(path) or known is not None
                 verdict = (False, None) if is_due else None
             if verdict is None:
-                self._waiting[path] = still, since_s
+                self._waiting[path] = idle_timer, since_s
             elif verdict[0]:
                 self._assume(each, is_covered=False)
                 del unread[each.place]
@@ -165,7 +165,7 @@ class Arrivals:
                 is_rotated = known is None and any(rotated.is_likely for _, rotated in others)
                 start = None if is_rotated else self._start_of(each)
                 start = max(filter(None, [start, verdict[1]]), key=lambda one: one.offset, default=None)
-                found.append(Arrival(each.place, each.folder, each.key, start, still))
+                found.append(Arrival(each.place, each.folder, each.key, start, idle_timer))
         self.unsettled = len(self._waiting)
         return found, unread
 
@@ -231,7 +231,7 @@ class Arrivals:
         self._known.assume(Finished(end, listed.place, listed.folder, status.changed_ns), is_covered=is_covered)
 
     def _judge(
-        self, listed: Listed, others: Sequence[tuple[_Relative, Rotated]], still_s: float, *, has_waited: bool,
+        self, listed: Listed, others: Sequence[tuple[_Relative, Rotated]], idle_for_s: float, *, has_waited: bool,
         is_hurried: bool,
     ) -> tuple[bool, Position | None] | None:  # fmt: skip
         """Returns what :func:`_compare_with` does; None: that cannot be told yet."""
@@ -242,7 +242,7 @@ class Arrivals:
             writer = Writer.NONE if file is None else self._at_work.writers.of(file.fd, file.file.device)
         is_unfinished = writer is Writer.UNKNOWN and any(rotated.is_unfinished for _, rotated in others)
         patience_s = LONG_AGO_S if is_unfinished else 0.0 if is_hurried else self._rules.settle_s
-        is_growing = writer is Writer.OPEN or still_s < patience_s
+        is_growing = writer is Writer.OPEN or idle_for_s < patience_s
         if is_growing and any(rotated.is_packed for _, rotated in others):
             return None
         verdict = _compare_with(listed, others)

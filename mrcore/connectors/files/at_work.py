@@ -21,7 +21,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.connectors.files.delegation import LentLineage
+    from mrcore.connectors.files.delegation import RemoteLineage
 
 Begun = tuple[Place, Key | None, Key]
 """A partition that has opened a file: its place, the folder in which it was found, and what its file is known by."""
@@ -30,7 +30,7 @@ Begun = tuple[Place, Key | None, Key]
 class Partition(msgspec.Struct):
     """A partition that has not ended."""
 
-    lineage: Lineage | LentLineage  # the second one if another process reads it
+    lineage: Lineage | RemoteLineage  # the second one if another process reads it
     place: Place
     folder: Key | None  # None: the user named the file itself
     found: Key | None = None  # the file for which it was made
@@ -71,7 +71,7 @@ class AtWork:
         """Returns the partitions that have opened a file."""
         return sorted((each.place, each.folder, each.key) for each in self.partitions.values() if each.key is not None)
 
-    def is_free(self, lineage: Lineage | LentLineage, status: FileStatus) -> bool:
+    def is_free(self, lineage: Lineage | RemoteLineage, status: FileStatus) -> bool:
         """Whether a file may come next in a lineage."""
         known = self._known.find(status.key)
         if status.key in self.renamed or (known is not None and known.is_still(status)):
@@ -79,7 +79,7 @@ class AtWork:
         key = status.key
         return all(each.lineage is lineage for each in self.partitions.values() if (each.key or each.found) == key)
 
-    def take(self, lineage: Lineage | LentLineage) -> None:
+    def take(self, lineage: Lineage | RemoteLineage) -> None:
         """Takes note that a lineage has opened a file."""
         partition = self.partitions[lineage.origin]
         partition.key = lineage.key
@@ -92,14 +92,14 @@ class AtWork:
         """Returns what is known about the writers of the file of a lineage."""
         return self.writers.of(lineage.fd, device, self._wake_up.was_closed(self.partitions[lineage.origin].watch))
 
-    def leave(self, lineage: Lineage | LentLineage, position: Position, handle: bytes) -> None:
+    def leave(self, lineage: Lineage | RemoteLineage, position: Position, handle: bytes) -> None:
         """Takes note that a lineage has left a renamed file for a newer one."""
         self.renamed.add(lineage.origin, position, handle)
         if (known := self._known.find(position.file.key)) is not None and known.position.number >= 0:
             self.renamed.advance(known.position)  # in a replay, the partition of its later rows may have been first
         self.wants_snapshot |= not handle or (status := status_of(handle)) is None or not status.links
 
-    def complete(self, lineage: Lineage | LentLineage, position: Position, changed_ns: int) -> None:
+    def complete(self, lineage: Lineage | RemoteLineage, position: Position, changed_ns: int) -> None:
         """Takes note that a lineage has read a file to its end."""
         partition = self.partitions[lineage.origin]
         place = None if partition.folder is None else partition.place
@@ -114,7 +114,7 @@ class AtWork:
         self._known.emptied.append(position)
         self.emptied, self.wants_snapshot = self.emptied + 1, True
 
-    def doubt(self, lineage: Lineage | LentLineage, path: bytes) -> None:
+    def doubt(self, lineage: Lineage | RemoteLineage, path: bytes) -> None:
         """Says that a rotated file is left out as a copy; once for each log."""
         self.wants_snapshot = True  # a replay after the next rotation might decide otherwise
         if lineage.origin not in self._doubted:
@@ -132,7 +132,7 @@ class AtWork:
         """Takes note that a copy is read in the place of a file. No other copy is behind its position."""
         self._known.forget(position)
 
-    def end(self, lineage: Lineage | LentLineage) -> None:
+    def end(self, lineage: Lineage | RemoteLineage) -> None:
         """Forgets a lineage to which nothing comes any more."""
         partition = self.partitions.pop(lineage.origin)
         self._wake_up.end_watch(partition.watch)

@@ -8,7 +8,7 @@ import msgspec
 
 from mrcore.connectors.files.copies import Match
 from mrcore.connectors.files.identity import FileStatus, Position
-from mrcore.connectors.files.lineage_finder import Trail
+from mrcore.connectors.files.lineage_finder import LineageFinder
 from mrcore.connectors.files.remount import remounted
 from mrcore.connectors.files.renamed_logs import log_of
 from mrcore.connectors.files.rotation import is_compressed
@@ -152,9 +152,9 @@ def path_now(position: Position) -> bytes | None:
 
 
 def _file_now(position: Position) -> tuple[bytes, FileStatus] | None:
-    trail, position = Trail(position.path, lambda status: True), remounted(position)
-    file = trail.find(position)
-    if file is None and (copy := trail.find_copy(position)) is not None:
+    finder, position = LineageFinder(position.path, lambda status: True), remounted(position)
+    file = finder.find(position)
+    if file is None and (copy := finder.find_copy(position)) is not None:
         file = copy[0]
         if copy[1] is not Match.EQUAL and is_compressed(file.path):  # a job would read all of it
             file.close()

@@ -1,8 +1,8 @@
 """Lets another process read a partition, while this one keeps account of all files.
 
 A lineage asks and tells whoever keeps account of files (:class:`mrcore.connectors.files.lineage.Files`). In the
-process that reads, :class:`DistantFiles` makes notes of that, and :class:`Lender` takes them here. Questions are rare:
-only who looks for the next file of a lineage has to know whether another one reads it.
+process that reads, :class:`FilesProxy` makes notes of that, and :class:`LineageDelegator` takes them here. Questions
+are rare: only who looks for the next file of a lineage has to know whether another one reads it.
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ Note = IsFree | Taken | Reached | Completed | Left | Emptied | Doubted | LostSom
 # ---- in the process that reads --------------------------------------------------------------------
 
 
-class DistantFiles:
+class FilesProxy:
     """What the lineages of this process ask and tell.
 
     Args:
@@ -119,7 +119,7 @@ class DistantFiles:
         self._reached: dict[bytes, Position | None] = {}
 
     def receive(self, data: bytes) -> Lineage:
-        """Returns a lineage that :meth:`Lender.lend` has lent."""
+        """Returns a lineage that :meth:`LineageDelegator.delegate` has sent."""
         lineage: Lineage = _Unpickler(data, self).load()  # it comes from our own parent
         self._lineages[lineage.origin] = lineage
         return lineage
@@ -176,18 +176,18 @@ class DistantFiles:
 
 
 class _Unpickler(pickle.Unpickler):
-    def __init__(self, data: bytes, files: DistantFiles) -> None:
+    def __init__(self, data: bytes, files: FilesProxy) -> None:
         super().__init__(io.BytesIO(data))
         self._files = files
 
-    def persistent_load(self, name: str) -> DistantFiles:
+    def persistent_load(self, name: str) -> FilesProxy:
         return self._files
 
 
 # ---- in the process that keeps account ------------------------------------------------------------
 
 
-class LentLineage:
+class RemoteLineage:
     """Stands for a lineage that another process reads.
 
     Attributes:
@@ -214,24 +214,24 @@ class LentLineage:
         """Does nothing: the other process has the files open."""
 
 
-class Lender:
+class LineageDelegator:
     """Keeps account of the files that other processes read."""
 
     def __init__(self, files: AtWork) -> None:
         self._files = files
-        self._lent: dict[bytes, LentLineage] = {}
+        self._delegated: dict[bytes, RemoteLineage] = {}
         self._promised: dict[int, tuple[bytes, Key]] = {}  # by worker: what it was told is free, and may open next
 
-    def lend(self, lineage: Lineage, finish: Callable[[bytes], None]) -> bytes:
+    def delegate(self, lineage: Lineage, finish: Callable[[bytes], None]) -> bytes:
         """Returns a lineage that nobody has opened, for another process.
 
         Args:
-            finish: has that process call :meth:`DistantFiles.finish`.
+            finish: has that process call :meth:`FilesProxy.finish`.
         """
         data = io.BytesIO()
         _Pickler(data, protocol=pickle.HIGHEST_PROTOCOL).dump(lineage)
-        lent = self._lent[lineage.origin] = LentLineage(lineage.origin, finish)
-        self._files.partitions[lineage.origin].lineage = lent
+        remote = self._delegated[lineage.origin] = RemoteLineage(lineage.origin, finish)
+        self._files.partitions[lineage.origin].lineage = remote
         return data.getvalue()
 
     def take(self, worker: int, note: Note) -> bool:
@@ -240,32 +240,32 @@ class Lender:
         match note:
             case IsFree(origin, status):
                 is_promised = any(one != origin and key == status.key for one, key in self._promised.values())
-                is_free = not is_promised and self._files.is_free(self._lent[origin], status)
+                is_free = not is_promised and self._files.is_free(self._delegated[origin], status)
                 if is_free:
                     self._promised[worker] = origin, status.key
                 return is_free
             case Taken(origin, key):
-                self._lent[origin].key = key
-                self._files.take(self._lent[origin])
+                self._delegated[origin].key = key
+                self._files.take(self._delegated[origin])
             case Reached(origin, position):
-                self._lent[origin].reached = position
+                self._delegated[origin].reached = position
             case Completed(origin, position, changed_ns):
-                self._files.complete(self._lent[origin], position, changed_ns)
+                self._files.complete(self._delegated[origin], position, changed_ns)
             case Left(origin, position, handle):
-                self._files.leave(self._lent[origin], position, handle)
+                self._files.leave(self._delegated[origin], position, handle)
             case Emptied(position):
                 self._files.empty(position)
             case Doubted(origin, path):
-                self._files.doubt(self._lent[origin], path)
+                self._files.doubt(self._delegated[origin], path)
             case LostSome():
                 self._files.lose()
             case Replaced(position):
                 self._files.replace(position)
             case Ended(origin, position, is_last):
                 self._files.has_early_end |= not is_last
-                lent = self._lent.pop(origin)
-                lent.ended = position
-                self._files.end(lent)
+                remote = self._delegated.pop(origin)
+                remote.ended = position
+                self._files.end(remote)
         return True
 
 

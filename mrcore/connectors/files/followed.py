@@ -22,10 +22,10 @@ from mrcore.connectors.files.at_work import AtWork, Begun, Partition
 from mrcore.connectors.files.copies import Match
 from mrcore.connectors.files.cut import path_now
 from mrcore.connectors.files.identity import FileStatus, Key, Position, name_of, not_followed, status_of
-from mrcore.connectors.files.idle_timer import Stillness
+from mrcore.connectors.files.idle_timer import IdleTimer
 from mrcore.connectors.files.known_files import SLACK_NS, Finished, KnownFiles, Memory, Place
 from mrcore.connectors.files.lineage import Lineage, Rules
-from mrcore.connectors.files.lineage_finder import Trail
+from mrcore.connectors.files.lineage_finder import LineageFinder
 from mrcore.connectors.files.listing import list_files
 from mrcore.connectors.files.remount import remounted, remounted_key
 from mrcore.connectors.files.renamed_logs import log_of
@@ -395,10 +395,10 @@ class Followed:
             path, end = file.place[1], file.position
             if self._known.last_at(path) is not end or not has_log_name(path) or end.file.key in self._at_work.renamed:
                 continue
-            trail = Trail(path, lambda status: True, self._rules.olddirs)
+            finder = LineageFinder(path, lambda status: True, self._rules.olddirs)
             if not is_rotated_name(path):
-                has_more = trail.has_more(end)
-            elif (copy := trail.find_copy(end)) is None:
+                has_more = finder.has_more(end)
+            elif (copy := finder.find_copy(end)) is None:
                 has_more = False
             else:  # it may have grown before it was compressed
                 copy[0].close()
@@ -420,9 +420,9 @@ class Followed:
 
     def _add(
         self, place: Place, folder: Key | None = None, key: Key | None = None, start: Position | None = None,
-        still: Stillness | None = None,
+        idle_timer: IdleTimer | None = None,
     ) -> Partition:  # fmt: skip
-        lineage = Lineage(place[1], self._rules, self._at_work, None if folder is None else key, start, still)
+        lineage = Lineage(place[1], self._rules, self._at_work, None if folder is None else key, start, idle_timer)
         lineage.header = self._known.header_of(place[1])
         if self._is_last_look:
             lineage.finish()

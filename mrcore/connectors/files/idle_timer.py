@@ -1,4 +1,4 @@
-"""For how long a file has not changed, by the clock of whoever asks."""
+"""Measures for how long a file has not changed, by the clock of whoever asks."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ LONG_AGO_S = 60.0
 """A file that was written longer ago has not changed since, even if the clock of its file system is wrong."""
 
 
-class Stillness:
+class IdleTimer:
     """Watches the size of a file and the time of its last write."""
 
     def __init__(self) -> None:

@@ -21,8 +21,8 @@ import msgspec
 from mrcore.config import show_size
 from mrcore.connectors.files.copies import Match
 from mrcore.connectors.files.identity import FileStatus, Key, Position, name_of, resolved, status_of
-from mrcore.connectors.files.idle_timer import LONG_AGO_S, Stillness
-from mrcore.connectors.files.lineage_finder import Next, Trail
+from mrcore.connectors.files.idle_timer import LONG_AGO_S, IdleTimer
+from mrcore.connectors.files.lineage_finder import LineageFinder, Next
 from mrcore.connectors.files.open_file import OpenFile, open_file
 from mrcore.connectors.files.packed_file import PackedFile
 from mrcore.connectors.files.remount import remounted
@@ -116,7 +116,7 @@ class Lineage:
         path: what the user named, what was found in a folder that the user named, or the name of a renamed log.
         found: what the file in a folder is known by; None: the user named the file itself, so more may always come.
         start: where an earlier lineage of this path ended.
-        still: for how long the file has not changed.
+        idle_timer: for how long the file has not changed.
 
     Attributes:
         name: the path as text.
@@ -133,7 +133,7 @@ class Lineage:
 
     def __init__(
         self, path: bytes, rules: Rules, files: Files, found: Key | None, start: Position | None = None,
-        still: Stillness | None = None,
+        idle_timer: IdleTimer | None = None,
     ) -> None:  # fmt: skip
         self.name, self.origin = name_of(path), path
         self.packing, self.number, self.passed = "", 0, list[Position]()
@@ -143,7 +143,7 @@ class Lineage:
         self._is_renamed = log_of(path) is not None
         self._has_successors = not self._is_renamed and (found is None or not is_rotated_name(path))
         self._path = log_of(path) or path
-        self._trail = Trail(self._path, self._may_take, rules.olddirs, self._doubt)
+        self._finder = LineageFinder(self._path, self._may_take, rules.olddirs, self._doubt)
         self._is_endless = found is None and not self._is_renamed
         self._file: OpenFile | PackedFile | None = None
         self._original: Key | None = None  # of the file of which the present one is a copy
@@ -155,7 +155,7 @@ class Lineage:
         self._rested: tuple[int, int] | None = None  # its size and last write when its end was last reached
         self._newer_s = math.inf  # since when there is a newer file with rows
         self._looked: tuple[object, float] = (), 0.0  # what was at the path when no such file was found, and when
-        self._still = still or Stillness()
+        self._idle_timer = idle_timer or IdleTimer()
 
     @property
     def fd(self) -> int:
@@ -196,7 +196,7 @@ class Lineage:
         start = msgspec.structs.replace(start, began=None, passed=None, number=self.number)
         self._began, self._last, self.header = start, start.previous, start.header
         is_blank = not start.offset and not start.file.head_bytes
-        file = open_handle(self.handle, start) or self._trail.find(start)
+        file = open_handle(self.handle, start) or self._finder.find(start)
         is_unwatched = position is not None or self.was_unwatched
         is_suspect = file is not None and (is_unwatched or file.status().size == start.offset)
         if is_suspect and self._take_first_copy(file, start):
@@ -221,12 +221,12 @@ class Lineage:
         self._files.doubt(self, path)
 
     def _find_next(self, last: Position | None) -> Next:
-        return self._trail.find_next(last) if self._has_successors else Next(None)
+        return self._finder.find_next(last) if self._has_successors else Next(None)
 
     def _open_first(self) -> None:
         if self._is_renamed:  # a replay of a partition that has found nothing
             return
-        file = open_file(self._path) if self._found is None else self._trail.find_first(self._found)
+        file = open_file(self._path) if self._found is None else self._finder.find_first(self._found)
         if file is not None:
             if self._found is None or self._files.is_free(self, file.status()):
                 self._take(file)
@@ -244,10 +244,10 @@ class Lineage:
         last = self._last = _before(blank)
         if file is not None:
             file.close()
-        self._take_next(self._trail.find_next(last))
+        self._take_next(self._finder.find_next(last))
         if self._file is None and file is not None:
             self._take(open_file(file.path))
-        is_all_there = blank.previous is None or self._trail.is_there(last)
+        is_all_there = blank.previous is None or self._finder.is_there(last)
         is_rotated = self._file is not None and self.path != blank.path
         is_expected = not blank.is_complete or self.expects_start
         if is_expected and not (is_all_there if is_rotated else file is not None):
@@ -269,7 +269,7 @@ class Lineage:
 
     def _take_copy(self, position: Position, size_min: int = 0) -> bool:
         """Goes on in a copy of a file, plain or compressed, if there is one."""
-        found = self._trail.find_copy(position, size_min)
+        found = self._finder.find_copy(position, size_min)
         if found is None:
             return False
         self._take(found[0])
@@ -288,7 +288,7 @@ class Lineage:
 
     def _was_emptied(self, file: OpenFile, position: Position) -> bool:
         is_log = self._has_successors and position.inner < 0 and file.path == resolved(self._path)
-        return is_log and self._trail.was_emptied(position, file)
+        return is_log and self._finder.was_emptied(position, file)
 
     # ---- reading ------------------------------------------------------------------------------------
 
@@ -383,7 +383,7 @@ class Lineage:
         status = file.status()
         if not file.reach(offset):
             return self._start_again(offset - tail)
-        still_s = self._still.seconds(status, now_s)
+        idle_for_s = self._idle_timer.seconds(status, now_s)
         if file.is_gone:
             return self._leave_gone(offset, status)
         if file.has_more(offset if file.file.head_bytes else file.padding, status):
@@ -398,40 +398,40 @@ class Lineage:
         here = status_of(self._path)
         if here is None or here.key != status.key:
             return self._end_renamed(offset, tail, status, here, now_s)
-        if self._is_endless or not (self.is_last or now_s == math.inf or self._is_complete(offset, still_s, now_s)):
+        if self._is_endless or not (self.is_last or now_s == math.inf or self._is_complete(offset, idle_for_s, now_s)):
             return End.WAIT
         return self._leave(self._end_of(offset), Next(None)) if file.status() == status or self.is_last else End.WAIT
 
-    def _is_complete(self, offset: int, still_s: float, now_s: float) -> bool:
+    def _is_complete(self, offset: int, idle_for_s: float, now_s: float) -> bool:
         """Whether a file of a folder or a pattern that has its name is complete, so that it holds no windows."""
         assert self._file is not None
         rules, status = self._rules, self._file.status()
-        if still_s < rules.settle_s or 0 <= now_s - status.written_ns / 1e9 < QUIET_S:
+        if idle_for_s < rules.settle_s or 0 <= now_s - status.written_ns / 1e9 < QUIET_S:
             return False
         writer = self._files.writer(self, status.device)
         is_whole = self._file.seems_whole(offset)
         if writer is Writer.OPEN:
             return False
         if writer is Writer.UNKNOWN and not (is_whole and self._file.has_end_mark(offset)):
-            return still_s >= (rules.idle_s or LONG_AGO_S)
+            return idle_for_s >= (rules.idle_s or LONG_AGO_S)
         if self._is_reopened and rules.idle_s:  # its writer opens it for each line
             return now_s - status.written_ns / 1e9 >= rules.idle_s
-        return is_whole or still_s >= rules.rotate_wait_s
+        return is_whole or idle_for_s >= rules.rotate_wait_s
 
     def _end_renamed(self, offset: int, tail: int, status: FileStatus, here: FileStatus | None, now_s: float) -> End:
         """Decides about a file that was renamed or deleted, or is a copy."""
         assert self._file is not None
-        rules, still_s = self._rules, self._still.seconds(status, now_s)
+        rules, idle_for_s = self._rules, self._idle_timer.seconds(status, now_s)
         is_over = self.is_last or now_s == math.inf or self._is_copy or isinstance(self._file, PackedFile)
         writer = Writer.NONE if is_over else self._files.writer(self, status.device)
         if writer is not Writer.OPEN and self._file.status().size != status.size:  # it wrote once more, and closed
             return End.AGAIN
-        is_closed = writer is Writer.NONE or (writer is Writer.UNKNOWN and still_s >= LONG_AGO_S)
+        is_closed = writer is Writer.NONE or (writer is Writer.UNKNOWN and idle_for_s >= LONG_AGO_S)
         if isinstance(self._file, OpenFile):
             self._file.update_path()
         if self._is_renamed:
             patience_s = (writer is Writer.OPEN and rules.idle_s) or rules.rotate_wait_s
-            if not is_closed and still_s < patience_s:
+            if not is_closed and idle_for_s < patience_s:
                 return End.WAIT
             return self._leave(self._end_of(offset if is_closed else offset - tail, is_complete=is_closed), Next(None))
         is_ending = is_closed and not (self._is_endless and status.links)
@@ -489,7 +489,7 @@ class Lineage:
         self._files.empty(emptied)
         if not self.packing and not self._is_copy and self._take_copy(emptied, offset):
             return End.AGAIN
-        if isinstance(file, OpenFile) and file.is_behind and not self._trail.is_there(emptied):
+        if isinstance(file, OpenFile) and file.is_behind and not self._finder.is_there(emptied):
             self._lose(f"{shown(end.path)}, byte {offset:,}", "the file was truncated before it was read", _FIND_IT)
         if emptied.offset == offset:
             end = msgspec.structs.replace(end, check=emptied.check, checked=emptied.checked)
@@ -524,7 +524,7 @@ class Lineage:
         end = remounted(end)
         self.close()
         self.number, self._last, self.header = end.number, end.previous or self._last, end.header or self.header
-        file = open_handle(self.handle, end) or self._trail.find(end)
+        file = open_handle(self.handle, end) or self._finder.find(end)
         if self._take_first_copy(file, end):
             return True
         if file is None and not end.offset and not end.is_complete:
@@ -534,7 +534,7 @@ class Lineage:
         elif file is not None:
             self._take(file)
         elif end.offset and not self._take_copy(end):
-            self._take(self._trail.find(end.head))  # if nobody saw what stood before the end
+            self._take(self._finder.find(end.head))  # if nobody saw what stood before the end
         return True
 
     def pass_by(self, end: Position, *, is_followed: bool) -> None:
@@ -580,7 +580,7 @@ class Lineage:
         if file is None:
             return
         if self._file is not None or self._last is not None:
-            self._still = Stillness()
+            self._idle_timer = IdleTimer()
         self.close()
         file.share(self._files.descriptors)
         self._file, self._is_copy, self._original, self.packing = file, False, None, ""

@@ -51,7 +51,7 @@ class Next(NamedTuple):
     missing_before: bytes = b""
 
 
-class Trail:
+class LineageFinder:
     """Looks for the files of a path, or of the file to which it leads if it is a link.
 
     Args:

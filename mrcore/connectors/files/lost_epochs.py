@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from mrcore.connectors.files.changed_inputs import position_of
 from mrcore.connectors.files.identity import Key, Position
-from mrcore.connectors.files.lineage_finder import Trail
+from mrcore.connectors.files.lineage_finder import LineageFinder
 from mrcore.connectors.files.remount import remounted
 from mrcore.storage.epoch_records import Epoch, PartitionCut, Snapshot
 
@@ -61,9 +61,9 @@ def _beginning_at(cut: PartitionCut) -> PartitionCut:
 
 
 def _is_gone(position: Position, olddirs: Sequence[bytes]) -> bool:
-    trail, position = Trail(position.path, lambda status: True, olddirs), remounted(position)
-    file = trail.find(position)
-    if file is None and (copy := trail.find_copy(position)) is not None:
+    finder, position = LineageFinder(position.path, lambda status: True, olddirs), remounted(position)
+    file = finder.find(position)
+    if file is None and (copy := finder.find_copy(position)) is not None:
         file = copy[0]
     if file is not None:
         file.close()

@@ -12,7 +12,7 @@ import msgspec
 
 from mrcore.connectors.files.identity import FileStatus, Key, Position
 from mrcore.connectors.files.idle_timer import LONG_AGO_S
-from mrcore.connectors.files.lineage_finder import Trail
+from mrcore.connectors.files.lineage_finder import LineageFinder
 from mrcore.connectors.files.open_file import OpenFile, open_file
 from mrcore.connectors.files.writers import Writer, Writers
 from mrcore.errors import InputError
@@ -139,7 +139,7 @@ class RenamedLogs:
             self.forget(key)
 
     def _open(self, log: bytes, position: Position, handle: bytes) -> OpenFile | None:
-        file = open_handle(handle, position) or Trail(log, lambda status: True, self._olddirs).find(position)
+        file = open_handle(handle, position) or LineageFinder(log, lambda status: True, self._olddirs).find(position)
         if file is not None:
             file.share(self._descriptors)
         return file

@@ -17,7 +17,7 @@ import time
 import msgspec
 
 from mrcore.connectors.files.identity import FileId, FileStatus, Key, Position, status_of
-from mrcore.connectors.files.lineage_finder import Trail
+from mrcore.connectors.files.lineage_finder import LineageFinder
 from mrcore.connectors.files.open_file import opened
 from mrcore.connectors.files.remount import remounted
 from mrcore.connectors.files.rotation import has_log_name, is_rotated_name, original_names, rotated_file, stem_of
@@ -102,16 +102,16 @@ class UnseenLogs:
 
     def start_of(self, log: bytes) -> Position | None:
         """Returns where to begin; None: with the file at the path, because nothing was rotated away."""
-        trail, folder = Trail(log, self._is_free, self._olddirs), os.path.dirname(log)
-        if log in self._heads and self._has_moved(trail, head := remounted(self._heads[log])):
+        finder, folder = LineageFinder(log, self._is_free, self._olddirs), os.path.dirname(log)
+        if log in self._heads and self._has_moved(finder, head := remounted(self._heads[log])):
             return head
         if folder not in self._near or os.path.islink(log):
-            folders = [*trail.folders(), *trail.nearby()]
+            folders = [*finder.folders(), *finder.nearby()]
             self._near[folder] = [path for one in folders for path in self._recent_in(one)]
         stem, blank = stem_of(os.path.basename(log)), blank_at(log, self._since_ns)
         alike = [path for path in self._near[folder] if os.path.basename(path).startswith(stem)]
         is_possible = os.path.islink(log) or any(not self._has_owner(path, folder, len(stem)) for path in alike)
-        return blank if is_possible and trail.has_more(blank) else None
+        return blank if is_possible and finder.has_more(blank) else None
 
     def absent(self, pattern: bytes) -> list[bytes]:
         """Returns the logs of a pattern of which only rotated files are left, as after logrotate's ``nocreate``."""
@@ -132,13 +132,13 @@ class UnseenLogs:
         logs = [log for log in self._logs.get(folder, []) if name.startswith(stem_of(log))]
         return any(rotated_file(log, path) is not None for log in logs if len(stem_of(log)) > stem_size)
 
-    def _has_moved(self, trail: Trail, head: Position) -> bool:
+    def _has_moved(self, finder: LineageFinder, head: Position) -> bool:
         """Whether the text that a log had at the first look is in a rotated file that nobody else reads."""
-        file = trail.find(head)
-        if file is not None and file.path == head.path and trail.was_emptied(head, file):
+        file = finder.find(head)
+        if file is not None and file.path == head.path and finder.was_emptied(head, file):
             file.close()
             file = None
-        if file is None and (copy := trail.find_copy(head)) is not None:
+        if file is None and (copy := finder.find_copy(head)) is not None:
             file = copy[0]
         if file is None:
             return False

@@ -13,7 +13,7 @@ from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.net.addresses import WAITING, Address, Endpoint, listen_at, resolve
 
 
-class Door(NamedTuple):
+class ListeningSocket(NamedTuple):
     """A socket that listens.
 
     Attributes:
@@ -38,7 +38,7 @@ class Door(NamedTuple):
                     os.unlink(path)
 
 
-def open_door(address: str, *, anyone: bool) -> Door:
+def open_socket(address: str, *, anyone: bool) -> ListeningSocket:
     """Listens at an address.
 
     Args:
@@ -62,16 +62,16 @@ def open_door(address: str, *, anyone: bool) -> Door:
     raise UsageError(f"invalid address: {address!r}: write 'tcp:127.0.0.1:7000', 'unix:events.sock' or '-'")
 
 
-def _open_tcp(host: str, port: int, *, anyone: bool) -> Door:
+def _open_tcp(host: str, port: int, *, anyone: bool) -> ListeningSocket:
     endpoint = resolve(Address(host, port))[0]
     is_open = not endpoint.is_loopback
     if is_open and not anyone:
         raise UsageError(f"other machines can reach tcp:{host}:{port}: use 127.0.0.1, or allow any sender: anyone=True")
     listening = listen_at(endpoint)
-    return Door(listening, f"tcp:{Endpoint(endpoint.family, listening.getsockname())}", is_open)
+    return ListeningSocket(listening, f"tcp:{Endpoint(endpoint.family, listening.getsockname())}", is_open)
 
 
-def _open_unix(path: str, *, anyone: bool) -> Door:
+def _open_unix(path: str, *, anyone: bool) -> ListeningSocket:
     _remove_dead(path)
     listening = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
@@ -84,7 +84,7 @@ def _open_unix(path: str, *, anyone: bool) -> Door:
     except BaseException:
         listening.close()
         raise
-    return Door(listening, f"unix:{path}", anyone, (status.st_dev, status.st_ino))
+    return ListeningSocket(listening, f"unix:{path}", anyone, (status.st_dev, status.st_ino))
 
 
 def _remove_dead(path: str) -> None:

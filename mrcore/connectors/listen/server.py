@@ -14,7 +14,7 @@ import sys
 import threading
 import time
 
-from mrcore.connectors.listen.addresses import open_door
+from mrcore.connectors.listen.addresses import open_socket
 from mrcore.connectors.listen.connections import Connection, Refused
 from mrcore.connectors.listen.spool_senders import SENDERS_MAX, Senders
 from mrcore.errors import DiskFullError, shown
@@ -48,7 +48,7 @@ class Server:
         counters: what was left out: ``lines_refused``, ``lines_cut_off`` and ``connections_refused``.
 
     Raises:
-        UsageError, MrcoreError: see :func:`mrcore.connectors.listen.addresses.open_door`.
+        UsageError, MrcoreError: see :func:`mrcore.connectors.listen.addresses.open_socket`.
     """
 
     def __init__(self, listener: Listener, spool: Spool, *, is_durable: bool) -> None:
@@ -61,16 +61,18 @@ class Server:
         self._selector = selectors.PollSelector()  # which takes files, too
         self._senders = Senders(spool)  # first, because senders take an open address to mean that it is ready
         try:
-            self._door = None if listener.address == "-" else open_door(listener.address, anyone=listener.anyone)
+            self._listening = None if listener.address == "-" else open_socket(listener.address, anyone=listener.anyone)
         except BaseException:
             self._senders.close()
             raise
-        if self._door is not None:
-            self._door.socket.setblocking(False)
-            self._selector.register(self._door.socket, selectors.EVENT_READ)
-            if self._door.is_open or self._door.address != listener.address:
-                warning = ": anyone who can reach this address can send to the stream" if self._door.is_open else ""
-                _log(f"listening at {self._door.address}{warning}")
+        if self._listening is not None:
+            self._listening.socket.setblocking(False)
+            self._selector.register(self._listening.socket, selectors.EVENT_READ)
+            if self._listening.is_open or self._listening.address != listener.address:
+                warning = (
+                    ": anyone who can reach this address can send to the stream" if self._listening.is_open else ""
+                )
+                _log(f"listening at {self._listening.address}{warning}")
         self._thread = ThreadPool(1, "mrcore-listening")
         self._run: Future[None] | None = None
 
@@ -83,7 +85,7 @@ class Server:
             has_ended: is called at the end of standard input.
         """
         self._unread, self._has_come, self._has_ended = unread, has_come, has_ended
-        if self._door is None:
+        if self._listening is None:
             self._add(Connection(standard_input.descriptor(), self._listener))
         self._run = self._thread.submit(self._serve)
         self._run.add_done_callback(lambda _: has_come())
@@ -102,8 +104,8 @@ class Server:
         self._thread.shutdown()
         for connection in tuple(self._connections.values()):
             self._end(connection)
-        if self._door is not None:
-            self._door.close()
+        if self._listening is not None:
+            self._listening.close()
         self._senders.close()
         self._selector.close()
 
@@ -148,14 +150,14 @@ class Server:
             self._selector.register(fd, selectors.EVENT_READ, self._connections[fd])
 
     def _accept(self) -> None:
-        assert self._door is not None
+        assert self._listening is not None
         if self._stopping.is_set():
             self._last_accepts += 1
             if self._last_accepts > 2 * WAITING:  # the system holds a few more than it was told
-                self._selector.unregister(self._door.socket)
+                self._selector.unregister(self._listening.socket)
                 return
         try:
-            link, _ = self._door.socket.accept()
+            link, _ = self._listening.socket.accept()
         except OSError:  # it has gone again, or no descriptor is left
             self._stopping.wait(REST_S)
             return

@@ -1,7 +1,7 @@
-"""Where a coordinator lives: its log, what the next coordinator needs besides, and the door through which others come.
+"""The backend of a coordinator: its log, the blobs that its successor needs, and the listener for its peers.
 
-:class:`FileHome` is a directory on one machine. :class:`mrcore.distributed.raft.raft_backend.RaftHome` is for several
-coordinators, of which one leads.
+:class:`FileBackend` is a directory on one machine. :class:`mrcore.distributed.raft.raft_backend.RaftBackend` is for
+several coordinators, of which one leads.
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ if TYPE_CHECKING:
 BLOB_BYTES_MAX = 10 << 30
 
 
-class Home(Protocol):
-    """See the module. All calls are made on the thread of the coordinator's loop, but the constructor's.
+class CoordinatorBackend(Protocol):
+    """A coordinator's backend. All calls are made on the thread of the coordinator's loop, but the constructor's.
 
     Attributes:
         blobs: what drivers have sent for their tasks.
@@ -63,7 +63,7 @@ class Home(Protocol):
         """
         ...
 
-    def open_door(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
+    def listen(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
         """Has ``admit`` take the connections of all who prove that they may come, on the thread of ``loop``.
 
         Raises:
@@ -82,16 +82,16 @@ class Home(Protocol):
         """
         ...
 
-    def close_door(self) -> None:
-        """Lets nobody in any more."""
+    def stop_listening(self) -> None:
+        """Accepts no further connections."""
         ...
 
     def leave(self) -> None:
-        """Ends the use of this place, when the coordinator's log is closed and its thread has ended."""
+        """Releases the backend, when the coordinator's log is closed and its thread has ended."""
         ...
 
 
-class Door:
+class LoopListener:
     """A listener that belongs to a loop: :class:`mrcore.net.event_loop.LoopClient`."""
 
     def __init__(
@@ -108,24 +108,24 @@ class Door:
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until a stranger has had his time."""
+        """Seconds until the next handshake times out."""
         return self._listener.timeout_s
 
     def work(self, now_ns: int) -> None:
-        """Looks after strangers."""
+        """Closes connections whose handshake has timed out."""
         self._listener.tick(now_ns)
 
     def leave(self, error: BaseException | None) -> None:
-        """Closes the door when the thread ends, so that nobody waits for an answer."""
+        """Stops listening when the thread ends, so that nobody waits for an answer."""
         self._listener.close()
 
     def close(self) -> None:
-        """Listens no more. All who are in stay."""
+        """Stops listening. Connections that were accepted stay open."""
         self._loop.remove(self)
         self._listener.close()
 
 
-class FileHome:
+class FileBackend:
     """The directory of a coordinator that is alone.
 
     Args:
@@ -150,7 +150,7 @@ class FileHome:
         self._end_stamps = functools.partial(clock.release, clock_file)
         self.blobs = BlobStore(own_folder(folder, b"blobs"), BLOB_BYTES_MAX)
         self.secret = own_secret(folder)
-        self._door: Door | None = None
+        self._listener: LoopListener | None = None
         self.addresses: tuple[str, ...] = ()
 
     def open_log(self) -> FileLog:
@@ -171,10 +171,10 @@ class FileHome:
             log.ledger.apply(record)
         shutil.rmtree(folder)
 
-    def open_door(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
+    def listen(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
         """Listens."""
-        self._door = Door(self._folder, self._wanted, self._tokens, loop, admit, self._note)
-        self.addresses = self._door.addresses
+        self._listener = LoopListener(self._folder, self._wanted, self._tokens, loop, admit, self._note)
+        self.addresses = self._listener.addresses
 
     def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
         """The next coordinator has this disk."""
@@ -184,10 +184,10 @@ class FileHome:
         """There is no other coordinator, because this one has the lock."""
         told(None)
 
-    def close_door(self) -> None:
+    def stop_listening(self) -> None:
         """Listens no more."""
-        if self._door is not None:
-            self._door.close()
+        if self._listener is not None:
+            self._listener.close()
 
     def leave(self) -> None:
         """Lets another coordinator have the directory."""

@@ -122,7 +122,7 @@ class ClusterMetrics:
     def _look(self, now_ns: int) -> None:
         for worker, attempt in list(self._attempts):
             self._end_attempt(worker, attempt, "lost", now_ns)
-        for name in [name for name in self._jobs if name not in self._server.desks]:
+        for name in [name for name in self._jobs if name not in self._server.driver_sessions]:
             began_ns, outcome = self._jobs.pop(name)
             self._finished[outcome] += 1
             self._job_seconds.observe((now_ns - began_ns) / 1e9)

@@ -15,7 +15,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from mrcore.distributed.coordinator.driver_session import DriverDesk
+    from mrcore.distributed.coordinator.driver_session import DriverSession
     from mrcore.distributed.coordinator.server_ends import WorkerEnd
     from mrcore.executors.coordinator.coordinator import Coordinator
     from mrcore.scheduler.ledger import JobLedger
@@ -33,7 +33,7 @@ class Seen(Protocol):
     """The coordinator's process."""
 
     coordinator: Coordinator
-    desks: dict[str, DriverDesk]
+    driver_sessions: dict[str, DriverSession]
     ends: dict[str, WorkerEnd]
 
     @property
@@ -60,14 +60,17 @@ def view_of(server: Seen, log: SeenLog | None) -> View:
         )
         for one in scheduler.workers()
     ]  # fmt: skip
-    steps: dict[str, list[JobLedger]] = {name: [] for name, desk in server.desks.items() if desk.is_kept}
+    steps: dict[str, list[JobLedger]] = {
+        name: [] for name, driver_session in server.driver_sessions.items() if driver_session.is_kept
+    }
     for job in scheduler.ledger.jobs.values():
         if not job.outcome:
             steps.setdefault(job_of_step(job.name), []).append(job)
     running = Counter(job_of_step(attempt.job) for worker in scheduler.workers() for attempt in worker.attempts)
     jobs = [
         SeenJob(
-            name, _driver_of(server.desks, name), *_count(found), running[name], _clock_of(server.desks, name),
+            name, _driver_of(server.driver_sessions, name), *_count(found), running[name],
+            _clock_of(server.driver_sessions, name),
             clipped(next(filter(None, [scheduler.why_waiting(step.name) for step in found]), ""), TEXT_MAX),
         )
         for name, found in sorted(steps.items())
@@ -79,20 +82,31 @@ def view_of(server: Seen, log: SeenLog | None) -> View:
 def clocks_of(server: Seen) -> list[tuple[str, int | None]]:
     """Returns whose clocks are known, and by how many milliseconds each is too wrong for stamps; 0: it is right."""
     workers = [(f"worker {name}", end.offset.wrong_ms) for name, end in server.ends.items()]
-    return workers + [(f"the driver of {name}", desk.offset.wrong_ms) for name, desk in server.desks.items()]
+    return workers + [
+        (f"the driver of {name}", driver_session.offset.wrong_ms)
+        for name, driver_session in server.driver_sessions.items()
+    ]
 
 
 def _known_of(end: WorkerEnd | None) -> tuple[tuple[str, ...], int | None]:
     return ((), None) if end is None else (end.addresses, end.offset.ahead_ms)
 
 
-def _clock_of(desks: Mapping[str, DriverDesk], job: str) -> int | None:
-    return desks[job].offset.ahead_ms if job in desks else None
+def _clock_of(driver_sessions: Mapping[str, DriverSession], job: str) -> int | None:
+    return driver_sessions[job].offset.ahead_ms if job in driver_sessions else None
 
 
-def _driver_of(desks: Mapping[str, DriverDesk], job: str) -> str:
-    desk = desks.get(job)
-    return "away" if desk is None else "detached" if desk.is_kept else "here" if desk.is_connected else "away"
+def _driver_of(driver_sessions: Mapping[str, DriverSession], job: str) -> str:
+    driver_session = driver_sessions.get(job)
+    return (
+        "away"
+        if driver_session is None
+        else "detached"
+        if driver_session.is_kept
+        else "here"
+        if driver_session.is_connected
+        else "away"
+    )
 
 
 def _count(steps: list[JobLedger]) -> tuple[int, int]:

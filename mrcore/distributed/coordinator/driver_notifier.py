@@ -36,12 +36,12 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.distributed.coordinator.cluster_metrics import ClusterMetrics
-    from mrcore.distributed.coordinator.driver_session import DriverDesk
+    from mrcore.distributed.coordinator.driver_session import DriverSession
     from mrcore.distributed.coordinator.input_questions import InputQuestions
     from mrcore.distributed.coordinator.machine import Ports
     from mrcore.distributed.coordinator.server_ends import WorkerEnd
-    from mrcore.distributed.coordinator.step_snapshots import StepImages
-    from mrcore.distributed.datasets.dataset_catalog import DatasetDesk
+    from mrcore.distributed.coordinator.step_snapshots import StepSnapshots
+    from mrcore.distributed.datasets.dataset_catalog import DatasetCatalog
     from mrcore.executors.coordinator.coordinator import Coordinator
     from mrcore.scheduler.records import Record
     from mrcore.wire.cluster_fields import RunningAttempt
@@ -52,26 +52,26 @@ class Told(Protocol):
     """The coordinator's process.
 
     Attributes:
-        images: what drivers are told who have just come.
+        snapshots: what drivers are told who have just come.
     """
 
     clock: Clock
     coordinator: Coordinator
-    desks: dict[str, DriverDesk]
+    driver_sessions: dict[str, DriverSession]
     ends: dict[str, WorkerEnd]
-    images: StepImages
+    snapshots: StepSnapshots
     metrics: ClusterMetrics
     ports: Ports
     questions: InputQuestions
-    datasets: DatasetDesk
+    datasets: DatasetCatalog
 
     def tell(self, step: str, message: told.ToDriver) -> None: ...
     def driver_left(self, job: str) -> None: ...
     def note(self, text: str) -> None: ...
 
 
-class ClusterNews(Observer):
-    """See the module."""
+class DriverNotifier(Observer):
+    """Observes the coordinator, and notifies drivers."""
 
     def __init__(self, server: Told) -> None:
         self._server = server
@@ -140,8 +140,8 @@ class ClusterNews(Observer):
         if isinstance(record, DriverLeft):
             self._server.driver_left(record.job)
         elif isinstance(record, JobAdmitted):
-            self._server.images.want(record.job)
-        elif not isinstance(record, LifeBegan) and not self._server.images.have(record.job):
+            self._server.snapshots.want(record.job)
+        elif not isinstance(record, LifeBegan) and not self._server.snapshots.have(record.job):
             self._server.tell(record.job, told.RecordWritten(encode_record(record)))
         return None
 

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.coordinator.cluster_metrics import ClusterMetrics
     from mrcore.distributed.coordinator.input_questions import InputQuestions
     from mrcore.distributed.coordinator.machine import Time
-    from mrcore.distributed.datasets.dataset_catalog import DatasetDesk
+    from mrcore.distributed.datasets.dataset_catalog import DatasetCatalog
     from mrcore.distributed.driver.submissions import Submission, TaskBlob
     from mrcore.executors.coordinator.session import Connection
     from mrcore.ids import AttemptId, LossReason
@@ -44,15 +44,15 @@ if TYPE_CHECKING:
     from mrcore.wire.view_messages import SeenLog
 
 
-class DeskControl(Seen, Protocol):
-    """What a desk asks of the coordinator's process."""
+class SessionOwner(Seen, Protocol):
+    """What a session asks of the coordinator's process."""
 
     blobs: BlobStore
     clock: Clock
     members: ClusterMembers
     metrics: ClusterMetrics
     questions: InputQuestions
-    datasets: DatasetDesk
+    datasets: DatasetCatalog
     time: Time
 
     @property
@@ -95,8 +95,8 @@ class _Gathering(NamedTuple):
     is_new: bool  # whether its step does not run yet
 
 
-class DriverDesk:
-    """See the module.
+class DriverSession:
+    """The state of one driver's job, across its connections.
 
     Args:
         job: its name; those of its steps begin with it.
@@ -110,7 +110,7 @@ class DriverDesk:
         offset: by how much the clock of the driver is ahead.
     """
 
-    def __init__(self, job: str, control: DeskControl) -> None:
+    def __init__(self, job: str, control: SessionOwner) -> None:
         self.job, self._control = job, control
         self.seen, self.is_kept = control.time.monotonic(), False
         self._connection: Connection | None = None

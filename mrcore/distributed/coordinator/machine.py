@@ -10,7 +10,7 @@ import time
 from typing import Protocol
 
 from mrcore.distributed.coordinator.port_checks import PortChecks
-from mrcore.distributed.coordinator.task_reader import TaskBooks
+from mrcore.distributed.coordinator.task_reader import TaskReader
 from mrcore.net.event_loop import EventLoop
 from mrcore.net.process_clock import process_clock
 from mrcore.net.write_thread import journal_writer
@@ -51,8 +51,8 @@ class Ports(Protocol):
     def doubt(self, coordinator: Coordinator, output: AttemptId, reason: LossReason) -> None: ...
 
 
-class Books(Protocol):
-    """See :class:`mrcore.distributed.coordinator.task_reader.TaskBooks`."""
+class TaskSource(Protocol):
+    """See :class:`mrcore.distributed.coordinator.task_reader.TaskReader`."""
 
     def task(self, step: str, payload: bytes, stage: int, number: int) -> bytes: ...
     def forget(self, step: str) -> None: ...
@@ -67,7 +67,7 @@ class Machine(Protocol):
     def clock(self) -> Clock: ...
     def loop(self) -> EventLoop: ...
     def ports(self, loop: EventLoop) -> Ports: ...
-    def books(self, blobs: BlobStore) -> Books: ...
+    def task_source(self, blobs: BlobStore) -> TaskSource: ...
     def journal(
         self, loop: EventLoop, coordinator: Coordinator, done: Callable[[Batch, Exception | None], None]
     ) -> Journal: ...
@@ -91,9 +91,9 @@ class OwnMachine:
         """Returns what connects to workers."""
         return PortChecks(loop)
 
-    def books(self, blobs: BlobStore) -> TaskBooks:
+    def task_source(self, blobs: BlobStore) -> TaskReader:
         """Returns what reads tasks from the disk."""
-        return TaskBooks(blobs)
+        return TaskReader(blobs)
 
     def journal(
         self, loop: EventLoop, coordinator: Coordinator, done: Callable[[Batch, Exception | None], None]

@@ -1,8 +1,8 @@
 """The port at which a coordinator answers HTTP: ``/metrics`` for those with the metrics token, ``/healthz`` for all.
 
-It has a thread of its own, so that strangers cost the coordinator's thread nothing. The limits are those of every
-listener (:mod:`mrcore.net.listener`): 256 connections that have not asked yet, each with ten seconds and
-16 KiB. A connection has one request without a body. A token crosses a network only inside TLS.
+It has a thread of its own, so that unauthenticated peers cost the coordinator's thread nothing. The limits are those of
+every listener (:mod:`mrcore.net.listener`): 256 connections that have not asked yet, each with ten seconds and 16 KiB.
+A connection has one request without a body. A token crosses a network only inside TLS.
 """
 
 from __future__ import annotations
@@ -150,11 +150,11 @@ class MetricsPort:
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until a stranger has had its time."""
+        """Seconds until the next request times out."""
         return self._listener.timeout_s
 
     def work(self, now_ns: int) -> None:
-        """Looks after strangers."""
+        """Closes connections whose request has timed out."""
         self._listener.tick(now_ns)
 
     def leave(self, error: BaseException | None) -> None:

@@ -7,7 +7,7 @@ import os
 import threading
 from typing import Generic, TypeVar
 
-from mrcore.distributed.coordinator.backend import BLOB_BYTES_MAX, Door
+from mrcore.distributed.coordinator.backend import BLOB_BYTES_MAX, LoopListener
 from mrcore.distributed.coordinator.state_folder import claim_state, own_folder
 from mrcore.distributed.limited_log import LimitedLog
 from mrcore.net.event_loop import EventLoop
@@ -61,7 +61,9 @@ class ReplicatedCoordinator(abc.ABC, Generic[D]):
         self.loop, self._files = EventLoop(), EventLoop()  # a large blob can block its thread for seconds
         with self.loop.holding():  # peers may connect before all components exist
             assemble(disk)
-            self._listener = Door(folder, options.addresses, options.tokens, self.loop, self._admit, options.note)
+            self._listener = LoopListener(
+                folder, options.addresses, options.tokens, self.loop, self._admit, options.note
+            )
             self.addresses = self._listener.addresses
 
     @abc.abstractmethod

@@ -21,17 +21,17 @@ import select
 from typing import NamedTuple
 
 from mrcore.distributed.contained import contained
-from mrcore.distributed.coordinator.backend import FileHome
+from mrcore.distributed.coordinator.backend import FileBackend
 from mrcore.distributed.coordinator.cluster_members import ClusterMembers
 from mrcore.distributed.coordinator.cluster_metrics import ClusterMetrics
 from mrcore.distributed.coordinator.cluster_view import clocks_of
-from mrcore.distributed.coordinator.driver_notifier import ClusterNews
-from mrcore.distributed.coordinator.driver_session import DriverDesk
+from mrcore.distributed.coordinator.driver_notifier import DriverNotifier
+from mrcore.distributed.coordinator.driver_session import DriverSession
 from mrcore.distributed.coordinator.input_questions import InputQuestions
 from mrcore.distributed.coordinator.server_ends import DriverEnd, WorkerEnd
-from mrcore.distributed.coordinator.step_snapshots import StepImages
+from mrcore.distributed.coordinator.step_snapshots import StepSnapshots
 from mrcore.distributed.coordinator.step_waits import StepWaits
-from mrcore.distributed.datasets.dataset_catalog import DatasetDesk
+from mrcore.distributed.datasets.dataset_catalog import DatasetCatalog
 from mrcore.distributed.driver.submissions import check_tasks, names_of
 from mrcore.distributed.limited_log import LimitedLog
 from mrcore.errors import MrcoreError
@@ -50,7 +50,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.distributed.coordinator.backend import Home
+    from mrcore.distributed.coordinator.backend import CoordinatorBackend
     from mrcore.distributed.driver.submissions import Submission, TaskBlob
     from mrcore.executors.coordinator.coordinator import Batch
     from mrcore.ids import AttemptId, LossReason
@@ -93,7 +93,7 @@ class ClusterServer:
 
     Args:
         options: see there.
-        home: where it lives; None: in the directory that the options name.
+        backend: has its log and its listener; None: in the directory that the options name.
 
     Attributes:
         addresses: where it listens.
@@ -104,14 +104,14 @@ class ClusterServer:
         MrcoreError: the journal cannot be opened, or the system does not let it listen.
     """
 
-    def __init__(self, options: ServerOptions, home: Home | None = None) -> None:
+    def __init__(self, options: ServerOptions, backend: CoordinatorBackend | None = None) -> None:
         self._note = LimitedLog(options.note)
-        home = home or FileHome(options.folder, options.addresses, options.tokens, options.note)
-        self._home, self.blobs, secret = home, home.blobs, home.secret
-        machine = home.machine
-        self.time, self.clock, self._books = machine.time, machine.clock, machine.books(self.blobs)
-        self.desks: dict[str, DriverDesk] = {}
-        self.images, self.metrics = StepImages(self.tell), ClusterMetrics(self)
+        backend = backend or FileBackend(options.folder, options.addresses, options.tokens, options.note)
+        self._backend, self.blobs, secret = backend, backend.blobs, backend.secret
+        machine = backend.machine
+        self.time, self.clock, self._task_source = machine.time, machine.clock, machine.task_source(self.blobs)
+        self.driver_sessions: dict[str, DriverSession] = {}
+        self.snapshots, self.metrics = StepSnapshots(self.tell), ClusterMetrics(self)
         self._leaving: dict[str, None] = {}  # jobs of which it is not written yet whether they wait for a driver
         self._next_tick, self._note_end = 0.0, options.note
         self._has_members = options.has_members
@@ -122,15 +122,15 @@ class ClusterServer:
         self._clocks = ClockWatch(self.note)
         settings = Settings(os.urandom(32), lambda: os.urandom(32), self.clock, options.scheduler, secret=secret)
         try:
-            log = home.open_log()
+            log = backend.open_log()
             self._linger_ns, self._written_ns = int(log.linger_s * 1e9), 0
-            self.coordinator = Coordinator(log, settings, self, self.time.monotonic_ns(), ClusterNews(self))
+            self.coordinator = Coordinator(log, settings, self, self.time.monotonic_ns(), DriverNotifier(self))
         except BaseException:
             self.loop.close()
-            home.leave()
+            backend.leave()
             raise
         self._ledger, self.questions = self.coordinator.scheduler.ledger, InputQuestions(self.coordinator)
-        self.datasets = DatasetDesk(self.coordinator, self.ends, secret, self._note, self.time)
+        self.datasets = DatasetCatalog(self.coordinator, self.ends, secret, self._note, self.time)
         self._waits = StepWaits(
             self.coordinator.scheduler.why_waiting,
             lambda step, reason: self.tell(step, told.JobWaits(step, clipped(reason, TEXT_MAX))),
@@ -138,14 +138,15 @@ class ClusterServer:
         for job in self._ledger.jobs.values():
             if not job.outcome:
                 self._keep_blobs(job.name, job.payload)
-                desk = self.desk(job_of_step(job.name))  # its driver may have died with the last coordinator
-                desk.is_kept = desk.job in self._ledger.waiting
+                # its driver may have died with the last coordinator
+                driver_session = self.driver_session(job_of_step(job.name))
+                driver_session.is_kept = driver_session.job in self._ledger.waiting
         self._journal = machine.journal(self.loop, self.coordinator, self._go_on)
         self.addresses: tuple[str, ...] = ()
         with self.loop.holding():  # somebody may come at once
             self.members = ClusterMembers(self, options.folder, options.tokens, secret, options.advertised)
-            home.open_door(self.loop, self.admit)
-            self.addresses = home.addresses
+            backend.listen(self.loop, self.admit)
+            self.addresses = backend.addresses
         self.loop.soon(lambda: self.loop.add(self))
 
     def _keep_blobs(self, step: str, payload: bytes) -> None:
@@ -169,11 +170,11 @@ class ClusterServer:
         if known.rest:
             handler.take(known.rest)
 
-    def desk(self, job: str) -> DriverDesk:
-        """Returns the desk of a job; makes it if there is none."""
-        if job not in self.desks:
-            self.desks[job] = DriverDesk(job, self)
-        return self.desks[job]
+    def driver_session(self, job: str) -> DriverSession:
+        """Returns the driver session of a job; makes it if there is none."""
+        if job not in self.driver_sessions:
+            self.driver_sessions[job] = DriverSession(job, self)
+        return self.driver_sessions[job]
 
     def detach(self, job: str, *, is_detached: bool) -> None:
         """Notes, also for later coordinators, whether a job waits for a driver as long as it takes."""
@@ -189,20 +190,20 @@ class ClusterServer:
         """Writes a line into the log."""
         self._note(text)
 
-    # ---- what desks ask: see mrcore.distributed.coordinator.driver_session.DeskControl -----------------------------
+    # ---- what sessions ask: see mrcore.distributed.coordinator.driver_session.SessionOwner -------------------
 
     def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
         """Calls ``told`` when later coordinators will have the blobs of a step."""
-        self._home.spread(step, blobs, told)
+        self._backend.spread(step, blobs, told)
 
     @property
     def safe(self) -> str:
-        """See :class:`mrcore.distributed.coordinator.backend.Home`."""
-        return self._home.safe
+        """See :class:`mrcore.distributed.coordinator.backend.CoordinatorBackend`."""
+        return self._backend.safe
 
     def confirm(self, told: Callable[[SeenLog | None], None]) -> None:
         """Calls ``told`` when it is sure that no other coordinator knows more than this one."""
-        self._home.confirm(told)
+        self._backend.confirm(told)
 
     def submit(self, step: str, submission: Submission, payload: bytes) -> None:
         """Submits a step. A known one begins no second time, but its driver is told what is known of it."""
@@ -211,7 +212,7 @@ class ClusterServer:
             check_tasks(submission, self.blobs.size)
         self.coordinator.submit(step, submission.stages, submission.options, payload, self.time.monotonic_ns())
         if is_known:
-            self.images.want(step)
+            self.snapshots.want(step)
             self._waits.forget(step)
 
     def steps_of(self, job: str) -> dict[str, bool]:
@@ -271,7 +272,7 @@ class ClusterServer:
         Raises:
             ProtocolError: what the driver has sent is not that, or the disk has lost it.
         """
-        return self._books.task(job, self._ledger.jobs[job].payload, stage, task)
+        return self._task_source.task(job, self._ledger.jobs[job].payload, stage, task)
 
     def publish_output(self, attempt: AttemptId) -> None:
         """Does nothing: a driver that wants the output asks where it is."""
@@ -282,13 +283,13 @@ class ClusterServer:
     def end_job(self, job: str, outcome: str, error: str, attempt: AttemptId | None) -> None:
         """Tells the driver of a step how that has ended, and forgets its blobs."""
         self.blobs.unpin(job)
-        self._books.forget(job)
+        self._task_source.forget(job)
         self.tell(job, told.StepEnded(job, outcome, clipped(error, TEXT_MAX), attempt))
 
     def tell(self, step: str, message: told.ToDriver) -> None:
         """Tells the driver of a step something, if the job is known."""
-        if (desk := self.desks.get(job_of_step(step))) is not None:
-            desk.say(message)
+        if (driver_session := self.driver_sessions.get(job_of_step(step))) is not None:
+            driver_session.say(message)
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
 
@@ -314,54 +315,54 @@ class ClusterServer:
             with contained(self, "this look at datasets", lambda: None):
                 self.datasets.look()
             self._clocks.look(clocks_of(self), now_ns)
-            for desk in list(self.desks.values()):
-                with contained(self, f"job {desk.job}", functools.partial(self._give_up, desk)):
-                    self._look_after(desk, now)
+            for driver_session in list(self.driver_sessions.values()):
+                with contained(self, f"job {driver_session.job}", functools.partial(self._give_up, driver_session)):
+                    self._look_after(driver_session, now)
             self._waits.look([name for name, one in self._ledger.jobs.items() if not one.outcome], now)
         elif not self.coordinator.scheduler.quiet_s(now_ns, TICK_S):
             self.coordinator.tick(now_ns)
         self._flush(now_ns)
-        for desk in list(self.desks.values()):
-            if desk.is_leaving:
-                with contained(self, f"job {desk.job}", functools.partial(self._give_up, desk)):
-                    desk.look_for_news()
-            desk.flush()
+        for driver_session in list(self.driver_sessions.values()):
+            if driver_session.is_leaving:
+                with contained(self, f"job {driver_session.job}", functools.partial(self._give_up, driver_session)):
+                    driver_session.look_for_news()
+            driver_session.flush()
 
-    def _look_after(self, desk: DriverDesk, now: float) -> None:
-        desk.look_for_news()
-        if desk.is_connected or desk.is_kept:
+    def _look_after(self, driver_session: DriverSession, now: float) -> None:
+        driver_session.look_for_news()
+        if driver_session.is_connected or driver_session.is_kept:
             return
-        if desk.is_over or now - desk.seen > DRIVER_TIMEOUT_S:
-            if not desk.is_over:
-                self._note(f"stopping job {desk.job}: its driver has been gone for {DRIVER_TIMEOUT_S:g} s")
-            self._give_up(desk)
+        if driver_session.is_over or now - driver_session.seen > DRIVER_TIMEOUT_S:
+            if not driver_session.is_over:
+                self._note(f"stopping job {driver_session.job}: its driver has been gone for {DRIVER_TIMEOUT_S:g} s")
+            self._give_up(driver_session)
 
-    def _give_up(self, desk: DriverDesk) -> None:
+    def _give_up(self, driver_session: DriverSession) -> None:
         """Ends the steps of a job, and forgets it. If its driver is there, it connects again, and hears of that."""
-        self.end_steps(desk.job)
-        self.desks.pop(desk.job, None)
+        self.end_steps(driver_session.job)
+        self.driver_sessions.pop(driver_session.job, None)
         with contextlib.suppress(OSError, MrcoreError):
-            desk.close()
+            driver_session.close()
 
     def _flush(self, now_ns: int) -> None:
         self.coordinator.hasten(now_ns)
         while not self._journal.is_writing and (batch := self._take_batch(now_ns)) is not None:
-            self.images.take(self._ledger)
+            self.snapshots.take(self._ledger)
             if batch.records:
                 self._written_ns = now_ns
                 self._journal.write(batch)
             else:
                 self._carry_out(batch)
         if not (self._journal.is_writing or self.coordinator.has_work):
-            self.images.take(self._ledger)
-            self.images.show()
+            self.snapshots.take(self._ledger)
+            self.snapshots.show()
 
     def _carry_out(self, batch: Batch) -> None:
         self.coordinator.carry_out(batch, self.time.monotonic_ns())
-        self.images.show()
+        self.snapshots.show()
 
     def _take_batch(self, now_ns: int) -> Batch | None:
-        may_linger = now_ns < self._written_ns + self._linger_ns and not self.images.are_wanted
+        may_linger = now_ns < self._written_ns + self._linger_ns and not self.snapshots.are_wanted
         return None if may_linger and self.coordinator.can_linger else self.coordinator.take()
 
     def _go_on(self, batch: Batch, error: Exception | None) -> None:
@@ -384,14 +385,14 @@ class ClusterServer:
 
         def stop() -> None:
             self._is_over = True
-            self._home.close_door()
+            self._backend.stop_listening()
             self.members.close()
-            for desk in self.desks.values():
-                desk.close()
+            for driver_session in self.driver_sessions.values():
+                driver_session.close()
             self._journal.close()
             with contextlib.suppress(MrcoreError):
                 self.coordinator.stop(self.time.monotonic_ns())
 
         self.loop.soon(stop)
         self.loop.close()
-        self._home.leave()
+        self._backend.leave()

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from mrcore.cluster.clocks.offset import ClockOffset
-    from mrcore.distributed.coordinator.driver_session import DriverDesk
+    from mrcore.distributed.coordinator.driver_session import DriverSession
     from mrcore.distributed.coordinator.machine import Ports, Time
     from mrcore.executors.coordinator.coordinator import Coordinator
     from mrcore.executors.coordinator.session import Session
@@ -50,7 +50,7 @@ ASKS_MAX = 64
 """Pieces that it may ask for meanwhile. An honest worker asks for a few at a time."""
 
 
-class ServerDesks(Protocol):
+class ConnectionOwner(Protocol):
     """What a connection needs of the coordinator's process."""
 
     blobs: BlobStore
@@ -60,7 +60,7 @@ class ServerDesks(Protocol):
     time: Time
     ends: dict[str, WorkerEnd]  # of registered workers, the last one of each name
 
-    def desk(self, job: str) -> DriverDesk: ...
+    def driver_session(self, job: str) -> DriverSession: ...
     def note(self, text: str) -> None: ...
 
 
@@ -72,7 +72,7 @@ class WorkerEnd:
         host: its machine, as it says.
     """
 
-    def __init__(self, server: ServerDesks, known: Known) -> None:
+    def __init__(self, server: ConnectionOwner, known: Known) -> None:
         self._server, self._connection = server, known.connection
         self._session: Session = server.coordinator.admit(known.connection, known.peer)
         self._unread: bytes | None = b""  # what it has said before it was reached; None: it was
@@ -209,10 +209,10 @@ def _heard(connection: PeerConnection, time: Time, size_max: int = RECEIVE_BYTES
 class DriverEnd:
     """The connection of a driver."""
 
-    def __init__(self, server: ServerDesks, known: Known) -> None:
+    def __init__(self, server: ConnectionOwner, known: Known) -> None:
         self._server, self._connection, self._who = server, known.connection, known.peer.identity
         self._frames = StampedFrames(server.clock, FROM_DRIVER_BYTES_MAX)
-        self._desk: DriverDesk | None = None
+        self._driver_session: DriverSession | None = None
 
     def stir(self, mask: int) -> None:
         """Handles events of poll(2)."""
@@ -234,23 +234,23 @@ class DriverEnd:
                 self._end()
 
     def _take(self, data: bytes) -> None:
-        if self._desk is None:
+        if self._driver_session is None:
             for payload in self._frames.feed(data):
                 message = FROM_DRIVER.decode(payload)
                 if not isinstance(message, told.OpenJob):
                     raise ProtocolError("a driver does not open its job first")
-                self._desk = self._server.desk(message.job)
-                self._desk.open(message, self._connection)
+                self._driver_session = self._server.driver_session(message.job)
+                self._driver_session.open(message, self._connection)
                 data = self._frames.take_rest()
                 break
             else:
                 return
-        if self._desk.serves(self._connection):
-            self._desk.receive(data)
+        if self._driver_session.serves(self._connection):
+            self._driver_session.receive(data)
         else:  # another driver has taken its place, and its words must not get between those of that one
             self._end()
 
     def _end(self) -> None:
-        if self._desk is not None:
-            self._desk.leave(self._connection)
+        if self._driver_session is not None:
+            self._driver_session.leave(self._connection)
         self._connection.abort()

@@ -1,7 +1,7 @@
 """Tells drivers what is known of their steps, when they have just submitted them, or have come back.
 
-A driver hears of each later record. So the picture of a step must have all records before a moment, and none behind it.
-That is easy when the next records are taken to be written: the ledger has then what will be durable afterwards.
+A driver hears of each later record. So the snapshot of a step must have all records before a moment, and none behind
+it. That is easy when the next records are taken to be written: the ledger has then what will be durable afterwards.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from mrcore.scheduler.ledger import Ledger
 
 
-class StepImages:
-    """See the module.
+class StepSnapshots:
+    """The snapshots of steps that drivers wait for.
 
     Args:
         tell: tells the driver of a step something.

@@ -12,8 +12,8 @@ if TYPE_CHECKING:
     from mrcore.storage.blobs import BlobStore
 
 
-class TaskBooks:
-    """See the module. A step's blobs are mapped when its first task is asked for.
+class TaskReader:
+    """Reads tasks from blobs. A step's blobs are mapped when its first task is asked for.
 
     Args:
         blobs: has them.
@@ -21,7 +21,7 @@ class TaskBooks:
 
     def __init__(self, blobs: BlobStore) -> None:
         self._blobs = blobs
-        self._books: dict[str, list[mmap.mmap | bytes]] = {}  # by step, for each stage
+        self._mapped_blobs: dict[str, list[mmap.mmap | bytes]] = {}  # by step, for each stage
 
     def task(self, step: str, payload: bytes, stage: int, number: int) -> bytes:
         """Returns a task for a worker.
@@ -35,9 +35,9 @@ class TaskBooks:
         from mrcore.distributed.sent_tasks import read_task
 
         try:
-            if step not in self._books:
-                self._books[step] = [self._blobs.map(blob.name) for blob in decode_payload(payload).tasks]
-            return read_task(self._books[step][stage], number)
+            if step not in self._mapped_blobs:
+                self._mapped_blobs[step] = [self._blobs.map(blob.name) for blob in decode_payload(payload).tasks]
+            return read_task(self._mapped_blobs[step][stage], number)
         except KeyError:
             raise ProtocolError(f"the tasks of step {step} are gone: run the job again") from None
         except (MrcoreError, IndexError, ValueError) as error:  # the latter: the disk has lost all bytes of a blob
@@ -45,4 +45,4 @@ class TaskBooks:
 
     def forget(self, step: str) -> None:
         """Closes the blobs of a step that has ended."""
-        self._books.pop(step, None)
+        self._mapped_blobs.pop(step, None)

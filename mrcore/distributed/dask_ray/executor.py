@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.dask_ray.cluster import ForeignCluster
     from mrcore.executors.job_events import Watcher
     from mrcore.executors.local.executor import JobFiles
-    from mrcore.executors.local.worker_slot import RecordKeeper
+    from mrcore.executors.local.worker_slot import JobRecorder
     from mrcore.plan.options import RetryPolicy, TaskResources
 
 
@@ -24,7 +24,7 @@ class ForeignExecutor(ClusterExecutor):
     """
 
     def __init__(
-        self, engine: ForeignCluster, place: JobFiles, retries: RetryPolicy, record: RecordKeeper | None,
+        self, engine: ForeignCluster, place: JobFiles, retries: RetryPolicy, record: JobRecorder | None,
         task: TaskResources,
     ) -> None:  # fmt: skip
         super().__init__(engine.cluster, place, retries, record, memory_bytes=task.memory or 0, cpu=task.cpu)

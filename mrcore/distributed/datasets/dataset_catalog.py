@@ -76,8 +76,8 @@ class _Pending:
         self.why = ""
 
 
-class DatasetDesk:
-    """See the module. All calls are made on the thread of the coordinator.
+class DatasetCatalog:
+    """The catalog of a cluster's datasets. All calls are made on the thread of the coordinator.
 
     Args:
         coordinator: has the journal, and the connections of workers.

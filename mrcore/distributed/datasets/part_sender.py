@@ -14,8 +14,8 @@ from xxhash import xxh3_64
 from mrcore.errors import DiskFullError, MrcoreError, ProtocolError, shown
 from mrcore.storage.mapped import open_input
 from mrcore.storage.remote_files import read_at
-from mrcore.transfer.connection_pool import keep_line, take_line
-from mrcore.transfer.remote_reader import CUT, SILENCE_S, DataLine
+from mrcore.transfer.connection_pool import keep_connection, take_connection
+from mrcore.transfer.remote_reader import CUT, SILENCE_S, DataConnection
 from mrcore.wire.dataset_messages import list_name
 from mrcore.wire.fetch_messages import PIECE_BYTES_MAX, Kind
 
@@ -71,35 +71,37 @@ def send_part(
 
 
 def _send(address: str, dataset: str, key: bytes, number: int, path: bytes, is_over: Event) -> SentPart:
-    line = take_line(address, list_name(dataset))
-    if line is not None:
+    connection = take_connection(address, list_name(dataset))
+    if connection is not None:
         with contextlib.suppress(*CUT):  # the other side ends a connection on which nothing was said for a while
-            return _send_on(line, address, dataset, number, path, is_over)
-    return _send_on(DataLine(address, list_name(dataset), key), address, dataset, number, path, is_over)
+            return _send_on(connection, address, dataset, number, path, is_over)
+    return _send_on(DataConnection(address, list_name(dataset), key), address, dataset, number, path, is_over)
 
 
-def _send_on(line: DataLine, address: str, dataset: str, number: int, path: bytes, is_over: Event) -> SentPart:
+def _send_on(
+    connection: DataConnection, address: str, dataset: str, number: int, path: bytes, is_over: Event
+) -> SentPart:
     """Sends a file on a connection, and leaves that to the next part."""
     upload, size, check, ahead = os.urandom(8).hex(), 0, xxh3_64(), 0
     try:
         for piece in _pieces(path):
             if is_over.is_set():
                 raise MrcoreError("writing the dataset was cancelled")
-            line.give(number, upload, size, piece)
+            connection.give(number, upload, size, piece)
             check.update(piece)
             size, ahead = size + len(piece), ahead + 1
             if ahead > AHEAD:
-                _take_answer(line, address)
+                _take_answer(connection, address)
                 ahead -= 1
-        line.give(number, upload, size, b"", check.digest())
-        line.wait_longer(SYNC_S)
+        connection.give(number, upload, size, b"", check.digest())
+        connection.wait_longer(SYNC_S)
         for _ in range(ahead + 1):
-            _take_answer(line, address)
+            _take_answer(connection, address)
     except BaseException:
-        line.close()
+        connection.close()
         raise
-    line.wait_longer(SILENCE_S)
-    keep_line(address, list_name(dataset), line)
+    connection.wait_longer(SILENCE_S)
+    keep_connection(address, list_name(dataset), connection)
     return SentPart(size, check.digest())
 
 
@@ -112,8 +114,8 @@ def _pieces(path: bytes) -> Iterator[bytes]:
                 yield data[start : start + PIECE_BYTES_MAX]
 
 
-def _take_answer(line: DataLine, address: str) -> None:
-    answer = line.answer()
+def _take_answer(connection: DataConnection, address: str) -> None:
+    answer = connection.answer()
     if answer.kind is Kind.FULL:
         how = "free some, or raise its --disk"
         raise DiskFullError(f"no space left for parts of datasets on the worker at {address}: {how}")

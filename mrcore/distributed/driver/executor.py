@@ -30,7 +30,7 @@ from mrcore.executors.job_events import Noted, StageBegan, Watcher
 from mrcore.executors.local.executor import job_options
 from mrcore.executors.local.pool import worker_pool
 from mrcore.executors.local.step_tasks import StepTasks
-from mrcore.executors.local.worker_slot import RecordKeeper
+from mrcore.executors.local.worker_slot import JobRecorder
 from mrcore.ids import AttemptId, parse_attempt
 from mrcore.net.event_loop import STOPPED
 from mrcore.scheduler.spec import JobOptions, StageSpec
@@ -67,12 +67,12 @@ class ClusterExecutor:
     """
 
     def __init__(
-        self, cluster: Cluster, place: JobFiles, retries: RetryPolicy, record: RecordKeeper | None = None, *,
+        self, cluster: Cluster, place: JobFiles, retries: RetryPolicy, record: JobRecorder | None = None, *,
         memory_bytes: int = 0, cpu: float = 1, detaches: bool = False, opener: Watcher = NOBODY,
     ) -> None:  # fmt: skip
         self._detaches, self._opener = detaches, opener
         self.slots, self.proofs = 0, list[object]()
-        self.workers, self._record = 1, record or RecordKeeper()
+        self.workers, self._record = 1, record or JobRecorder()
         self._cluster, self._place, self._retries = cluster, place, retries
         self._watcher = WatcherRelay()
         self._loop = worker_pool().loop

@@ -18,10 +18,10 @@ import msgspec
 from mrcore.cluster.membership.member import MemberStatus
 from mrcore.cluster.membership.membership import Membership, ReportMember, SendMessage
 from mrcore.distributed.contained import told
-from mrcore.distributed.members.connections import MemberLines
+from mrcore.distributed.members.connections import MemberConnections
 from mrcore.distributed.members.contact import Contact, contact_of, parse_contact
 from mrcore.distributed.members.ring import CONFIG, Ring
-from mrcore.distributed.members.ring_membership import Invitation, RingKeeper, main_ring
+from mrcore.distributed.members.ring_membership import Invitation, RingMembership, main_ring
 from mrcore.errors import ProtocolError
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 from mrcore.wire.member_messages import name_of
@@ -88,10 +88,12 @@ class MemberNode:
         contact = contact_of(me.host, life, me.addresses)
         self.since: dict[str, float] = {me.name: time.time()}
         self._status: dict[str, MemberStatus] = {me.name: MemberStatus.ALIVE}
-        self._keeper = None if me.name[0] != COORDINATOR else RingKeeper(CONFIG.hosts + 1, time.monotonic_ns())
+        self._ring_membership = (
+            None if me.name[0] != COORDINATOR else RingMembership(CONFIG.hosts + 1, time.monotonic_ns())
+        )
         self._gossip = Membership(me.name, str(contact), rng, time.monotonic_ns(), incarnation=life)
-        self._lines = MemberLines(loop, lambda: self.keys[0] if self.keys else None, note)
-        self.ring = Ring(contact, self._lines.say, self._announce, rng, note)
+        self._connections = MemberConnections(loop, lambda: self.keys[0] if self.keys else None, note)
+        self.ring = Ring(contact, self._connections.say, self._announce, rng, note)
         self._next_look = self._quiet_until = 0.0
         self._has_changed, self._is_over = True, False
         loop.soon(lambda: loop.add(self))
@@ -164,7 +166,7 @@ class MemberNode:
             self._note(f"invalid message from another member: {clipped(told(error), TEXT_MAX)}")
 
     def _accept(self, ring: int, first: Iterable[str], contacts: Iterable[str]) -> None:
-        if self._keeper is not None:
+        if self._ring_membership is not None:
             return
         if not ring:
             self.ring.leave()
@@ -175,7 +177,7 @@ class MemberNode:
 
     def _invite(self, one: Invitation, to: Contact) -> None:
         texts = [[str(contact._replace(ring=0)) for contact in some] for some in (one.first, one.contacts)]
-        self._lines.say(to.addresses, _INVITATION + msgspec.msgpack.encode((one.ring, *texts)))
+        self._connections.say(to.addresses, _INVITATION + msgspec.msgpack.encode((one.ring, *texts)))
 
     def _announce(self, contact: Contact) -> None:
         """Lets all members know that this one is in another ring now."""
@@ -185,7 +187,7 @@ class MemberNode:
         for action in actions:
             if isinstance(action, SendMessage):
                 with contextlib.suppress(ProtocolError):  # somebody with our key has made this member up
-                    self._lines.say(parse_contact(action.address).addresses, _GOSSIP + action.payload)
+                    self._connections.say(parse_contact(action.address).addresses, _GOSSIP + action.payload)
             elif isinstance(action, ReportMember):
                 self._has_changed = True
                 name, status = action.member.name, action.member.status
@@ -199,7 +201,7 @@ class MemberNode:
         """Seconds until somebody needs a look."""
         now = time.monotonic()
         waits = [self._gossip.due_ns / 1e9 - now, self._next_look - now]
-        waits += [wait for wait in (self._lines.timeout_s, self.ring.timeout_s) if wait is not None]
+        waits += [wait for wait in (self._connections.timeout_s, self.ring.timeout_s) if wait is not None]
         return max(0.0, min(waits), self._quiet_until - now)
 
     def work(self, now_ns: int) -> None:
@@ -215,7 +217,7 @@ class MemberNode:
     def _work(self, now_ns: int) -> None:
         if now_ns >= self._gossip.due_ns:
             self._do(self._gossip.pass_time(now_ns))
-        self._lines.look_after(now_ns)
+        self._connections.look_after(now_ns)
         self.ring.look_after(now_ns)
         if self._has_changed:
             self._has_changed = False
@@ -236,9 +238,9 @@ class MemberNode:
             self.ring.learn(number, [one.member for one in workers.values() if one.ring == number])
 
     def _look(self) -> None:
-        if self._keeper is not None:
+        if self._ring_membership is not None:
             workers = self.workers
-            for one in self._keeper.look(workers, time.monotonic_ns(), time.time_ns() // 1_000_000):
+            for one in self._ring_membership.look(workers, time.monotonic_ns(), time.time_ns() // 1_000_000):
                 self._invite(one, workers[one.to])
 
     def leave(self, error: BaseException | None) -> None:
@@ -255,4 +257,4 @@ class MemberNode:
         self._is_over = True
         self._loop.remove(self)
         self.ring.close()
-        self._lines.close()
+        self._connections.close()

@@ -48,8 +48,8 @@ def main_ring(workers: Iterable[Contact]) -> int:
     return max(rings, key=lambda ring: (rings[ring], ring), default=0)
 
 
-class RingKeeper:
-    """See the module.
+class RingMembership:
+    """Invites workers into the ring.
 
     Args:
         hosts_min: a ring needs so many.

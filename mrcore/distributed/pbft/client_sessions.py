@@ -24,7 +24,7 @@ from mrcore.wire.ordered_messages import (
     FROM_CLIENT,
     TO_CLIENT,
     AskProof,
-    AskStanding,
+    AskReplicaStatus,
     Identify,
     Listen,
     Order,
@@ -42,8 +42,8 @@ if TYPE_CHECKING:
     from mrcore.cluster.pbft.messages import Request
     from mrcore.net.event_loop import EventLoop
     from mrcore.net.greeting import Known
-    from mrcore.net.signatures import SignatureBook
-    from mrcore.wire.ordered_messages import FromClient, Standing, ToClient
+    from mrcore.net.signatures import SignatureVerifier
+    from mrcore.wire.ordered_messages import FromClient, ReplicaStatus, ToClient
 
 GONE_S = 30.0
 """A client whose connection broke has this time to come back."""
@@ -53,11 +53,11 @@ HELD_BYTES_MAX = 256 << 20
 """What a client has not taken. If it is more, the client hears it from other coordinators, or begins anew."""
 
 
-class DeskOwner(Protocol):
+class SessionsOwner(Protocol):
     """The coordinator."""
 
     @property
-    def standing(self) -> Standing: ...
+    def replica_status(self) -> ReplicaStatus: ...
     def take_request(self, request: Request) -> None: ...
     def take_blobs(self, client: str, message: OfferBlobs | AskPiece | BlobPiece) -> None: ...
 
@@ -80,14 +80,14 @@ class _Client:
     """What is known of one client."""
 
     def __init__(self) -> None:
-        self.link: _Line | None = None
+        self.link: _ClientConnection | None = None
         self.gone_at = time.monotonic()
         self.number = self.have = 0  # its connection to the cluster, and the last piece of it that the client has
         self.pieces: collections.deque[Said] = collections.deque()
         self.held = 0  # bytes of these
 
 
-class _Line:
+class _ClientConnection:
     """A connection of a client to this coordinator."""
 
     def __init__(self, known: Known) -> None:
@@ -99,8 +99,8 @@ class _Line:
             self.connection.send(self.frames.encode(TO_CLIENT.encode(message)))
 
 
-class ClientDesk:
-    """See the module. All calls are made on the thread of the loop.
+class ClientSessions:
+    """The sessions of a replica's clients. All calls are made on the thread of the loop.
 
     Args:
         loop: has the thread.
@@ -111,90 +111,91 @@ class ClientDesk:
     """
 
     def __init__(
-        self, loop: EventLoop, binding: bytes, signatures: SignatureBook, me: Identify, owner: DeskOwner
+        self, loop: EventLoop, binding: bytes, signatures: SignatureVerifier, me: Identify, owner: SessionsOwner
     ) -> None:
         self._loop, self._binding, self._signatures, self._me, self._owner = loop, binding, signatures, me, owner
         self._clients: dict[str, _Client] = {}
-        self._lines: dict[_Line, None] = {}
+        self._links: dict[_ClientConnection, None] = {}
 
     # ---- connections ----------------------------------------------------------------------------------
 
     def admit(self, known: Known) -> None:
         """Takes a connection of a worker or a driver."""
-        line = _Line(known)
-        self._lines[line] = None
-        self._loop.watch(known.connection.fd, select.POLLIN, functools.partial(self._stir, line))
-        line.send(self._me)
-        self._feed(line, known.rest)
+        link = _ClientConnection(known)
+        self._links[link] = None
+        self._loop.watch(known.connection.fd, select.POLLIN, functools.partial(self._stir, link))
+        link.send(self._me)
+        self._feed(link, known.rest)
 
-    def _stir(self, line: _Line, mask: int) -> None:
-        connection = line.connection
+    def _stir(self, link: _ClientConnection, mask: int) -> None:
+        connection = link.connection
         if mask & select.POLLOUT:
             connection.go_on()
         if not mask & ~select.POLLOUT or (data := connection.receive()) is None:
             return
         if data:
-            self._feed(line, data)
+            self._feed(link, data)
         else:
-            self._end(line)
+            self._end(link)
 
-    def _feed(self, line: _Line, data: bytes) -> None:
+    def _feed(self, link: _ClientConnection, data: bytes) -> None:
         try:
-            for payload in line.frames.feed(data):
+            for payload in link.frames.feed(data):
                 message = FROM_CLIENT.decode(payload)
                 assert not isinstance(message, UnknownMessage)
-                self._take(line, message)
+                self._take(link, message)
         except (AuthenticationError, ProtocolError) as error:
             self._owner.note(f"refused a client: {error}")
-            self._end(line)
+            self._end(link)
 
-    def _take(self, line: _Line, message: FromClient) -> None:
+    def _take(self, link: _ClientConnection, message: FromClient) -> None:
         match message:
             case Listen():
-                self._listen(line, message)
+                self._listen(link, message)
             case Order():
                 request = decode_request(message.request)
-                if request.client != line.client:  # a client has one request at a time, whatever it calls itself
+                if request.client != link.client:  # a client has one request at a time, whatever it calls itself
                     raise ProtocolError("it sent a request in another client's name")
                 self._owner.take_request(request)
             case AskProof():
                 if signature := self._owner.prove(message.step):
-                    line.send(StepProof(message.step, signature))
-            case AskStanding():
-                line.send(self._owner.standing)
-            case AskPiece() if line.client and line.connection.waiting < ASKED_BYTES_MAX:
-                self._owner.take_blobs(line.client, message)
-            case OfferBlobs() | BlobPiece() if line.client and line.role is Role.DRIVER:  # others could fill the disk
-                self._owner.take_blobs(line.client, message)
+                    link.send(StepProof(message.step, signature))
+            case AskReplicaStatus():
+                link.send(self._owner.replica_status)
+            case AskPiece() if link.client and link.connection.waiting < ASKED_BYTES_MAX:
+                self._owner.take_blobs(link.client, message)
+            case OfferBlobs() | BlobPiece() if link.client and link.role is Role.DRIVER:  # others could fill the disk
+                self._owner.take_blobs(link.client, message)
 
-    def _listen(self, line: _Line, message: Listen) -> None:
+    def _listen(self, link: _ClientConnection, message: Listen) -> None:
         public = key_of_client(message.client)
         if not self._signatures.holds(public, listening(self._binding), message.proof):
             raise AuthenticationError("it subscribed in another client's name")
-        if line.client not in ("", message.client):
+        if link.client not in ("", message.client):
             raise ProtocolError("it uses two names")
         client = self._clients.setdefault(message.client, _Client())
-        if client.link is not line:
+        if client.link is not link:
             self._owner.meet(message.client)
-        line.client, is_new = message.client, client.link is not line or client.number != message.connection
-        client.link, client.number, client.have = line, message.connection, message.number
+        is_new = client.link is not link or client.number != message.connection
+        link.client = message.client
+        client.link, client.number, client.have = link, message.connection, message.number
         while client.pieces and (client.pieces[0].connection, client.pieces[0].number) <= (client.number, client.have):
             client.held -= len(client.pieces.popleft().data)
         if is_new:
             for piece in client.pieces:
                 if piece.connection == client.number:
-                    line.send(piece)
+                    link.send(piece)
 
-    def _end(self, line: _Line) -> None:
-        self._lines.pop(line, None)
-        is_orderly = line.connection.end is End.ORDERLY
-        line.connection.abort()
-        client = self._clients.get(line.client)
-        if client is None or client.link is not line:
+    def _end(self, link: _ClientConnection) -> None:
+        self._links.pop(link, None)
+        is_orderly = link.connection.end is End.ORDERLY
+        link.connection.abort()
+        client = self._clients.get(link.client)
+        if client is None or client.link is not link:
             return
         client.link, client.gone_at = None, time.monotonic()
         if is_orderly:
-            self._lose(line.client, client, is_broken=False)
+            self._lose(link.client, client, is_broken=False)
 
     def _lose(self, name: str, client: _Client, *, is_broken: bool) -> None:
         del self._clients[name]
@@ -206,8 +207,8 @@ class ClientDesk:
         Args:
             callers: those that the machine speaks with, and the numbers of their connections.
         """
-        for line in [one for one in self._lines if one.connection.end is End.SILENT]:
-            self._end(line)  # it has taken too little, and the loop does not watch it any more
+        for link in [one for one in self._links if one.connection.end is End.SILENT]:
+            self._end(link)  # it has taken too little, and the loop does not watch it any more
         for name, number in callers.items():
             if name not in self._clients:  # else it knows better: the machine may not have heard of its next connection
                 self._clients[name] = _Client()
@@ -218,9 +219,9 @@ class ClientDesk:
 
     def close(self) -> None:
         """Ends all connections."""
-        for line in list(self._lines):
-            line.connection.close()
-        self._lines.clear()
+        for link in list(self._links):
+            link.connection.close()
+        self._links.clear()
 
     # ---- what clients are told --------------------------------------------------------------------------
 

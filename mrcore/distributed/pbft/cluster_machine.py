@@ -29,13 +29,13 @@ from mrcore.distributed.contained import told
 from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
 from mrcore.distributed.pbft.clients import is_coordinator, key_of_client
 from mrcore.distributed.pbft.membership import certificate
-from mrcore.distributed.pbft.ordered_backend import FileKeeper, OrderClock, OrderedHome, OrderedMachine, OrderTime
+from mrcore.distributed.pbft.ordered_backend import LocalBlobs, OrderClock, OrderedBackend, OrderedMachine, OrderTime
 from mrcore.distributed.pbft.ordered_connection import OrderedConnection
 from mrcore.distributed.pbft.receipts import certified
 from mrcore.distributed.pbft.step_loop import StepLoop
 from mrcore.errors import ProtocolError
 from mrcore.net.greeting import Known
-from mrcore.net.signatures import SignatureBook
+from mrcore.net.signatures import SignatureVerifier
 from mrcore.net.tcp import End
 from mrcore.scheduler.config import SchedulerConfig
 from mrcore.wire.greetings import SPOKEN, Role
@@ -75,7 +75,7 @@ BUSY_NS, QUIET_NS = 250_000_000, 2_000_000_000
 """The time between two looks at the clock while a job runs, and otherwise."""
 
 
-class Outside(FileKeeper, Protocol):
+class Outside(LocalBlobs, Protocol):
     """What a machine has around it. Nothing of it comes back."""
 
     def say(self, client: str, connection: int, number: int, data: bytes, *, is_over: bool) -> None:
@@ -149,7 +149,7 @@ class ClusterMachine:
 
     def __init__(self, facts: Facts, outside: Outside) -> None:
         self._facts, self._outside = facts, outside
-        self._signatures = SignatureBook()
+        self._signatures = SignatureVerifier()
         self._server: ClusterServer | None = None
         self._begin(_Life(b"", 0, 0, b""))
 
@@ -163,9 +163,9 @@ class ClusterMachine:
         self._clock = OrderClock(self._time, life.stamp)
         machine = OrderedMachine(self._time, self._clock, self._loop)
         size = len(facts.members.coordinators)
-        self._home = OrderedHome(machine, life.ledger, facts.secret, size, self._outside)
+        self._backend = OrderedBackend(machine, life.ledger, facts.secret, size, self._outside)
         options = ServerOptions(b"", (), facts.tokens, self._outside.note, facts.scheduler)
-        self._server = ClusterServer(options, self._home)
+        self._server = ClusterServer(options, self._backend)
         self._loop.run(life.time_ns)
 
     def _begin_again(self) -> None:
@@ -305,7 +305,7 @@ class ClusterMachine:
     def _open(self, client: str, number: int, who: Introduction, authority: bytes) -> _Caller:
         connection = OrderedConnection(next(self._fds), self._loop.watch)
         caller = self._callers[client] = _Caller(client, number, authority, connection)
-        self._home.admit(Known(connection, Peer(Role(who.role), who.identity, SPOKEN.newest, is_newer=False), b""))
+        self._backend.admit(Known(connection, Peer(Role(who.role), who.identity, SPOKEN.newest, is_newer=False), b""))
         return caller
 
     def _end(self, caller: _Caller, how: End) -> None:

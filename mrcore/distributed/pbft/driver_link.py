@@ -61,7 +61,7 @@ class OrderedDriverLink(DriverLink):
     def pass_on(self, message: ToDriver) -> None:
         """Adds what each coordinator says of itself to what they agree on."""
         if isinstance(message, View):
-            self._group.standings.ask(lambda log: self._owner.take(msgspec.structs.replace(message, log=log)))
+            self._group.status_query.ask(lambda log: self._owner.take(msgspec.structs.replace(message, log=log)))
         else:
             super().pass_on(message)
 

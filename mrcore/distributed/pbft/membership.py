@@ -13,7 +13,7 @@ from typing import Annotated
 import msgspec
 
 from mrcore.errors import InputError
-from mrcore.net.signatures import KEY_BYTES, SIGNATURE_BYTES, SignatureBook
+from mrcore.net.signatures import KEY_BYTES, SIGNATURE_BYTES, SignatureVerifier
 from mrcore.wire.greetings import Role
 
 TYPE_CHECKING = False
@@ -90,7 +90,7 @@ def decode_membership(data: bytes, where: str) -> Membership:
     size = len(found.coordinators)
     if size != len(found.addresses) or size % 3 != 1:
         raise InputError(f"{size} keys for {len(found.addresses)} coordinators: {where}: copy the file again")
-    if not SignatureBook().holds(found.owner, _DOMAIN + signed.list, signed.signature):
+    if not SignatureVerifier().holds(found.owner, _DOMAIN + signed.list, signed.signature):
         raise InputError(f"the list of coordinators is not signed by its owner: {where}: copy the file again")
     return found
 

@@ -1,4 +1,4 @@
-"""What a coordinator has around it when all that it does must follow from what was ordered.
+"""The backend of a PBFT coordinator, all of whose actions must follow from the ordered requests.
 
 :class:`mrcore.distributed.coordinator.server.ClusterServer` runs here as on a machine of its own. But the time is that
 of the last request, nothing is written, because the requests are final already, and nobody is dialled.
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from mrcore.wire.view_messages import SeenLog
 
 
-class FileKeeper(Protocol):
+class LocalBlobs(Protocol):
     """Has the files of jobs on this machine. What it does changes nothing that others see."""
 
     def settle(self, step: str, blobs: Sequence[TaskBlob]) -> None:
@@ -99,7 +99,7 @@ class OrderedMachine:
         """Returns what connects to nobody."""
         return NoPorts()
 
-    def books(self, blobs: BlobStore) -> TaskReferences:
+    def task_source(self, blobs: BlobStore) -> TaskReferences:
         """Returns what names tasks."""
         return TaskReferences()
 
@@ -176,7 +176,7 @@ class OrderedLog:
 class ClaimedBlobs(BlobStore):
     """Says that all files are here. A driver asks for nothing before enough coordinators have them."""
 
-    def __init__(self, files: FileKeeper) -> None:  # that of the base class looks into a directory
+    def __init__(self, files: LocalBlobs) -> None:  # that of the base class looks into a directory
         self._files = files
 
     def __contains__(self, name: str) -> bool:
@@ -199,8 +199,8 @@ class ClaimedBlobs(BlobStore):
         self._files.unpin(owner)
 
 
-class OrderedHome:
-    """See :class:`mrcore.distributed.coordinator.backend.Home`.
+class OrderedBackend:
+    """See :class:`mrcore.distributed.coordinator.backend.CoordinatorBackend`.
 
     Attributes:
         admit: takes a new connection.
@@ -208,7 +208,7 @@ class OrderedHome:
 
     addresses: tuple[str, ...] = ()
 
-    def __init__(self, machine: OrderedMachine, ledger: bytes, secret: bytes, size: int, files: FileKeeper) -> None:
+    def __init__(self, machine: OrderedMachine, ledger: bytes, secret: bytes, size: int, files: LocalBlobs) -> None:
         self.machine: Machine = machine
         self.secret, self._ledger, self._files = secret, ledger, files
         self.blobs: BlobStore = ClaimedBlobs(files)
@@ -219,7 +219,7 @@ class OrderedHome:
         """Returns what earlier lives have come to."""
         return OrderedLog(self._ledger)
 
-    def open_door(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
+    def listen(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
         """Takes what is to be done with connections."""
         self.admit = admit
 
@@ -232,7 +232,7 @@ class OrderedHome:
         """All that is said here was agreed on."""
         told(None)
 
-    def close_door(self) -> None:
+    def stop_listening(self) -> None:
         """Does nothing."""
 
     def leave(self) -> None:

@@ -25,7 +25,7 @@ from mrcore.cluster.pbft.messages import Message, encode
 from mrcore.distributed.coordinator.blob_copies import BlobCopies
 from mrcore.distributed.coordinator.replicated import ReplicatedCoordinator
 from mrcore.distributed.coordinator.state_folder import PBFT
-from mrcore.distributed.pbft.client_sessions import ClientDesk
+from mrcore.distributed.pbft.client_sessions import ClientSessions
 from mrcore.distributed.pbft.clients import is_coordinator, key_of_client, number_of_coordinator, speaking
 from mrcore.distributed.pbft.cluster_machine import AWAY_NS, ClusterMachine, Facts
 from mrcore.distributed.pbft.pbft_disk import PbftDisk, open_disk
@@ -36,12 +36,12 @@ from mrcore.net.addresses import parse_addresses
 from mrcore.net.certificates import own_certificate
 from mrcore.net.process_clock import process_clock
 from mrcore.net.reconnecting import ReplicaConnection
-from mrcore.net.signatures import SignatureBook, SigningKey
+from mrcore.net.signatures import SignatureVerifier, SigningKey
 from mrcore.version import __version__
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.frames import FRAME_MAX
 from mrcore.wire.greetings import Role
-from mrcore.wire.ordered_messages import Answered, Identify, Said, Standing
+from mrcore.wire.ordered_messages import Answered, Identify, ReplicaStatus, Said
 from mrcore.wire.payloads import decode_payload
 from mrcore.wire.peer_messages import HaveBlobs, Introduce, OfferBlobs
 from mrcore.wire.stamped_frames import StampedFrames
@@ -86,7 +86,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         config: PbftConfig | None = None,
     ) -> None:  # fmt: skip
         self._members, self._key, self.number = members, key, members.coordinators.index(key.public)
-        self._signatures = SignatureBook()
+        self._signatures = SignatureVerifier()
         super().__init__(
             options, PBFT, lambda: open_disk(options.folder, members.fingerprint, self.number),
             lambda disk: self._assemble(disk, secret, config or PbftConfig(size=len(members.addresses))),
@@ -101,7 +101,9 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
             lambda name, message: self.loop.soon(lambda: self._send_blobs(name, message)), self._note,
         )  # fmt: skip
         binding = own_certificate(folder).binding
-        self._desk = ClientDesk(self.loop, binding, self._signatures, Identify(self._key.sign(speaking(binding))), self)
+        self._client_sessions = ClientSessions(
+            self.loop, binding, self._signatures, Identify(self._key.sign(speaking(binding))), self
+        )
         self._pinned: dict[str, None] = {}  # steps whose files are kept
         self.machine = ClusterMachine(Facts(secret, members, options.tokens, options.scheduler), self)
         self.runner = PbftRunner(
@@ -131,7 +133,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
     def send(self, to: int | str, message: Message) -> None:
         """Sends a message to a coordinator, or the answer to a request."""
         if isinstance(to, str):
-            self._desk.send(to, Answered(encode(message)))
+            self._client_sessions.send(to, Answered(encode(message)))
         else:
             self._links[to].send(msgspec.msgpack.encode(Ordered(message)))
 
@@ -144,11 +146,11 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
 
     def say(self, client: str, connection: int, number: int, data: bytes, *, is_over: bool) -> None:
         """Sends a reply to a client."""
-        self._desk.say(client, Said(connection, number, data, is_over))
+        self._client_sessions.say(client, Said(connection, number, data, is_over))
 
     def forget(self) -> None:
         """Drops buffered replies and pins, because the state machine will emit them again."""
-        self._desk.forget()
+        self._client_sessions.forget()
         pinned, self._pinned = self._pinned, {}
         for owner in pinned:  # steps may have ended of which this coordinator has not heard
             self.unpin(owner)
@@ -171,13 +173,13 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         self._pinned.pop(owner, None)
         self._files.soon(lambda: self.blobs.unpin(owner))
 
-    # ---- client requests: see mrcore.distributed.pbft.client_sessions.DeskOwner --------------------------------------
+    # ---- client requests: see mrcore.distributed.pbft.client_sessions.SessionsOwner --------------------------
 
     @property
-    def standing(self) -> Standing:
+    def replica_status(self) -> ReplicaStatus:
         """This replica's view and sequence number."""
         replica = self.runner.replica
-        return Standing(replica.views.view, replica.execution.last, self.machine.said)
+        return ReplicaStatus(replica.views.view, replica.execution.last, self.machine.said)
 
     def take_request(self, request: Request) -> None:
         """Submits a request for ordering."""
@@ -206,7 +208,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
     def _send_blobs(self, name: str, message: Copying) -> None:
         if not name.isdigit():
             assert not isinstance(message, OfferBlobs)
-            self._desk.send(name, message)
+            self._client_sessions.send(name, message)
         elif (link := self._links.get(int(name))) is not None:
             link.send(msgspec.msgpack.encode(message))
 
@@ -234,7 +236,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
 
     def _admit(self, known: Known) -> None:
         if known.peer.role is not Role.PEER:
-            self._desk.admit(known)
+            self._client_sessions.admit(known)
             return
         frames = StampedFrames(process_clock(), FRAME_MAX)
         self._incoming[known.connection] = ""
@@ -290,7 +292,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         """Detects disconnected clients and clock skew."""
         if now_ns >= self._next_tick_ns:
             self._next_tick_ns = now_ns + int(TICK_S * 1e9)
-            self._desk.look(self.machine.callers)
+            self._client_sessions.look(self.machine.callers)
             self._check_clock()
 
     def _check_clock(self) -> None:
@@ -311,7 +313,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
             link.close()
         for connection in list(self._incoming):
             connection.close()
-        self._desk.close()
+        self._client_sessions.close()
 
     def _close_log(self) -> None:
         self.runner.close()

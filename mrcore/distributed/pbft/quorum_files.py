@@ -23,7 +23,7 @@ ASKS_MAX = 64
 NEVER = float("inf")
 
 
-class Lines(Protocol):
+class ReplicaConnections(Protocol):
     """Connections to all coordinators, by their numbers from 0."""
 
     def say_to(self, number: int, message: FromClient) -> bool:
@@ -43,7 +43,7 @@ class QuorumFiles:
     """Files of jobs. Their names are their hashes, so it does not matter who gives them.
 
     Args:
-        lines: see there.
+        connections: see there.
         size: how many coordinators there are.
         quorum: how many have to have the files of a step: with 2f + 1, f + 1 honest ones do.
         beside: takes questions for pieces, and pieces. None: ask again for those that have not come.
@@ -54,9 +54,10 @@ class QuorumFiles:
     """
 
     def __init__(
-        self, lines: Lines, size: int, quorum: int, beside: Callable[[AskPiece | BlobPiece | None], None]
+        self, connections: ReplicaConnections, size: int, quorum: int,
+        beside: Callable[[AskPiece | BlobPiece | None], None]
     ) -> None:
-        self._lines, self._size, self._quorum, self._beside = lines, size, quorum, beside
+        self._connections, self._size, self._quorum, self._beside = connections, size, quorum, beside
         self._offers: dict[str, _Offer] = {}
         self.late: Callable[[str, str], None] = lambda step, why: None
         self._offer_again, self._piece_by, self._source = NEVER, NEVER, 0
@@ -74,11 +75,11 @@ class QuorumFiles:
         message = OfferBlobs(step, tuple([OfferedBlob(one.name, one.size) for one in blobs]))
         self._offers[step] = _Offer(message, {}, told)
         self._offer_again = time.monotonic() + OFFER_S
-        return self._lines.say_to_all(message)
+        return self._connections.say_to_all(message)
 
     def ask(self, message: AskPiece) -> None:
         """Asks a coordinator for a piece of a file."""
-        is_sent = self._lines.say_to(self._source, message)
+        is_sent = self._connections.say_to(self._source, message)
         self._asked[message.blob, message.offset] = None
         self._piece_by = time.monotonic() + (PIECE_S if is_sent else TURN_S)
 
@@ -90,12 +91,12 @@ class QuorumFiles:
     def answer(self, piece: BlobPiece) -> None:
         """Gives a piece of a file to those who want it."""
         for number in self._askers.pop((piece.blob, piece.offset), ()):
-            self._lines.say_to(number, piece)
+            self._connections.say_to(number, piece)
 
     def met(self, number: int) -> None:
         """Says again what a coordinator may have missed."""
         for offer in self._offers.values():
-            self._lines.say_to(number, offer.message)
+            self._connections.say_to(number, offer.message)
 
     def hear(self, number: int, message: HaveBlobs | AskPiece | BlobPiece) -> None:
         """Takes what a coordinator says."""
@@ -122,7 +123,7 @@ class QuorumFiles:
         if now >= self._offer_again:
             self._offer_again = now + OFFER_S if self._offers else NEVER
             for step, offer in self._offers.items():
-                self._lines.say_to_all(offer.message)
+                self._connections.say_to_all(offer.message)
                 have = f"{len(offer.have)} of {self._size} coordinators have the files of the job"
                 self.late(step, f"{have}, but {self._quorum} are required: check their logs if this persists")
 
@@ -138,7 +139,7 @@ class QuorumProofs:
     """Signatures for steps that are done.
 
     Args:
-        lines: see there.
+        connections: see there.
         quorum: how many signatures are needed.
         verify: says whether a coordinator has signed bytes.
 
@@ -146,8 +147,10 @@ class QuorumProofs:
         due: as of :class:`QuorumFiles`.
     """
 
-    def __init__(self, lines: Lines, quorum: int, verify: Callable[[int, bytes, bytes], bool]) -> None:
-        self._lines, self._quorum, self._verify = lines, quorum, verify
+    def __init__(
+        self, connections: ReplicaConnections, quorum: int, verify: Callable[[int, bytes, bytes], bool]
+    ) -> None:
+        self._connections, self._quorum, self._verify = connections, quorum, verify
         self._wanted: dict[str, _Wanted] = {}
         self.due = NEVER
 
@@ -158,7 +161,7 @@ class QuorumProofs:
             said: what is to be signed, as the client knows it.
         """
         self._wanted[step] = _Wanted(said, {}, told, time.monotonic() + PROOF_S)
-        self._lines.say_to_all(AskProof(step))
+        self._connections.say_to_all(AskProof(step))
         self.due = time.monotonic() + PROOF_AGAIN_S
 
     def hear(self, number: int, message: StepProof) -> None:
@@ -178,4 +181,4 @@ class QuorumProofs:
             if now >= wanted.until:
                 self._wanted.pop(step).told({})
             else:
-                self._lines.say_to_all(AskProof(step))
+                self._connections.say_to_all(AskProof(step))

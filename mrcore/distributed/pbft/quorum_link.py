@@ -20,12 +20,12 @@ from mrcore.distributed.pbft.clients import listening, name_of_client, speaking
 from mrcore.distributed.pbft.membership import certificate, decode_membership
 from mrcore.distributed.pbft.quorum_connection import QuorumConnection
 from mrcore.distributed.pbft.quorum_files import NEVER, QuorumFiles, QuorumProofs
-from mrcore.distributed.pbft.status_query import Standings
+from mrcore.distributed.pbft.status_query import StatusQuery
 from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, UsageError
 from mrcore.net.addresses import parse_addresses
 from mrcore.net.greeting import Known
 from mrcore.net.reconnecting import ReplicaConnection
-from mrcore.net.signatures import SignatureBook, SigningKey
+from mrcore.net.signatures import SignatureVerifier, SigningKey
 from mrcore.net.tcp import End
 from mrcore.net.tokens import GROUP, SIGN
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
@@ -42,8 +42,8 @@ from mrcore.wire.ordered_messages import (
     Introduction,
     Listen,
     Order,
+    ReplicaStatus,
     Said,
-    Standing,
     StepProof,
     Words,
     encode_ordered,
@@ -94,7 +94,7 @@ class QuorumLink:
         beside: see :class:`mrcore.distributed.pbft.quorum_files.QuorumFiles`.
 
     Attributes:
-        files, proofs, standings: what needs no order.
+        files, proofs, status_query: what needs no order.
     """
 
     def __init__(
@@ -103,7 +103,7 @@ class QuorumLink:
     ) -> None:  # fmt: skip
         self._loop, self._party = loop, party
         self._tell_connected, self._tell_failed = connected, failed
-        self._key, self._book, members = SigningKey(), SignatureBook(), party.members
+        self._key, self._verifier, members = SigningKey(), SignatureVerifier(), party.members
         self._name = name_of_client(self._key.public)
         self._config = PbftConfig(size=len(members.coordinators))
         self._client = PbftClient(self._name, self._config, self._key.sign, self._verify, time.time_ns())
@@ -119,16 +119,16 @@ class QuorumLink:
         self._refusals: dict[ReplicaConnection, AuthenticationError] = {}  # coordinators that do not take the token
         self.files = QuorumFiles(self, self._config.size, self._config.quorum, beside)
         self.proofs = QuorumProofs(self, self._config.quorum, self._verify)
-        self.standings = Standings(self, members.addresses)
+        self.status_query = StatusQuery(self, members.addresses)
         me = party.role, party.identity
         places = [parse_addresses(one, 0)[0] for one in members.addresses]
-        self._lines = [ReplicaConnection(loop, place, me, party.tokens, self) for place in places]
+        self._replicas = [ReplicaConnection(loop, place, me, party.tokens, self) for place in places]
         self._met: dict[int, PeerConnection] = {}  # connections on which coordinators have proved who they are
         loop.soon(lambda: loop.add(self))
 
     def _verify(self, who: int | str, data: bytes, signature: bytes) -> bool:
         keys = self._party.members.coordinators
-        return isinstance(who, int) and who < len(keys) and self._book.holds(keys[who], data, signature)
+        return isinstance(who, int) and who < len(keys) and self._verifier.holds(keys[who], data, signature)
 
     # ---- for the client: see mrcore.net.redialler.Dialling -----------------------------------
 
@@ -160,7 +160,7 @@ class QuorumLink:
 
     def on_message(self, link: ReplicaConnection, payload: memoryview) -> None:
         """Takes what a coordinator says."""
-        number, message = self._lines.index(link), TO_CLIENT.decode(payload)
+        number, message = self._replicas.index(link), TO_CLIENT.decode(payload)
         if not self._knows(number):
             self._meet(number, message)
             return
@@ -170,8 +170,8 @@ class QuorumLink:
             case Answered():
                 if (result := self._client.receive(decode(message.reply))) is not None:
                     self._finish(result)
-            case Standing():
-                self.standings.hear(number, message)
+            case ReplicaStatus():
+                self.status_query.hear(number, message)
             case StepProof():
                 self.proofs.hear(number, message)
             case HaveBlobs() | AskPiece() | BlobPiece():
@@ -179,7 +179,7 @@ class QuorumLink:
 
     def _knows(self, number: int) -> bool:
         """Whether a coordinator is there, and has proved that it is this one."""
-        connection = self._lines[number].connection
+        connection = self._replicas[number].connection
         return connection is not None and self._met.get(number) is connection
 
     def _meet(self, number: int, message: object) -> None:
@@ -188,7 +188,7 @@ class QuorumLink:
         Raises:
             ProtocolError: another one is there, which has the tokens, too.
         """
-        connection = self._lines[number].connection
+        connection = self._replicas[number].connection
         binding = None if connection is None else connection.binding
         is_it = isinstance(message, Identify) and self._verify(number, speaking(binding or b""), message.proof)
         if connection is None or not is_it:
@@ -198,16 +198,16 @@ class QuorumLink:
         self.files.met(number)
 
     def say_to(self, number: int, message: FromClient) -> bool:
-        """See :class:`mrcore.distributed.pbft.quorum_files.Lines`."""
-        return self._knows(number) and self._lines[number].send(msgspec.msgpack.encode(message))
+        """See :class:`mrcore.distributed.pbft.quorum_files.ReplicaConnections`."""
+        return self._knows(number) and self._replicas[number].send(msgspec.msgpack.encode(message))
 
     def say_to_all(self, message: FromClient) -> None:
         """Sends all coordinators a message."""
-        for number in range(len(self._lines)):
+        for number in range(len(self._replicas)):
             self.say_to(number, message)
 
     def _listen(self, number: int) -> None:
-        connection = self._lines[number].connection
+        connection = self._replicas[number].connection
         if connection is not None and connection.binding is not None:
             proof = self._key.sign(listening(connection.binding))
             self.say_to(number, Listen(self._name, self._number, self._have, proof))
@@ -215,7 +215,7 @@ class QuorumLink:
     def _listen_to_all(self) -> None:
         """Says which connection counts, and how much of it is here, so that coordinators can forget that."""
         self._next_listen = time.monotonic() + LISTEN_S
-        for number in range(len(self._lines)):
+        for number in range(len(self._replicas)):
             self._listen(number)
 
     # ---- what the cluster says --------------------------------------------------------------------------------
@@ -245,7 +245,7 @@ class QuorumLink:
 
     def _open(self) -> None:
         """Begins a connection, if enough coordinators are there; else says so after a while."""
-        up, now = sum(map(self._knows, range(len(self._lines)))), time.monotonic()
+        up, now = sum(map(self._knows, range(len(self._replicas)))), time.monotonic()
         if up >= self._config.quorum:
             self._number, self._have = max(self._number + 1, time.time_ns() // 1000), 0
             self._heard, self._sure, self._is_introduced, self._next = {}, {}, False, NEVER
@@ -255,7 +255,7 @@ class QuorumLink:
             peer = Peer(Role.COORDINATOR, f"{up} coordinators", SPOKEN.newest, is_newer=False)
             self._tell_connected(Known(self._connection, peer, b""))
         elif now - self._wanted_since >= MEET_S:
-            self._next, size = NEVER, len(self._lines)
+            self._next, size = NEVER, len(self._replicas)
             down = ", ".join([one for at, one in enumerate(self._party.members.addresses) if not self._knows(at)])
             few = MrcoreError(f"{up} of {size} coordinators answer, but {self._config.quorum} are needed: start {down}")
             refusals = list(self._refusals.values())  # a few may be liars, or just stand still
@@ -311,7 +311,14 @@ class QuorumLink:
     @property
     def timeout_s(self) -> float | None:
         """Seconds until there is something to do."""
-        due = [self._say_again, self._close_by, self._next_listen, self.files.due, self.proofs.due, self.standings.due]
+        due = [
+            self._say_again,
+            self._close_by,
+            self._next_listen,
+            self.files.due,
+            self.proofs.due,
+            self.status_query.due,
+        ]
         if self._connection is None and self._next < NEVER:
             due.append(max(self._next, time.monotonic() + 0.02))
         least = min(due)
@@ -329,15 +336,15 @@ class QuorumLink:
             self._listen_to_all()
         self.files.work(now)
         self.proofs.work(now)
-        self.standings.work(now)
+        self.status_query.work(now)
         if self._connection is None and not self._is_closing and now >= self._next:
             self._open()
 
     def _leave(self) -> None:
         self._close_by = self._say_again = NEVER
         self._loop.remove(self)
-        for line in self._lines:
-            line.close()
+        for replica in self._replicas:
+            replica.close()
 
     def leave(self, error: BaseException | None) -> None:
         """Does nothing: the process ends, and the kernel closes the connections."""

@@ -18,7 +18,7 @@ from mrcore.errors import CorruptionError, InputError, shown
 from mrcore.formats.compression import compression_in
 from mrcore.formats.inputs import OUTPUT_EXTRAS, OUTPUT_MANIFEST, OUTPUT_RECEIPT, find_inputs
 from mrcore.formats.text_encoder import plain_copy
-from mrcore.net.signatures import SignatureBook
+from mrcore.net.signatures import SignatureVerifier
 from mrcore.storage.manifest import PART, read_parts, read_verb
 from mrcore.storage.output_digests import file_digest, tree_root
 from mrcore.storage.partfile import measure_file
@@ -173,10 +173,10 @@ def _read(path: bytes) -> _Receipt:
 
 def _count(receipt: _Receipt, members: Membership) -> int:
     """Returns how many coordinators have signed a receipt. Each counts once."""
-    said, book = statement(receipt.step, receipt.outputs), SignatureBook()
+    said, verifier = statement(receipt.step, receipt.outputs), SignatureVerifier()
     found = 0
     for number, key in enumerate(members.coordinators, 1):
-        found += book.holds(key, said, _bytes(receipt.signatures.get(str(number), "")))
+        found += verifier.holds(key, said, _bytes(receipt.signatures.get(str(number), "")))
     return found
 
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 import time
 from typing import NamedTuple
 
-from mrcore.wire.ordered_messages import AskStanding, Standing
+from mrcore.wire.ordered_messages import AskReplicaStatus, ReplicaStatus
 from mrcore.wire.view_messages import SeenCoordinator, SeenLog
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.distributed.pbft.quorum_files import Lines
+    from mrcore.distributed.pbft.quorum_files import ReplicaConnections
 
 ANSWER_S = 0.5
 """Who does not answer within this time does not answer."""
@@ -20,32 +20,32 @@ NEVER = float("inf")
 
 
 class _Asked(NamedTuple):
-    found: dict[int, Standing]
+    found: dict[int, ReplicaStatus]
     told: Callable[[SeenLog], None]
 
 
-class Standings:
-    """See the module.
+class StatusQuery:
+    """Asks all replicas for their status, and combines the answers.
 
     Args:
-        lines: see there.
+        connections: to the coordinators.
         addresses: of the coordinators.
 
     Attributes:
         due: when to call :meth:`work`, by the clock that does not jump.
     """
 
-    def __init__(self, lines: Lines, addresses: Sequence[str]) -> None:
-        self._lines, self._addresses = lines, addresses
+    def __init__(self, connections: ReplicaConnections, addresses: Sequence[str]) -> None:
+        self._connections, self._addresses = connections, addresses
         self._asked: _Asked | None = None
         self.due = NEVER
 
     def ask(self, told: Callable[[SeenLog], None]) -> None:
         """Calls ``told`` with what the coordinators say."""
         self._asked, self.due = _Asked({}, told), time.monotonic() + ANSWER_S
-        self._lines.say_to_all(AskStanding())
+        self._connections.say_to_all(AskReplicaStatus())
 
-    def hear(self, number: int, message: Standing) -> None:
+    def hear(self, number: int, message: ReplicaStatus) -> None:
         """Takes an answer."""
         if self._asked is not None:
             self._asked.found[number] = message

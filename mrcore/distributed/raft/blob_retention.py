@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from mrcore.storage.blobs import BlobStore
 
 
-class FileKeeper:
-    """See the module.
+class BlobRetention:
+    """Pins and fetches the blobs of a step when it is admitted, and unpins them when it ends.
 
     Args:
         blobs: has the files.

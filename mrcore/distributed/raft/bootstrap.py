@@ -1,4 +1,4 @@
-"""How the log of a group begins: empty, or with all that a coordinator knows that was alone.
+"""Bootstraps the log of a group: empty, or with all that a coordinator knows that was alone.
 
 It begins once. A coordinator that has lost its log must not begin again under its old name: it would vote twice, and
 for a leader that lacks what was final.

@@ -1,4 +1,4 @@
-"""Whom a coordinator has met: which state directory each of the others has, and to which group it belongs itself.
+"""The peers that a coordinator has met, with the state directory of each, and the group to which it belongs.
 
 A group is founded when all its coordinators have met with empty logs. Its name is made of the names of their state
 directories, so all of them find the same one. Before that nobody votes: some of them could elect a leader while the
@@ -30,8 +30,8 @@ class _Known(msgspec.Struct, array_like=True):
     states: dict[str, str] = {}  # of the others, by their numbers
 
 
-class Acquaintances:
-    """See the module. They are in a file.
+class KnownPeers:
+    """The known peers, which are kept in a sealed file.
 
     Args:
         folder: the state directory.
@@ -85,8 +85,8 @@ class Acquaintances:
         if known.group and group not in ("", known.group):
             return "it belongs to another Raft group: check --state of both"
         is_same = known.states.get(number) == state
-        is_stranger = number not in known.states and group == known.group  # he knows the name of the group
-        if not (is_same or is_joining or is_stranger) and (known.group or number in known.states):
+        is_new_member = number not in known.states and group == known.group  # he knows the name of the group
+        if not (is_same or is_joining or is_new_member) and (known.group or number in known.states):
             how = "start it with its original directory, or with --join if it is new or that directory is lost"
             return f"it may have forgotten a vote, because its state directory has changed: {how}"
         self._told[number] = group

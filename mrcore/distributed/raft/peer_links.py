@@ -18,7 +18,7 @@ import msgspec
 
 from mrcore.cluster.raft.messages import Append, Appended, AskVote, ChunkTaken, Message, SendChunk, Vote
 from mrcore.distributed.raft.group_changes import number_of
-from mrcore.distributed.raft.known_peers import Acquaintances
+from mrcore.distributed.raft.known_peers import KnownPeers
 from mrcore.errors import AuthenticationError, ProtocolError, UsageError
 from mrcore.net.process_clock import process_clock
 from mrcore.net.reconnecting import ReplicaConnection
@@ -97,7 +97,7 @@ class PeerLinks:
     ) -> None:  # fmt: skip
         self._group, self._take, self._lost, self._note, self._tokens = group, take, lost, note, tokens
         self._loop = loop
-        self.known = Acquaintances(folder, group.me, joins=group.joins)
+        self.known = KnownPeers(folder, group.me, joins=group.joins)
         self.me, self._process = self.known.name, os.urandom(8).hex()
         self._processes: dict[str, str] = {}  # by name in the log, that of the last connection
         self._others = {

@@ -1,4 +1,4 @@
-"""Workers and drivers that have come to a coordinator that does not lead, until it knows who does."""
+"""Connections of workers and drivers to a follower, which wait until the leader is known."""
 
 from __future__ import annotations
 
@@ -15,47 +15,48 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.net.greeting import Known
 
-GUESTS_MAX = 4096
-GUEST_S = 2.0
-"""After this time a guest should ask another coordinator: this one may be cut off."""
+PENDING_MAX = 4096
+PENDING_S = 2.0
+"""After this time a peer should ask another coordinator: this one may be cut off."""
 
 
-class _Guest(NamedTuple):
+class _Pending(NamedTuple):
     known: Known
     since: float
 
 
-class Lobby:
-    """See the module. Nobody hears the guests here; what they say waits for the one that leads."""
+class PendingConnections:
+    """Holds connections to a follower until the leader is known. Nothing is read from them meanwhile."""
 
     def __init__(self) -> None:
-        self._guests: list[_Guest] = []
+        self._pending: list[_Pending] = []
 
     @property
     def is_empty(self) -> bool:
         """Whether nobody waits."""
-        return not self._guests
+        return not self._pending
 
-    def enter(self, known: Known) -> None:
-        """Takes a guest. If there are too many, the one goes that has waited longest."""
-        self._guests.append(_Guest(known, time.monotonic()))
-        if len(self._guests) > GUESTS_MAX:
-            self._guests.pop(0).known.connection.abort()
+    def add(self, known: Known) -> None:
+        """Holds a connection. If there are too many, the oldest one is closed."""
+        self._pending.append(_Pending(known, time.monotonic()))
+        if len(self._pending) > PENDING_MAX:
+            self._pending.pop(0).known.connection.abort()
 
-    def leave(self) -> list[Known]:
-        """Returns all guests, who belong to the caller now."""
-        guests, self._guests = self._guests, []
-        return [guest.known for guest in guests]
+    def take_all(self) -> list[Known]:
+        """Returns all connections, which belong to the caller from then on."""
+        taken = self._pending
+        self._pending = []
+        return [pending.known for pending in taken]
 
-    def send_on(self, address: str) -> None:
-        """Tells the guests where the coordinator is that leads.
+    def redirect(self, address: str) -> None:
+        """Sends the leader's address to the peers, and closes their connections.
 
         Args:
-            address: of that one; empty: nobody leads. Only those are told that who have waited for some time.
+            address: empty if there is no leader. Then only peers that have waited for ``PENDING_S`` are told.
         """
-        since = time.monotonic() - GUEST_S
-        leaving = [guest for guest in self._guests if address or guest.since < since]
-        self._guests = [guest for guest in self._guests if not address and guest.since >= since]
+        since = time.monotonic() - PENDING_S
+        leaving = [pending for pending in self._pending if address or pending.since < since]
+        self._pending = [pending for pending in self._pending if not address and pending.since >= since]
         message = msgspec.msgpack.encode(LedBy(address))
         for known, _ in leaving:
             try:

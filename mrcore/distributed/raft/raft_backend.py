@@ -1,4 +1,4 @@
-"""Where a coordinator lives that leads a group: its log is final when a quorum has it.
+"""The backend of a coordinator that leads a Raft group: its log is final when a quorum has it.
 
 The coordinator has a thread of its own, and the group another one, so that heartbeats go on while the coordinator
 works. All calls between the two are passed on.
@@ -124,8 +124,8 @@ class RaftLog:
         """Does nothing: the group has the log."""
 
 
-class RaftHome:
-    """See the module, and :class:`mrcore.distributed.coordinator.backend.Home`.
+class RaftBackend:
+    """See the module, and :class:`mrcore.distributed.coordinator.backend.CoordinatorBackend`.
 
     Args:
         leader: see there.
@@ -133,7 +133,7 @@ class RaftHome:
         secret: of the cluster.
 
     Attributes:
-        admit: takes a connection, on the thread of the coordinator; None until it has opened its door.
+        admit: takes a connection, on the thread of the coordinator; None until it listens.
     """
 
     machine: Machine = OwnMachine()
@@ -156,14 +156,14 @@ class RaftHome:
         """Returns the log."""
         return self._log
 
-    def open_door(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
+    def listen(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
         """Takes connections that the group passes on."""
         self._loop, self._admit = loop, admit
 
     def pass_on(self, known: Known) -> None:
         """Gives the coordinator a connection of a worker or a driver; on the thread of the group."""
         admit = self._admit
-        if admit is None:  # it has closed its door
+        if admit is None:  # it has stopped listening
             known.connection.abort()
             return
         self._passed = [one for one in self._passed if one.end is None]
@@ -185,7 +185,7 @@ class RaftHome:
 
         self._leader.loop.soon(lambda: self._leader.read(self._log.term, answer))
 
-    def close_door(self) -> None:
+    def stop_listening(self) -> None:
         """Takes no more connections."""
         self._admit = None
 

@@ -24,15 +24,15 @@ from mrcore.distributed.coordinator.blob_copies import BlobCopies
 from mrcore.distributed.coordinator.replicated import CLOSE_S, ReplicatedCoordinator
 from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
 from mrcore.distributed.coordinator.state_folder import RAFT
-from mrcore.distributed.raft.blob_retention import FileKeeper
+from mrcore.distributed.raft.blob_retention import BlobRetention
 from mrcore.distributed.raft.bootstrap import open_disk
 from mrcore.distributed.raft.group_changes import number_of
 from mrcore.distributed.raft.peer_links import PeerLinks
-from mrcore.distributed.raft.pending_connections import Lobby
-from mrcore.distributed.raft.raft_backend import RaftHome, RaftLog
+from mrcore.distributed.raft.pending_connections import PendingConnections
+from mrcore.distributed.raft.raft_backend import RaftBackend, RaftLog
 from mrcore.distributed.raft.raft_runner import RaftRunner
 from mrcore.distributed.raft.replica import Replica
-from mrcore.distributed.raft.takeover import Succession, uncertainty
+from mrcore.distributed.raft.takeover import Takeover, uncertainty
 from mrcore.errors import MrcoreError
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.greetings import Role
@@ -76,11 +76,11 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             options.tokens.for_dialler(Role.PEER)  # raises if the token is missing
         self._group = group
         self.server: ClusterServer | None = None
-        self._backend: RaftHome | None = None
+        self._backend: RaftBackend | None = None
         self._busy: threading.Thread | None = None  # starts or stops a server
-        self._takeover: Succession | None = None
+        self._takeover: Takeover | None = None
         self._waiting: list[_Proposal] = []
-        self._pending = Lobby()
+        self._pending = PendingConnections()
         self._next_change_ns, self._why_not = 0, ""
         super().__init__(
             options, RAFT, lambda: open_disk(options.folder, group), lambda disk: self._assemble(disk, config or CONFIG)
@@ -98,10 +98,10 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self._copies = BlobCopies(
             self.blobs, others, lambda name, message: self.loop.soon(lambda: self.links.send(name, message)), self._note
         )
-        self._keeper = FileKeeper(
+        self._retention = BlobRetention(
             self.blobs, lambda step, blobs: self._files.soon(lambda: self._copies.settle(step, blobs))
         )
-        self.replica: Replica | None = self._keeper.replica_of(disk.state.snapshot)
+        self.replica: Replica | None = self._retention.replica_of(disk.state.snapshot)
         self.runner = RaftRunner(self.loop, self.links.me, disk, config, self)
 
     def tell_metrics(self, told: Callable[[str], None]) -> None:
@@ -131,14 +131,14 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
     def restore(self, action: Restore) -> None:
         """Installs a snapshot from the leader."""
         self._applied, self._bytes = action.snapshot.index, 0
-        self.replica = self._keeper.replica_of(action.snapshot)
+        self.replica = self._retention.replica_of(action.snapshot)
         self._snapshot_bytes = len(action.snapshot.data)
 
     def change_role(self, action: ReportRole) -> None:
         """Starts a leader takeover, or steps down."""
         if action.role is RaftRole.LEADER:
             self._note(f"leads in term {action.term}")
-            self._takeover = Succession(self, action.term)
+            self._takeover = Takeover(self, action.term)
             return
         self._step_down()
         if action.leader:
@@ -175,16 +175,16 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self.replica = self._takeover = None
         secret = replica.secret or os.urandom(32)
         term = self.runner.node.term
-        home = RaftHome(self, RaftLog(self, term, replica, secret, uncertainty()), secret)
+        backend = RaftBackend(self, RaftLog(self, term, replica, secret, uncertainty()), secret)
 
         def run() -> None:
             try:
-                server = ClusterServer(self._options, home)
+                server = ClusterServer(self._options, backend)
             except Exception as error:  # also if it has been deposed
                 self._note(f"cannot run the cluster: {error}")
                 self.loop.soon(lambda: self._retry_start(term))
             else:
-                self.loop.soon(lambda: self._open(server, home, term))
+                self.loop.soon(lambda: self._open(server, backend, term))
 
         self._busy = _started(run, "mrcore-begin")
 
@@ -192,15 +192,15 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         """Retries after a delay if this is still the leader: the system may have been out of resources."""
         self._rebuild()
         if self.leads(term):
-            self._takeover = Succession(self, term, RETRY_S)
+            self._takeover = Takeover(self, term, RETRY_S)
 
-    def _open(self, server: ClusterServer, home: RaftHome, term: int) -> None:
-        self.server, self._backend, self._busy = server, home, None
+    def _open(self, server: ClusterServer, backend: RaftBackend, term: int) -> None:
+        self.server, self._backend, self._busy = server, backend, None
         if not self.leads(term):
             self._stop_server()
             return
-        for known in self._pending.leave():
-            home.pass_on(known)
+        for known in self._pending.take_all():
+            backend.pass_on(known)
 
     def _stop_server(self) -> None:
         """Closes the server on a thread of its own, because it has threads that may wait for this one."""
@@ -216,7 +216,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
     def _rebuild(self) -> None:
         """Rebuilds the replica from the log, because the server's state may include uncommitted entries."""
         self._busy, log = None, self.runner.node.log
-        self.replica = self._keeper.replica_of(log.snapshot)
+        self.replica = self._retention.replica_of(log.snapshot)
         self.replica.apply(log.entries(log.snapshot.index + 1, self._applied + 1))
 
     def leads(self, term: int) -> bool:
@@ -267,14 +267,14 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             self._backend.pass_on(known)
         else:
             self.loop.watch(known.connection.fd, 0)
-            self._pending.enter(known)
+            self._pending.add(known)
             self._redirect()
 
     def _redirect(self) -> None:
         """Redirects pending connections to the leader, if that is another coordinator."""
         leader = self.runner.node.leader
         is_here = self.links.is_here(leader)  # not if there is none, if it is this one, or if it has died just now
-        self._pending.send_on(str(self._group.addresses[number_of(leader)]) if is_here else "")
+        self._pending.redirect(str(self._group.addresses[number_of(leader)]) if is_here else "")
 
     def _met(self, name: str) -> None:
         self._files.soon(lambda: self._copies.met(name))
@@ -332,7 +332,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
     def _stop(self) -> None:
         super()._stop()
         self._takeover = None
-        for known in self._pending.leave():
+        for known in self._pending.take_all():
             known.connection.abort()
 
     def _close_log(self) -> None:

@@ -29,7 +29,7 @@ FILES_S = 10.0
 """After this time, a leader begins without files that nobody has. The jobs that need them fail, and say so."""
 
 
-class Successor(Protocol):
+class NewLeader(Protocol):
     """The coordinator.
 
     Attributes:
@@ -42,7 +42,7 @@ class Successor(Protocol):
     def fetch(self, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None: ...
 
 
-class Succession:
+class Takeover:
     """What a new leader waits for before it runs the cluster.
 
     It must know all that was final; all that it will show must surely be over by any other clock (*commit wait*, see
@@ -54,7 +54,7 @@ class Succession:
         pause_s: how long to wait first.
     """
 
-    def __init__(self, coordinator: Successor, term: int, pause_s: float = 0.0) -> None:
+    def __init__(self, coordinator: NewLeader, term: int, pause_s: float = 0.0) -> None:
         self._coordinator, self._term, self._index, self._clock = coordinator, term, 0, uncertainty()
         self._begin = time.monotonic() + pause_s
         self._has_files, self._next_fetch, self._is_asked = False, 0.0, False

@@ -35,7 +35,7 @@ _STOPPED_NS = 15_000_000_000
 """How long a process may be stopped. If all of this machine stands still, the worker's own lease ends before that."""
 
 
-class DeskOwner(Protocol):
+class ProxyOwner(Protocol):
     """Runs the attempts of a job here."""
 
     def began(self, worker: str, attempt: AttemptId) -> None:
@@ -51,15 +51,15 @@ class DeskOwner(Protocol):
         ...
 
 
-class ChildDesk:
-    """See the module; the methods are those that a supply calls of a coordinator.
+class CoordinatorProxy:
+    """Stands in for the coordinator; the methods are those that a supply calls of a coordinator.
 
     Args:
         token: the secret of these processes.
         owner: is told what they do.
     """
 
-    def __init__(self, token: bytes, owner: DeskOwner) -> None:
+    def __init__(self, token: bytes, owner: ProxyOwner) -> None:
         self._token, self._owner = token, owner
         self._waiting: collections.deque[wire.StartAttempt] = collections.deque()
         self._free: dict[str, Session] = {}

@@ -6,7 +6,7 @@ import os
 import time
 
 from mrcore.distributed.contained import told
-from mrcore.distributed.worker.coordinator_proxy import GENERATION, ChildDesk
+from mrcore.distributed.worker.coordinator_proxy import GENERATION, CoordinatorProxy
 from mrcore.executors.local.local_supply import STOP_S, LocalSupply
 from mrcore.ids import AttemptId, FailureClass
 from mrcore.wire import cluster_messages as wire
@@ -41,8 +41,8 @@ class JobAttempts:
     ) -> None:  # fmt: skip
         self._pool, self._disk, self._listener, self._say = pool, disk, listener, say
         self._folder, self._record = settings.folder, settings.record
-        self._desk = ChildDesk(settings.token, self)
-        self._supply = LocalSupply(pool, settings, disk, self._desk, listener, self._guarded, self)
+        self._proxy = CoordinatorProxy(settings.token, self)
+        self._supply = LocalSupply(pool, settings, disk, self._proxy, listener, self._guarded, self)
         self._progress: dict[AttemptId, int] = {}  # of all that were started and have not ended
         self._stopping: set[AttemptId] = set()
         self._next_tick = 0.0
@@ -53,7 +53,7 @@ class JobAttempts:
     def start(self, start: wire.StartAttempt, environment: ProcessEnvironment) -> None:
         """Runs an attempt as soon as a process is free, or a new one is there. All that it reads must be here."""
         self._progress[start.attempt] = 0
-        self._desk.start(start)
+        self._proxy.start(start)
         self._supply.want(environment, len(self._progress), fresh=False)
         self._guarded(self._supply.start_missing)
 
@@ -63,7 +63,7 @@ class JobAttempts:
         if attempt not in self._progress:
             return
         self._stopping.add(attempt)
-        if not self._desk.cancel(message):
+        if not self._proxy.cancel(message):
             self._fail(attempt, FailureClass.CANCELLED, "it was told to stop")
             return
         for slot in self._supply.workers.values():
@@ -81,7 +81,7 @@ class JobAttempts:
         self._supply.release(kill=False, part=lambda: None)
         self._listener.close()
 
-    # ---- what processes do: see mrcore.distributed.worker.coordinator_proxy.DeskOwner ---------------------------
+    # ---- what processes do: see mrcore.distributed.worker.coordinator_proxy.ProxyOwner ---------------------------
 
     def began(self, worker: str, attempt: AttemptId) -> None:
         """Notes which process runs an attempt."""

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import os
 
-from mrcore.executors.local.worker_slot import RecordKeeper
+from mrcore.executors.local.worker_slot import JobRecorder
 from mrcore.storage.blobs import read_piece
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 
 
-class PrintedLogs(RecordKeeper):
+class PrintedLogs(JobRecorder):
     """See the module.
 
     Args:
@@ -25,11 +25,11 @@ class PrintedLogs(RecordKeeper):
         self._told: dict[str, int] = {}  # by process, up to which byte of its file attempts have sent theirs
 
     def log_file(self, worker: str) -> bytes:
-        """See :class:`RecordKeeper`."""
+        """See :class:`JobRecorder`."""
         return os.path.join(self._folder, b".printed-" + worker.encode())
 
     def printed(self, worker: str, part: tuple[int, int] | None) -> str:
-        """See :class:`RecordKeeper`."""
+        """See :class:`JobRecorder`."""
         path = self.log_file(worker)
         try:
             start, stop = part or (self._told.get(worker, 0), os.path.getsize(path))

@@ -79,7 +79,7 @@ class Coordinator:
         self._log = log
         self._snapshot_bytes = len(log.recovery.snapshot or b"")
         self.scheduler, self._actions = Scheduler.recover(settings.scheduler, log.ledger, now_ns)
-        self._strangers: dict[Session, None] = {}
+        self._unauthenticated: dict[Session, None] = {}
         self._early = EarlyStarts()
         self._dispatcher = Dispatcher(self.scheduler, jobs, settings.secret)
         self._observer.on_recovered(log.recovery, self.scheduler)
@@ -97,8 +97,8 @@ class Coordinator:
         handshake = Handshake(Role.COORDINATOR, settings.identity, settings.token, settings.nonce(), deadline_ns)
         session = Session(connection, settings.clock, handshake)
         handshake.handle_start(now_ns)
-        self._strangers[session] = None
-        if len(self._strangers) > settings.strangers_max:
+        self._unauthenticated[session] = None
+        if len(self._unauthenticated) > settings.unauthenticated_max:
             self.close(session, now_ns)
         return session
 
@@ -120,8 +120,8 @@ class Coordinator:
             self.close(session, now_ns)
         except OSError:
             self.close(session, now_ns)
-        if session.worker and session in self._strangers:
-            del self._strangers[session]
+        if session.worker and session in self._unauthenticated:
+            del self._unauthenticated[session]
             self._dispatcher.sessions.setdefault(session.worker, {})[session] = None
 
     def close(self, session: Session, now_ns: int, *, is_broken: bool = False) -> None:
@@ -137,7 +137,7 @@ class Coordinator:
             return
         session.open = False
         session.connection.close()
-        self._strangers.pop(session, None)
+        self._unauthenticated.pop(session, None)
         out = self._dispatcher
         siblings = out.sessions.get(session.worker, {})
         siblings.pop(session, None)
@@ -204,7 +204,7 @@ class Coordinator:
 
     def tick(self, now_ns: int) -> None:
         """Ends handshakes that take too long, and tells the scheduler the time."""
-        for session in list(self._strangers):
+        for session in list(self._unauthenticated):
             try:
                 session.check_patience(now_ns)
             except AuthenticationError as error:
@@ -297,7 +297,10 @@ class Coordinator:
         try:
             self.flush(now_ns)
         finally:
-            for session in [*self._strangers, *(one for some in self._dispatcher.sessions.values() for one in some)]:
+            for session in [
+                *self._unauthenticated,
+                *(one for some in self._dispatcher.sessions.values() for one in some),
+            ]:
                 session.open = False
                 session.connection.close()
             self._log.close()

@@ -4,7 +4,7 @@
 log                                             is final when                survives
 ==============================================  ===========================  =======================================
 :mod:`mrcore.executors.coordinator.file_log`          it is on the disk            a crash, on the same machine
-:mod:`mrcore.distributed.raft.raft_backend`            a quorum has it on disk      crashes, as long as a quorum is up
+:mod:`mrcore.distributed.raft.raft_backend`         a quorum has it on disk      crashes, as long as a quorum is up
 ==============================================  ===========================  =======================================
 """
 

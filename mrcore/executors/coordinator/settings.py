@@ -21,21 +21,21 @@ class Settings:
         scheduler: settings of the scheduler.
         identity: the name of this coordinator, which it tells workers.
         compact_bytes: a journal larger than this, and than twice the last snapshot, is compacted.
-        strangers_max: most connections at a time whose peers have not yet proved who they are.
+        unauthenticated_max: most connections at a time whose peers have not yet proved who they are.
         secret: the same for all lives, and never shown: the keys of jobs are made from it. Empty: workers share a disk,
             and need none.
     """
 
     __slots__ = (
-        "clock", "compact_bytes", "identity", "nonce", "scheduler", "secret", "strangers_max", "token",
+        "clock", "compact_bytes", "identity", "nonce", "scheduler", "secret", "token", "unauthenticated_max",
     )  # fmt: skip
 
     def __init__(
         self, token: bytes, nonce: Callable[[], bytes], clock: Clock,
         scheduler: SchedulerConfig | None = None, *, identity: str = "coordinator", compact_bytes: int = 16 << 20,
-        strangers_max: int = 256, secret: bytes = b"",
+        unauthenticated_max: int = 256, secret: bytes = b"",
     ) -> None:  # fmt: skip
         self.token, self.nonce = token, nonce
         self.clock, self.scheduler = clock, scheduler or SchedulerConfig()
-        self.identity, self.compact_bytes, self.strangers_max = identity, compact_bytes, strangers_max
+        self.identity, self.compact_bytes, self.unauthenticated_max = identity, compact_bytes, unauthenticated_max
         self.secret = secret

@@ -26,7 +26,7 @@ from mrcore.executors.local.job import LocalJob
 from mrcore.executors.local.outputs import SharedFolder
 from mrcore.executors.local.pool import ProcessEnvironment, worker_pool
 from mrcore.executors.local.step_tasks import StepTasks
-from mrcore.executors.local.worker_slot import RecordKeeper, WorkerSettings
+from mrcore.executors.local.worker_slot import JobRecorder, WorkerSettings
 from mrcore.executors.worker_process import check_not_worker, environment
 from mrcore.ids import JOURNAL, LossReason
 from mrcore.net.event_loop import STOPPED
@@ -118,12 +118,12 @@ class LocalExecutor:
     """
 
     def __init__(
-        self, workers: int, place: JobFiles, retries: RetryPolicy, record: RecordKeeper | None = None, *,
+        self, workers: int, place: JobFiles, retries: RetryPolicy, record: JobRecorder | None = None, *,
         memory_bytes: int = 0, cpu: float = 1,
     ) -> None:  # fmt: skip
         check_not_worker()
         self.workers = workers
-        self._place, self._retries, self._record = place, retries, record or RecordKeeper()
+        self._place, self._retries, self._record = place, retries, record or JobRecorder()
         self._memory_bytes, self._cpu = memory_bytes, cpu
         self._variables = environment() | ({} if place.attachments is None else place.attachments.place(place.folder))
         self._pool = worker_pool()
@@ -285,7 +285,7 @@ class LocalExecutor:
         workers = WorkerSettings(
             place.folder, self._socket_folder, self._token, self._memory_bytes, cpu, self._watcher, self._record
         )
-        settings = Settings(self._token, lambda: os.urandom(32), process_clock(), SCHEDULER, strangers_max=1024)
+        settings = Settings(self._token, lambda: os.urandom(32), process_clock(), SCHEDULER, unauthenticated_max=1024)
         disk: Disk = MemoryDisk()
         if place.durable:
             folder = os.path.join(place.folder, JOURNAL.encode())

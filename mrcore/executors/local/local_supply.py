@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     from mrcore.executors.coordinator.session import Session
     from mrcore.executors.local.pool import ProcessEnvironment, WorkerPool
-    from mrcore.executors.local.supply import Desk, SupplyOwner
+    from mrcore.executors.local.supply import SupplyOwner, WorkerRegistry
     from mrcore.executors.local.worker_slot import WorkerSettings
     from mrcore.storage.budget import DiskBudget
 
@@ -62,7 +62,7 @@ class LocalSupply:
     """
 
     def __init__(
-        self, pool: WorkerPool, settings: WorkerSettings, disk: DiskBudget | None, coordinator: Desk,
+        self, pool: WorkerPool, settings: WorkerSettings, disk: DiskBudget | None, coordinator: WorkerRegistry,
         listener: socket.socket, guarded: Callable[[Callable[[], None]], None], owner: SupplyOwner,
     ) -> None:  # fmt: skip
         self.workers: dict[str, WorkerSlot] = {}
@@ -74,7 +74,7 @@ class LocalSupply:
         self._is_fresh = False
         self._how_lost = ""
         self._by_session: dict[Session, WorkerSlot] = {}
-        self._connections: dict[LocalConnection, None] = {}  # all of them, also those of strangers
+        self._connections: dict[LocalConnection, None] = {}  # all of them, also those of unauthenticated peers
         self._numbers = 0
         self._closed = False
         self._inodes = inodes_of(settings.socket_folder)

@@ -19,7 +19,7 @@ import threading
 import time
 
 from mrcore.executors.job_modules import EVERY_JOB, PYARROW
-from mrcore.executors.worker_process import Line, WorkerProcess, environment
+from mrcore.executors.worker_process import WorkerChannel, WorkerProcess, environment
 from mrcore.net.event_loop import EventLoop
 from mrcore.tuples import NamedTuple
 from mrcore.wire.frames import FrameDecoder
@@ -66,22 +66,22 @@ def _fits(process: WorkerProcess, found: ProcessEnvironment, wanted: ProcessEnvi
 
 
 class _Asked(NamedTuple):
-    """A question that a process has not answered yet, and the lines for the clones that it is to make.
+    """A question that a process has not answered yet, and the channels for the clones that it is to make.
 
     Without ``answered``, nothing is asked, and only the clones are wanted.
     """
 
     answered: Callable[[bytes], None] | None
-    lines: list[Line]
+    channels: list[WorkerChannel]
     environment: ProcessEnvironment
     frames: FrameDecoder
 
     def end(self, process: WorkerProcess, answer: bytes) -> None:
-        """Closes lines that no clone has, and hands on the answer. The process is alive if it made all clones."""
-        if self.lines and not process.is_alive():
-            process.kill_clone(self.lines[0])
-        for line in self.lines:
-            line.close()
+        """Closes channels that no clone has, and hands on the answer. The process is alive if it made all clones."""
+        if self.channels and not process.is_alive():
+            process.kill_clone(self.channels[0])
+        for channel in self.channels:
+            channel.close()
         if self.answered is not None:
             self.answered(answer)
 
@@ -118,7 +118,7 @@ class WorkerPool:
         missing = processes - sum(one.fits(wanted) for one in self._idle)
         for maker, asked in self._asked.items():
             if _fits(maker, asked.environment, wanted):
-                missing -= len(asked.lines) + (not self._is_template(maker))
+                missing -= len(asked.channels) + (not self._is_template(maker))
         if missing <= 0:
             return
         process = self._free_template(wanted)
@@ -142,7 +142,7 @@ class WorkerPool:
             self._ask(template, wanted, 0, Question(modules=modules))
 
     def _await_template(self, wanted: ProcessEnvironment) -> None:
-        if any(self._is_template(process) and not asked.lines for process, asked in self._asked.items()):
+        if any(self._is_template(process) and not asked.channels for process, asked in self._asked.items()):
             self._await_clones(wanted)
 
     def ask(self, question: Question, answered: Callable[[bytes], None], *, may_start: bool) -> None:
@@ -204,10 +204,10 @@ class WorkerPool:
     ) -> None:  # fmt: skip
         from mrcore.executors.questions import CLONES_MAX, encode_question
 
-        lines = _make_lines(min(clones, CLONES_MAX))
-        self._asked[process] = asked = _Asked(answered, lines, environment, FrameDecoder())
+        channels = _make_channels(min(clones, CLONES_MAX))
+        self._asked[process] = asked = _Asked(answered, channels, environment, FrameDecoder())
         self.loop.watch(process.control.fileno(), select.POLLIN, lambda mask: self._hear_answer(process, asked))
-        process.ask(encode_question(question, tuple([line.mark for line in lines])), lines)
+        process.ask(encode_question(question, tuple([channel.mark for channel in channels])), channels)
 
     def _hear_answer(self, process: WorkerProcess, asked: _Asked) -> None:
         from mrcore.executors.questions import decode_clones, names_clones
@@ -223,7 +223,7 @@ class WorkerPool:
             if names_clones(payload):
                 pids = decode_clones(payload)
                 for pid in pids:
-                    clone = WorkerProcess(clone=(asked.lines.pop(0), pid))
+                    clone = WorkerProcess(clone=(asked.channels.pop(0), pid))
                     clone.refuses_user_code = process.refuses_user_code
                     if self._is_template(process):
                         self._clones = [*[one for one in self._clones if not one.is_closed], clone]
@@ -235,7 +235,7 @@ class WorkerPool:
             return
         del self._asked[process]
         self._unwatch(process)
-        if data and asked.lines and self._is_template(process):  # the system refuses clones: it works itself
+        if data and asked.channels and self._is_template(process):  # the system refuses clones: it works itself
             self._template = None
         self.give(process, asked.environment, reusable=bool(data))
         asked.end(process, told)
@@ -346,13 +346,13 @@ class WorkerPool:
                 asked.end(process, b"")
 
 
-def _make_lines(count: int) -> list[Line]:
-    """Returns lines for clones; fewer, or none, if the system has no room for more: take() will report the error."""
-    lines = list[Line]()
+def _make_channels(count: int) -> list[WorkerChannel]:
+    """Returns channels for clones; fewer, or none, if the system has no room for more: take() will report the error."""
+    channels = list[WorkerChannel]()
     with contextlib.suppress(OSError):
-        while len(lines) < count and (line := Line()).page is not None:
-            lines.append(line)
-    return lines
+        while len(channels) < count and (channel := WorkerChannel()).page is not None:
+            channels.append(channel)
+    return channels
 
 
 def close_worker_pool() -> None:

@@ -63,7 +63,7 @@ class WorkerSupply(Protocol):
         ...
 
 
-class Desk(Protocol):
+class WorkerRegistry(Protocol):
     """Where workers register: a coordinator, or what stands for it on a machine of a cluster."""
 
     def accept(self, connection: Connection, now_ns: int) -> Session: ...

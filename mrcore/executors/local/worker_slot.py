@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from mrcore.net.unix import LocalConnection
 
 
-class RecordKeeper:
+class JobRecorder:
     """Keeps the record of a job in the history. This base class keeps none.
 
     Attributes:
@@ -63,7 +63,7 @@ class WorkerSettings(NamedTuple):
     memory_bytes: int
     slots: int
     watcher: Watcher
-    record: RecordKeeper
+    record: JobRecorder
     is_apart: bool = False
 
 

@@ -21,7 +21,7 @@ from mrcore.executors.job_events import (
     WorkerBegan,
     WorkerEnded,
 )
-from mrcore.executors.local.worker_slot import RecordKeeper
+from mrcore.executors.local.worker_slot import JobRecorder
 from mrcore.net.process_clock import process_clock
 from mrcore.plan.options import ClusterPlace
 from mrcore.runtime.progress.usage import Usage
@@ -43,7 +43,7 @@ PRINTED_MAX = 16 << 20
 """Characters of what functions print on a cluster that a record takes, so that there is room for all other events."""
 
 
-class _NoRecord(RecordKeeper):
+class _NoRecord(JobRecorder):
     """Stands for the record of a job that has none, and keeps nothing."""
 
     def __init__(self) -> None:
@@ -59,7 +59,7 @@ class _NoRecord(RecordKeeper):
         pass
 
 
-class HistoryWriter(RecordKeeper):
+class HistoryWriter(JobRecorder):
     """Writes the events of one job.
 
     Args:
@@ -172,11 +172,11 @@ class HistoryWriter(RecordKeeper):
         self._record.tick()
 
     def log_file(self, worker: str) -> bytes:
-        """See :class:`RecordKeeper`."""
+        """See :class:`JobRecorder`."""
         return self._record.log_file(worker)
 
     def cancel_wanted(self) -> bool:
-        """See :class:`RecordKeeper`."""
+        """See :class:`JobRecorder`."""
         return self._record.cancel_wanted()
 
 

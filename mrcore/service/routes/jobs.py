@@ -68,7 +68,7 @@ async def submit_job(call: Call, body: Submission) -> Job:
 
     The response is sent once the job is on disk. From then on it runs exactly once, even if the service is killed.
     """
-    return _located(call, await call.service.desk.submit(_traced(call), body, key_of(call)))
+    return _located(call, await call.service.jobs.submit(_traced(call), body, key_of(call)))
 
 
 async def list_jobs(call: Call, query: JobFilter) -> JobPage:
@@ -81,7 +81,7 @@ async def list_jobs(call: Call, query: JobFilter) -> JobPage:
 
 async def show_job(call: Call) -> JobDetail:
     """Shows a job."""
-    return call.service.desk.detail(call.path["id"])
+    return call.service.jobs.detail(call.path["id"])
 
 
 async def cancel_job(call: Call, query: Cancelling) -> Job:
@@ -89,7 +89,7 @@ async def cancel_job(call: Call, query: Cancelling) -> Job:
 
     A submitter may do this with its own jobs, and an admin with all.
     """
-    return await call.service.desk.cancel(call.who, call.path["id"], keeps=query.keep)
+    return await call.service.jobs.cancel(call.who, call.path["id"], keeps=query.keep)
 
 
 async def resume_job(call: Call) -> Job:
@@ -97,12 +97,12 @@ async def resume_job(call: Call) -> Job:
 
     The response is a new job. It runs only the tasks that the earlier one did not complete.
     """
-    return _located(call, await call.service.desk.resume(_traced(call), call.path["id"], key_of(call)))
+    return _located(call, await call.service.jobs.resume(_traced(call), call.path["id"], key_of(call)))
 
 
 async def delete_job(call: Call) -> None:
     """Removes a job that has ended from the history. Its output stays."""
-    await call.service.desk.delete(call.who, call.path["id"])
+    await call.service.jobs.delete(call.who, call.path["id"])
 
 
 async def add_blob(call: Call) -> Blob:

@@ -74,7 +74,7 @@ def _anew(call: Call, jobs: list[str]) -> bytes:
     frames = [changes.frame("reset", {})]
     for identity in jobs:
         try:
-            frames.append(changes.frame("job", call.service.desk.job(identity)))
+            frames.append(changes.frame("job", call.service.jobs.job(identity)))
         except Refusal as refusal:
             if refusal.problem.status != 404:
                 raise

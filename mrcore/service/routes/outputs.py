@@ -75,7 +75,7 @@ async def read_output(call: Call) -> Response:
 
 
 def _output(call: Call) -> tuple[StoredJob, Output]:
-    job, record = call.service.desk.detail(call.path["id"]), record_of(call)
+    job, record = call.service.jobs.detail(call.path["id"]), record_of(call)
     if job.state != "succeeded":
         raise Refusal(409, "no_output", f"no output: job {job.id} is {job.state}: only a job that succeeded has output")
     path = output_of(record)

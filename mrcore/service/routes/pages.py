@@ -46,7 +46,7 @@ def _file(call: Call, name: str) -> Response:
 
 
 def sign_in_page(error: str) -> Response:
-    """Returns the form. A stranger gets no other file, so its style is inside it, and the policy names its hash."""
+    """Returns the form. No other file is served before login, so its style is inline, and the policy has its hash."""
     page = _files()["login.html"].decode()
     styles = [hashlib.sha256(one.encode()).digest() for one in re.findall(r"<style>(.*?)</style>", page, re.DOTALL)]
     hashes = " ".join([f"'sha256-{base64.b64encode(one).decode()}'" for one in styles])
@@ -82,7 +82,7 @@ async def sign_in(call: Call) -> Response:
     if not secret:
         return sign_in_page("")
     if who is None:
-        if (refusal := service.gate.stranger(request, has_tried=True)).problem.status != 401:
+        if (refusal := service.gate.refuse_unauthenticated(request, has_tried=True)).problem.status != 401:
             raise refusal
         return sign_in_page("That token or link is not valid. A link works once, within ten minutes.")
     # After a redirect, a browser would not send a strict cookie if the link was on another site.

@@ -48,7 +48,7 @@ class EventRange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 def record_of(call: Call) -> StoredJob:
     """Returns the record of the job in a path. That of a job which still waits has no files."""
-    return call.service.desk.record(call.path["id"]) or StoredJob("", b"/dev/null")
+    return call.service.jobs.record(call.path["id"]) or StoredJob("", b"/dev/null")
 
 
 async def table_of(call: Call) -> AttemptTable:
@@ -107,12 +107,12 @@ async def list_job_workers(call: Call) -> Workers:
 
 async def show_counters(call: Call) -> Counters:
     """Shows the counters of a job."""
-    return Counters(call.service.desk.detail(call.path["id"]).counters)
+    return Counters(call.service.jobs.detail(call.path["id"]).counters)
 
 
 async def list_errors(call: Call) -> Errors:
     """Lists the errors of a job, with the traceback of the user's function."""
-    job, table = call.service.desk.detail(call.path["id"]), await table_of(call)
+    job, table = call.service.jobs.detail(call.path["id"]), await table_of(call)
     return Errors(job.error, job.traceback, sorted(table.errors.values(), key=lambda one: -one.count), table.read)
 
 

@@ -50,10 +50,10 @@ class ViewQuery(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 async def list_views(call: Call) -> ViewList:
     """Lists the views in the folders that ``--views`` has named, with their parts, cuts and watermarks."""
-    shelf, found = call.service.views, ViewList([], {})
-    for name in await shelf.names():
+    catalog, found = call.service.views, ViewList([], {})
+    for name in await catalog.names():
         try:
-            found.views.append(facts_of(shelf.found(name)))
+            found.views.append(facts_of(catalog.found(name)))
         except (MrcoreError, Refusal) as error:
             found.problems[name] = str(error)
     return found
@@ -65,13 +65,13 @@ async def read_view(call: Call, query: ViewQuery) -> ViewRows:
     The batch part and the live part are merged. For a key that the view does not have, the response has no rows, but
     still has the cut and the watermark.
     """
-    shelf, (key, prefix) = call.service.views, _bytes_of(call, query)
+    catalog, (key, prefix) = call.service.views, _bytes_of(call, query)
     question = ViewQuestion(key, prefix, query.top, query.by, query.limit, query.after)
     try:
-        moment = await shelf.now(call.path["name"])
+        moment = await catalog.now(call.path["name"])
         if is_for_one_key(moment, question):  # which takes less time than to wake a thread
             return answer(moment, question)
-        return await shelf.beside(functools.partial(answer, moment, question))
+        return await catalog.beside(functools.partial(answer, moment, question))
     except UsageError as error:
         raise bad_request(str(error)) from error
     except MrcoreError as error:

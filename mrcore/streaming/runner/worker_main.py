@@ -18,7 +18,7 @@ import time
 import traceback
 from typing import Any
 
-from mrcore.connectors.files.delegation import DistantFiles, IsFree
+from mrcore.connectors.files.delegation import FilesProxy, IsFree
 from mrcore.connectors.files.wake_up import WakeUp
 from mrcore.errors import MrcoreError, class_name
 from mrcore.executors.worker_process import MARK_VARIABLE
@@ -117,7 +117,7 @@ class Process:
         self._link, self._wake_up = link, WakeUp()
         begin: Begin = link.take()
         settings = begin.settings
-        self._files = DistantFiles(self._tell, self._wake_up)
+        self._files = FilesProxy(self._tell, self._wake_up)
         self._given: dict[str, Lineage] = {}
         exchange = Exchange(link.fds, settings.number, settings.state)
         self._watch, self._told, self._told_s = Stopwatch(), Spent(), 0.0

@@ -48,7 +48,9 @@ class Begin(NamedTuple):
 
 
 class Given(NamedTuple):
-    """A partition, with its lineage as :meth:`mrcore.connectors.files.delegation.Lender.lend` has made it."""
+    """A partition, with its lineage as :meth:`mrcore.connectors.files.delegation.LineageDelegator.delegate` has made
+    it.
+    """
 
     assign: Assign
     lineage: bytes

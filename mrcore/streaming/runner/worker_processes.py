@@ -11,7 +11,7 @@ import os
 import select
 import socket
 
-from mrcore.connectors.files.delegation import IsFree, Lender, Note
+from mrcore.connectors.files.delegation import IsFree, LineageDelegator, Note
 from mrcore.net.unix import LocalConnection
 from mrcore.streaming.epochs.events import Assign, Lost
 from mrcore.streaming.runner.worker_messages import Answer, Begin, Failed, Finish, Given, decode_message, encode_message
@@ -69,7 +69,7 @@ class WorkerProcesses:
     Args:
         template: makes the processes.
         settings: of each worker.
-        followed: the source, of which this lends the partitions to the workers.
+        followed: the source, whose partitions this delegates to the workers.
         lineage_of: returns the lineage of a partition, by its name.
         hear_spent: takes the number of a worker, and where its time has gone.
         functions: of the user; None: the program has none.
@@ -80,7 +80,7 @@ class WorkerProcesses:
         lineage_of: Callable[[str], Lineage], hear_spent: Callable[[int, Spent], None],
         functions: Functions | None = None,
     ) -> None:  # fmt: skip
-        self._lineage_of, self._lender, self._hear_spent = lineage_of, Lender(followed.files), hear_spent
+        self._lineage_of, self._delegator, self._hear_spent = lineage_of, LineageDelegator(followed.files), hear_spent
         self._poll, self._ready = select.poll(), dict[int, int]()
         self._workers = list[_Worker]()
         self._laid = dict[int, Laid]()
@@ -108,7 +108,7 @@ class WorkerProcesses:
         worker = self._workers[action.worker]
         if isinstance(action, Assign):
             lineage = self._lineage_of(action.cut.name)
-            worker.send(Given(action, self._lender.lend(lineage, lambda origin: worker.send(Finish(origin)))))
+            worker.send(Given(action, self._delegator.delegate(lineage, lambda origin: worker.send(Finish(origin)))))
         else:
             worker.send(action)
 
@@ -151,7 +151,7 @@ class WorkerProcesses:
             return []
         if not isinstance(message, Note):
             return [message]
-        answer = self._lender.take(number, message)
+        answer = self._delegator.take(number, message)
         if isinstance(message, IsFree):
             self._workers[number].send(Answer(answer))
         return []

@@ -10,7 +10,7 @@ import contextlib
 import select
 
 from mrcore.errors import WorkerLostError
-from mrcore.executors.worker_process import Line, WorkerProcess, start_error
+from mrcore.executors.worker_process import WorkerChannel, WorkerProcess, start_error
 from mrcore.streaming.runner.worker_messages import Clone, decode_message, encode_payload
 from mrcore.wire.frames import FrameDecoder
 
@@ -33,14 +33,14 @@ class WorkerTemplate:
         """
         for _ in range(STARTS_MAX):
             try:
-                line = Line()
+                channel = WorkerChannel()
             except OSError as error:
                 raise start_error(error) from error
-            self._process.ask(encode_payload(Clone(line.mark)), [line])
+            self._process.ask(encode_payload(Clone(channel.mark)), [channel])
             pid = self._hear()
             if pid:
-                return WorkerProcess(clone=(line, pid))
-            how = self._end(line)
+                return WorkerProcess(clone=(channel, pid))
+            how = self._end(channel)
             self._process = _start()
         raise WorkerLostError(f"worker processes exit during start-up: {how}")
 
@@ -60,11 +60,11 @@ class WorkerTemplate:
                     return int(decode_message(payload))
         return 0
 
-    def _end(self, line: Line) -> str:
+    def _end(self, channel: WorkerChannel) -> str:
         """Ends the process, and a clone that it had no time to tell of. Returns how it has ended."""
         self._process.kill()
-        self._process.kill_clone(line)
-        line.close()
+        self._process.kill_clone(channel)
+        channel.close()
         how = self._process.how_it_ended()
         self._process.close()
         return how

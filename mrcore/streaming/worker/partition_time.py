@@ -43,7 +43,7 @@ class StreamClock(NamedTuple):
     steps: tuple[RowStep, ...] = ()
 
 
-class Timekeeper:
+class SharedTime:
     """What the partitions of a worker share.
 
     Args:
@@ -71,8 +71,8 @@ class PartitionTime:
         times, watermark, filtered: as of :class:`mrcore.storage.epoch_records.PartitionCut`.
     """
 
-    def __init__(self, keeper: Timekeeper, cut: PartitionCut, file: FollowedFile[Any]) -> None:
-        self._keeper, self._file = keeper, file
+    def __init__(self, shared_time: SharedTime, cut: PartitionCut, file: FollowedFile[Any]) -> None:
+        self._shared_time, self._file = shared_time, file
         self.times: Times = cut.times
         self.watermark, self.filtered = cut.watermark, cut.filtered
         self._unfiltered: tuple[int, ...] = (TIME_MIN, TIME_MIN, TIME_MIN)  # the same for the rows that were dropped
@@ -91,12 +91,12 @@ class PartitionTime:
             now_s: the wall clock; None: rows are read again, as :meth:`replay` has said.
         """
         if now_s is not None:
-            ahead_us = self._keeper.max_ahead_us
+            ahead_us = self._shared_time.max_ahead_us
             self._horizon = TIME_MAX if ahead_us is None else max(self._horizon, int(1e6 * now_s) + ahead_us)
             for _, least in self._future.values():
                 self._horizon = min(self._horizon, least - 1)
         greatest, ahead, floor = self.times
-        operator.times = greatest, ahead, max(floor, self._keeper.closed), self._horizon, 0, 0, TIME_MAX
+        operator.times = greatest, ahead, max(floor, self._shared_time.closed), self._horizon, 0, 0, TIME_MAX
         self._rows, self._filtered_before = 0, self.filtered
 
     def note_batch(self, operator: Operator, batch: Any) -> None:
@@ -104,7 +104,7 @@ class PartitionTime:
 
         Only the end of a file is worth that: until then, this partition is read before those that are ahead.
         """
-        pipeline = self._keeper.unfiltered
+        pipeline = self._shared_time.unfiltered
         if pipeline is None or not self._file.is_at_end:
             return
         rows, future_rows = operator.times[4:6]
@@ -133,10 +133,10 @@ class PartitionTime:
             file = (0, 0) if place is None else (place.file.inode, place.file.born_ns)
             count, least = self._future.get(file, (0, TIME_MAX))
             self._future[file] = count + future_rows, min(least, future_least)
-        if not self._keeper.has_time or not self._file.is_at_end or (rows > future_rows and not self._is_untimed):
+        if not self._shared_time.has_time or not self._file.is_at_end or (rows > future_rows and not self._is_untimed):
             self._dropping_s = self._blind_s = 0.0
             return future_rows, False
-        is_blind, idle_us = self.filtered == self._filtered_before, self._keeper.idle_us
+        is_blind, idle_us = self.filtered == self._filtered_before, self._shared_time.idle_us
         self._dropping_s, self._blind_s = self._dropping_s or now_s, (self._blind_s or now_s) if is_blind else 0.0
         if idle_us is not None and (was_idle or self.dropping_us(now_s) >= idle_us):
             return future_rows, True
@@ -153,10 +153,12 @@ class PartitionTime:
 
     def is_idle_at_rest(self, silence_us: int) -> bool:
         """Whether the partition is idle when it has not grown for so long."""
-        keeper = self._keeper
-        if keeper.idle_us is not None and silence_us >= keeper.idle_us:
+        shared_time = self._shared_time
+        if shared_time.idle_us is not None and silence_us >= shared_time.idle_us:
             return True
-        says_nothing = keeper.has_time and self._file.records > 0 and self._is_untimed and self.filtered == TIME_MIN
+        says_nothing = (
+            shared_time.has_time and self._file.records > 0 and self._is_untimed and self.filtered == TIME_MIN
+        )
         return says_nothing and silence_us >= 1e6 * FILTERED_IDLE_S
 
     @property

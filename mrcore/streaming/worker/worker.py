@@ -45,7 +45,7 @@ from mrcore.streaming.worker.bad_rows import BadRows, History, Skipping, express
 from mrcore.streaming.worker.exchange import Laid, Merge
 from mrcore.streaming.worker.followed_file import Halted
 from mrcore.streaming.worker.moved_keys import move_keys
-from mrcore.streaming.worker.partition_time import PartitionTime, StreamClock, Timekeeper
+from mrcore.streaming.worker.partition_time import PartitionTime, SharedTime, StreamClock
 from mrcore.streaming.worker.reading import reading_of
 from mrcore.streaming.worker.staged_rows import StageAhead, stage_rows
 from mrcore.streaming.worker.staged_states import StagedStates
@@ -114,9 +114,9 @@ class _Partition:
         silence_us: how long after that another read still found nothing.
     """
 
-    def __init__(self, cut: PartitionCut, file: FollowedFile[Any], keeper: Timekeeper) -> None:
+    def __init__(self, cut: PartitionCut, file: FollowedFile[Any], shared_time: SharedTime) -> None:
         self.cut, self.file = cut, file
-        self.time, self.state = PartitionTime(keeper, cut, file), cut.state
+        self.time, self.state = PartitionTime(shared_time, cut, file), cut.state
         if file.lines is not None:
             file.lines = cut.lines or 0
         self.history, file.unreadable = History(cut.skips), cut.skips.unreadable if cut.skips else 0
@@ -219,7 +219,7 @@ class StreamWorker:
         self._writing: _Writing | None = None
         self._findings = Findings(has_driver=False)
         source = None if isinstance(program, CountProgram) else program.source
-        self._keeper = Timekeeper(settings.clock, () if source is None else source.columns, settings.idle_us)
+        self._shared_time = SharedTime(settings.clock, () if source is None else source.columns, settings.idle_us)
         self._counters, self._counted_s = collections.Counter[str](), time.monotonic()  # of the epoch, so far
         self._filtered_us = 0
         self._source, self._bad = source, BadRows(settings.skipping, settings.number)
@@ -266,8 +266,8 @@ class StreamWorker:
         """Whether the epoch is to end because of its counters; see :data:`COUNT_S`."""
         if not self._has_rows or now_s - self._counted_s < COUNT_S:
             return False
-        if self._bad.count or not self._keeper.has_time:  # other streams have epochs at their own pace
-            return self._bad.count > 0 and (self._keeper.has_time or self._operator.is_passing)
+        if self._bad.count or not self._shared_time.has_time:  # other streams have epochs at their own pace
+            return self._bad.count > 0 and (self._shared_time.has_time or self._operator.is_passing)
         self._counters.update(self._operator.counters())
         return any(name != "rows_repeated" for name in self._counters)
 
@@ -296,7 +296,7 @@ class StreamWorker:
                 if reached:  # somebody may have renamed the file since
                     position = msgspec.msgpack.decode(reached, type=Position).began
                 file = self._reading.open(self._lineage_of(cut.name), position, cut.rows)
-                self._partitions[cut.name] = _Partition(cut, file, self._keeper)
+                self._partitions[cut.name] = _Partition(cut, file, self._shared_time)
                 self._empty_s, self._silence_us, self._filtered_us = 0.0, 0, 0
             case Restore():
                 self._restore(action)
@@ -346,7 +346,7 @@ class StreamWorker:
 
     def _restore(self, action: Restore) -> None:
         """Takes over the part of the state that this worker has from now on."""
-        self._keeper.closed = action.watermark
+        self._shared_time.closed = action.watermark
         own = range(self._settings.number, action.now.parts, self._settings.workers)
         if self._operator.keeps_keys and len(own) > 1:  # more workers have made the epochs that are read again
             self._operators = {part: self._make_operator(self._settings.memory // 2 // len(own)) for part in own}
@@ -410,7 +410,7 @@ class StreamWorker:
         """
         bad, file, operator, turn = self._bad, partition.file, self._operator, self._watch.turn
         name, number, retry = partition.cut.name, partition.cut.number, self._settings.skipping.retry
-        is_careful, has_filter = bad.is_careful, self._keeper.unfiltered is not None
+        is_careful, has_filter = bad.is_careful, self._shared_time.unfiltered is not None
         for batch in batches:
             turn(OPERATOR)
             if is_careful:
@@ -499,7 +499,7 @@ class StreamWorker:
         return (*counters, *self._bad.take_count(), *of_findings), found
 
     def _close(self, action: Close) -> Laid | Staged:
-        self._keeper.closed = action.watermark  # the floor of all partitions, of which only some are behind it
+        self._shared_time.closed = action.watermark  # the floor of all partitions, of which only some are behind it
         closed = [one.close(action.watermark, is_early=action.is_early) for one in self._operators.values()]
         self._watch.turn(SINK)
         if self._operator.passed is not None:

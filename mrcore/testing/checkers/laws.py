@@ -76,7 +76,7 @@ def declared() -> Coverage:
         "network": tuple(kind for kind in network.KINDS if kind != "overflow"),
         "port": ports.KINDS,
         "shared": ("power_cut",),
-        "stranger": unauthenticated_peer.KINDS,
+        unauthenticated_peer.NODE: unauthenticated_peer.KINDS,
         "worker": worker_node.KINDS,
     }
     names = [f"{where}.{kind}" for where, some in kinds.items() for kind in some]

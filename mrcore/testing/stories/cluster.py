@@ -13,7 +13,7 @@ from mrcore.testing.stories.collector import Collector
 from mrcore.testing.stories.context import COORDINATOR, ClusterContext
 from mrcore.testing.stories.coordinator_node import CoordinatorNode
 from mrcore.testing.stories.outputs import Outputs
-from mrcore.testing.stories.unauthenticated_peer import Stranger
+from mrcore.testing.stories.unauthenticated_peer import UnauthenticatedPeer
 from mrcore.testing.stories.worker_node import WorkerNode
 from mrcore.testing.world.host import Host
 from mrcore.testing.world.world import World
@@ -100,8 +100,8 @@ class Cluster:
             clock.at(time_ns, self.node.schedule_crash, kind)
         for time_ns in scenario.shared_crashes_ns:
             clock.at(time_ns, self.outputs.disk.cut_power_after, rng.randrange(8))
-        for time_ns in scenario.strangers_ns:
-            clock.at(time_ns, Stranger, world, COORDINATOR, rng)
+        for time_ns in scenario.unauthenticated_peers_ns:
+            clock.at(time_ns, UnauthenticatedPeer, world, COORDINATOR, rng)
         world.network.start_faults()
 
     def _calm(self) -> None:

@@ -138,7 +138,7 @@ class Scenario:
         shared_crashes_ns: when the disk that all share loses its power.
         batch_ns: the coordinator gathers input for so long at most before it syncs.
         compact_bytes: of the journal.
-        strangers_ns: when strangers connect (:mod:`stranger`).
+        unauthenticated_peers_ns: when unauthenticated peers connect (:mod:`unauthenticated_peer`).
         calm_ns: when all faults end.
         bound_ns: when all jobs have ended at the latest.
     """
@@ -152,7 +152,7 @@ class Scenario:
     shared_crashes_ns: tuple[int, ...]
     batch_ns: int
     compact_bytes: int
-    strangers_ns: tuple[int, ...]
+    unauthenticated_peers_ns: tuple[int, ...]
     calm_ns: int
     bound_ns: int
 
@@ -188,7 +188,7 @@ def draw_scenario(seed: int) -> Scenario:
         tuple([rng.randrange(calm_ns) for _ in range(rng.choice(theme.shared_crashes))]),
         rng.choice(theme.batch_ns),
         rng.choice(theme.compact_bytes),
-        tuple([rng.randrange(calm_ns) for _ in range(rng.choice(theme.strangers))]),
+        tuple([rng.randrange(calm_ns) for _ in range(rng.choice(theme.unauthenticated_peers))]),
         calm_ns,
         calm_ns + 400 * S,
     )

@@ -57,7 +57,7 @@ class Theme:
         crash_kinds: how; each is left out by the toss of a coin.
         shared_crashes: how often the shared disk loses its power.
         batch_ns, compact_bytes: of the coordinator.
-        strangers: how many connect.
+        unauthenticated_peers: how many connect.
     """
 
     calm_s: tuple[int, ...] = (10, 20, 30, 60)
@@ -96,7 +96,7 @@ class Theme:
     shared_crashes: tuple[int, ...] = (0, 0, 0, 1)
     batch_ns: tuple[int, ...] = (0, 0, 5 * _MS)
     compact_bytes: tuple[int, ...] = (500, 3_000, 1 << 20)
-    strangers: tuple[int, ...] = (0, 1, 1)
+    unauthenticated_peers: tuple[int, ...] = (0, 1, 1)
 
 
 ANYTHING = Theme()
@@ -127,7 +127,7 @@ LAG = Theme(  # messages cross on their way: a worker that is told to stop has j
     cancels=0.5,
     lease_s=(6, 10),
     crashes=(0,),
-    strangers=(0,),
+    unauthenticated_peers=(0,),
 )
 
 LOSSES = Theme(  # workers that hold outputs go away, before these are read or after
@@ -181,7 +181,7 @@ DISKS = Theme(  # bytes that were not synced, and syncs that fail
     shared_crashes=(1, 2, 4),
     batch_ns=(0, 20 * _MS, 200 * _MS),
     compact_bytes=(200, 500, 1_000),
-    strangers=(0, 1, 3),
+    unauthenticated_peers=(0, 1, 3),
 )
 
 STEPS = Theme(  # jobs that read outputs of earlier ones, and workers that go away with these
@@ -260,7 +260,7 @@ BLINKS = Theme(  # connections break often, and the coordinator crashes: workers
     attempts_max=(200,),
     crashes=(0, 2, 5),
     crash_kinds=("process", "machine", "between"),
-    strangers=(0,),
+    unauthenticated_peers=(0,),
 )
 
 THEMES = (

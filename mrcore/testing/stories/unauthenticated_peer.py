@@ -1,6 +1,6 @@
-"""A stranger: a node that connects to the coordinator and is no worker.
+"""An unauthenticated peer: a node that connects to the coordinator and is no worker.
 
-It sends noise, a wrong token, an endless frame, or nothing. Each stranger connects once. The coordinator has to close
+It sends noise, a wrong token, an endless frame, or nothing. Each one connects once. The coordinator has to close
 the connection, and must not suffer from it.
 """
 
@@ -19,17 +19,18 @@ if TYPE_CHECKING:
     from mrcore.testing.world.world import World
 
 NODE = "stranger"
+"""The name in the traces and counts of ``mrcore simulate``, which stays so that a seed keeps its digest."""
 KINDS = ("noise", "wrong_token", "endless_frame", "silence")
-"""The kinds of strangers, each counted as ``stranger.KIND``."""
+"""The kinds of such peers, each counted as ``NODE.KIND``."""
 
 
-class Stranger:
-    """A stranger of a kind that is drawn. A receiver of its connection."""
+class UnauthenticatedPeer:
+    """A peer of a kind that is drawn. A receiver of its connection."""
 
     def __init__(self, world: World, coordinator: str, rng: random.Random) -> None:
         self._world, self._rng = world, rng
         self._kind = rng.choice(KINDS)
-        world.coverage.add(f"stranger.{self._kind}")
+        world.coverage.add(f"{NODE}.{self._kind}")
         now_ns, nonce = world.clock.now_ns, rng.randbytes(32)
         role = Role.DRIVER if nonce[0] & 1 else Role.WORKER
         self._handshake = Handshake(role, NODE, b"not the token of the cluster", nonce, now_ns + TIMEOUT_NS)

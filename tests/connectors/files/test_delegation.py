@@ -4,7 +4,7 @@ import time
 
 import msgspec
 
-from mrcore.connectors.files.delegation import Completed, Ended, Lender, Taken
+from mrcore.connectors.files.delegation import Completed, Ended, LineageDelegator, Taken
 from mrcore.connectors.files.followed import Followed
 
 
@@ -14,15 +14,15 @@ def test_a_file_grows_when_it_was_read_to_its_end_and_before_that_is_heard(tmp_p
     (lineage,), (read,) = followed.look(now_s), twin.look(now_s)
     read.open()
     place = msgspec.structs.replace(read.position(5), is_complete=True)
-    lender = Lender(followed.files)
-    lender.lend(lineage, lambda origin: None)
-    lender.take(0, Taken(lineage.origin, read.key))
+    delegator = LineageDelegator(followed.files)
+    delegator.delegate(lineage, lambda origin: None)
+    delegator.take(0, Taken(lineage.origin, read.key))
     with (tmp_path / "a.csv").open("a") as file:
         file.write("2\n")
     followed.finish()
     assert followed.look(now_s) == []  # because somebody seems to read the file still
-    lender.take(0, Completed(lineage.origin, place, 0))
-    lender.take(0, Ended(lineage.origin, place))
+    delegator.take(0, Completed(lineage.origin, place, 0))
+    delegator.take(0, Ended(lineage.origin, place))
     (again,) = followed.look(now_s)
     assert (again.name, again.open()) == (lineage.name, 5)
     for one in (followed, twin):
@@ -33,7 +33,7 @@ def test_a_file_is_renamed_before_its_reader_says_that_it_has_it(tmp_path):
     (tmp_path / "a.log").write_text("1\n")
     followed, now_s = Followed((tmp_path / "*.log*",), 0.0, 0.0), time.time() + 10
     (lineage,) = followed.look(now_s)
-    Lender(followed.files).lend(lineage, lambda origin: None)
+    LineageDelegator(followed.files).delegate(lineage, lambda origin: None)
     (tmp_path / "a.log").rename(tmp_path / "a.log.1")
     assert followed.look(now_s) == []
     followed.close()

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from mrcore.distributed.coordinator import driver_session
-from mrcore.distributed.coordinator.task_reader import TaskBooks
+from mrcore.distributed.coordinator.task_reader import TaskReader
 from mrcore.distributed.driver.driver_link import link_to_leader
 from mrcore.errors import ProtocolError
 from mrcore.executors.local.pool import worker_pool
@@ -110,7 +110,7 @@ def test_nobody_looks_again_and_again_for_outputs_that_never_were(tmp_path):
         driver.say(wire.OpenJob("j1", ""), *[wire.WantOutput(AttemptId("j1-p0", 0, task, 1)) for task in range(9999)])
         driver.say(wire.LeaveJob(wire.Keeping.WAITING))
         assert [type(driver.next()) for _ in range(2)] == [wire.JobOpened, wire.JobLeft]
-        assert not cluster.server.desk("j1")._wanted
+        assert not cluster.server.driver_session("j1")._wanted
     finally:
         cluster.close()
 
@@ -121,11 +121,11 @@ def test_an_error_while_the_coordinator_looks_after_a_job_ends_that_job_alone(cl
         raise PermissionError(errno.EACCES, "Permission denied")
 
     driver = Driver(cluster)
-    desk = cluster.server.desk("j1")
+    driver_session = cluster.server.driver_session("j1")
     monkeypatch.setattr(cluster.server, "_next_tick", float("inf") if is_leaving else 0.0)
-    monkeypatch.setattr(desk, "look_for_news", fail)
-    desk.is_leaving = is_leaving
-    wait_for(lambda: "j1" not in cluster.server.desks)
+    monkeypatch.setattr(driver_session, "look_for_news", fail)
+    driver_session.is_leaving = is_leaving
+    wait_for(lambda: "j1" not in cluster.server.driver_sessions)
     assert any("ends job j1: PermissionError" in note for note in cluster.notes)
     assert is_well(cluster)
     driver.close()
@@ -135,10 +135,11 @@ def test_a_driver_that_was_replaced_is_not_heard_any_more(tmp_path):
     cluster = SmallCluster(tmp_path, workers=0)
     try:
         old, new = RawPeer(cluster, Role.DRIVER), RawPeer(cluster, Role.DRIVER)
-        desk = cluster.server.desk("j1")
+        driver_session = cluster.server.driver_session("j1")
         old.say(wire.OpenJob("j1", ""))
         assert isinstance(old.next(), wire.JobOpened)
-        desk._connection.close = lambda: None  # it has still something to send, and the other side takes it slowly
+        # it has still something to send, and the other side takes it slowly
+        driver_session._connection.close = lambda: None
         new.say(wire.OpenJob("j1", ""))
         assert isinstance(new.next(), wire.JobOpened)
         old.link.sendall(b"\x09\x00\x00\x00half")  # a message that would take in the beginning of the next one
@@ -151,7 +152,7 @@ def test_a_driver_that_was_replaced_is_not_heard_any_more(tmp_path):
 
 def test_a_driver_that_cannot_be_told_something_loses_only_its_connection(cluster):
     driver = Driver(cluster)
-    cluster.server.loop.soon(lambda: cluster.server.desk("j1").say(wire.JobWaits("j1-p0", "x" * 9000)))
+    cluster.server.loop.soon(lambda: cluster.server.driver_session("j1").say(wire.JobWaits("j1-p0", "x" * 9000)))
     assert isinstance(driver.next(), wire.JobOpened)  # on a new connection
     assert any("cannot be told of JobWaits" in note for note in cluster.notes)
     driver.close()
@@ -206,7 +207,7 @@ def test_tasks_whose_bytes_the_disk_has_lost_are_an_error_of_their_step(tmp_path
     blobs.put(name := name_of_bytes(NO_TASKS), NO_TASKS)
     os.truncate(blobs.path(name), 0)
     with pytest.raises(ProtocolError):
-        TaskBooks(blobs).task("j1-p0", msgspec.msgpack.encode((((name, len(NO_TASKS)),), ())), 0, 0)
+        TaskReader(blobs).task("j1-p0", msgspec.msgpack.encode((((name, len(NO_TASKS)),), ())), 0, 0)
 
 
 @pytest.mark.parametrize("blobs", [[], [NO_TASKS], [b"\xff" * 24], [b""]])

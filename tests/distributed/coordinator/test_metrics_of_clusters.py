@@ -119,7 +119,7 @@ class Bare:
 
     def __init__(self):
         self.scheduler, _ = Scheduler.recover(SchedulerConfig(), Ledger(), 0)
-        self.coordinator, self.desks, self.ends, self.now_ns = self, {}, {}, 0
+        self.coordinator, self.driver_sessions, self.ends, self.now_ns = self, {}, {}, 0
         self.metrics = ClusterMetrics(self)
 
     def handle(self, event):

@@ -1,6 +1,6 @@
 """What drivers are told who have just submitted a step, or have come back."""
 
-from mrcore.distributed.coordinator.step_snapshots import StepImages
+from mrcore.distributed.coordinator.step_snapshots import StepSnapshots
 from mrcore.scheduler.ledger import Ledger, decode_ledger
 from mrcore.scheduler.records import JobAdmitted
 from mrcore.scheduler.spec import JobOptions, StageSpec
@@ -8,17 +8,17 @@ from mrcore.scheduler.spec import JobOptions, StageSpec
 
 def test_a_picture_has_what_is_durable_with_the_next_records_even_if_these_never_end():
     said, ledger = [], Ledger()
-    images = StepImages(lambda step, message: said.append((step, message)))
+    snapshots = StepSnapshots(lambda step, message: said.append((step, message)))
     ledger.apply(JobAdmitted("j-p0", (StageSpec(3),), JobOptions(), b""))
-    images.want("j-p0")
-    assert images.have("j-p0") and images.are_wanted
-    images.take(ledger)  # records are being written, and the next ones come already
+    snapshots.want("j-p0")
+    assert snapshots.have("j-p0") and snapshots.are_wanted
+    snapshots.take(ledger)  # records are being written, and the next ones come already
     ledger.apply(JobAdmitted("j-p1", (StageSpec(3),), JobOptions(), b""))
-    images.want("j-p1")
-    assert images.have("j-p0") and not said
-    images.show()
-    assert not images.have("j-p0") and images.have("j-p1")
+    snapshots.want("j-p1")
+    assert snapshots.have("j-p0") and not said
+    snapshots.show()
+    assert not snapshots.have("j-p0") and snapshots.have("j-p1")
     ((step, message),) = said
     assert step == message.step == "j-p0" and list(decode_ledger(message.image).jobs) == ["j-p0"]
-    images.show()
+    snapshots.show()
     assert len(said) == 1

@@ -7,7 +7,7 @@ import types
 import pytest
 
 from mrcore.distributed.datasets import dataset_catalog, orphans
-from mrcore.distributed.datasets.dataset_catalog import DatasetDesk
+from mrcore.distributed.datasets.dataset_catalog import DatasetCatalog
 from mrcore.scheduler.ledger import Ledger
 from mrcore.wire import dataset_messages as wire
 
@@ -16,8 +16,8 @@ KEY = hmac.digest(b"secret", b"dataset" + ID.encode(), hashlib.sha256)
 OWNER = wire.owner_mark(KEY)
 
 
-class Office:
-    """A desk, and all that it needs of a coordinator. Workers are called like their hosts."""
+class CatalogHarness:
+    """A catalog, and all that it needs of a coordinator. Workers are called like their hosts."""
 
     def __init__(self, workers="ab"):
         self.said, self.records, self.notes, self.ledger = [], [], [], Ledger()
@@ -31,23 +31,23 @@ class Office:
 
     def start(self, secret=b"secret"):
         """Starts the coordinator, perhaps again."""
-        self.desk = DatasetDesk(self.coordinator, self.ends, secret, self.notes.append)
-        self.desk.look()
+        self.catalog = DatasetCatalog(self.coordinator, self.ends, secret, self.notes.append)
+        self.catalog.look()
 
     def hold(self, worker, *parts, is_first=False):
-        self.desk.hear(worker, wire.PartsHeld(is_first, parts))
+        self.catalog.hear(worker, wire.PartsHeld(is_first, parts))
 
     def ask(self, question):
         """Returns the answers, to which more may come later."""
         answers = []
-        self.desk.ask(question, answers.append)
+        self.catalog.ask(question, answers.append)
         return answers
 
     def write(self):
         """Has the journal take all records."""
         for record in self.records:
             self.ledger.apply(record)
-            self.desk.durable(record)
+            self.catalog.durable(record)
         self.records.clear()
 
     def orders(self, kind):
@@ -66,76 +66,76 @@ def commit(replicas=1):
 
 
 @pytest.fixture
-def office():
-    return Office()
+def harness():
+    return CatalogHarness()
 
 
-def test_a_dataset_whose_record_is_on_its_way_stays_when_its_driver_gives_up(office):
-    office.hold("a", held())
-    answers = office.ask(commit())
-    office.ask(wire.ClaimDataset("logs", ID, is_over=True))
-    office.write()
-    assert answers[0].is_written and office.orders(wire.DropParts) == []
+def test_a_dataset_whose_record_is_on_its_way_stays_when_its_driver_gives_up(harness):
+    harness.hold("a", held())
+    answers = harness.ask(commit())
+    harness.ask(wire.ClaimDataset("logs", ID, is_over=True))
+    harness.write()
+    assert answers[0].is_written and harness.orders(wire.DropParts) == []
 
 
-def test_who_has_not_heard_that_his_dataset_was_written_does_not_write_it_again(office):
+def test_who_has_not_heard_that_his_dataset_was_written_does_not_write_it_again(harness):
     """Somebody else may have removed it since, or taken its place."""
-    office.hold("a", held())
-    office.ask(commit())
-    office.write()
-    office.ask(wire.RemoveDataset("logs"))
-    office.write()
-    office.start()
-    assert office.ask(commit())[0].is_written
-    assert not office.records and not office.ledger.datasets
+    harness.hold("a", held())
+    harness.ask(commit())
+    harness.write()
+    harness.ask(wire.RemoveDataset("logs"))
+    harness.write()
+    harness.start()
+    assert harness.ask(commit())[0].is_written
+    assert not harness.records and not harness.ledger.datasets
 
 
-def test_a_part_with_other_bytes_is_missing_and_goes_when_the_right_one_is_there(office, monkeypatch):
+def test_a_part_with_other_bytes_is_missing_and_goes_when_the_right_one_is_there(harness, monkeypatch):
     monkeypatch.setattr(dataset_catalog, "ANSWER_S", 0.0)
-    office.hold("a", held(size=4))  # before the driver says how it should be
-    answer, = office.ask(commit())
-    assert answer.missing == (0,) and office.records == []
-    office.hold("b", held())
-    answers = office.ask(commit())
-    office.write()
-    assert answers[0].is_written and office.orders(wire.DropParts) == [("a", (0,))]
-    office.hold("a", held(size=4))  # it had not heard that, and is here again
-    assert [one.worker for one in office.ask(wire.FindDataset("logs"))[0].holders] == ["b"]
+    harness.hold("a", held(size=4))  # before the driver says how it should be
+    answer, = harness.ask(commit())
+    assert answer.missing == (0,) and harness.records == []
+    harness.hold("b", held())
+    answers = harness.ask(commit())
+    harness.write()
+    assert answers[0].is_written and harness.orders(wire.DropParts) == [("a", (0,))]
+    harness.hold("a", held(size=4))  # it had not heard that, and is here again
+    assert [one.worker for one in harness.ask(wire.FindDataset("logs"))[0].holders] == ["b"]
 
 
-def test_parts_of_another_cluster_stay_and_the_log_says_so(office, monkeypatch):
+def test_parts_of_another_cluster_stay_and_the_log_says_so(harness, monkeypatch):
     monkeypatch.setattr(orphans, "ORPHAN_S", 0.0)
-    office.start(b"another secret")
-    office.hold("a", held())
-    office.desk.look()
-    assert office.orders(wire.DropParts) == []
-    assert "another cluster" in office.notes[0] and "--state" in office.notes[0]
+    harness.start(b"another secret")
+    harness.hold("a", held())
+    harness.catalog.look()
+    assert harness.orders(wire.DropParts) == []
+    assert "another cluster" in harness.notes[0] and "--state" in harness.notes[0]
 
 
-def test_parts_that_nobody_has_written_go_and_the_log_says_so(office, monkeypatch):
+def test_parts_that_nobody_has_written_go_and_the_log_says_so(harness, monkeypatch):
     monkeypatch.setattr(orphans, "ORPHAN_S", 0.0)
-    office.hold("a", held())
-    office.desk.look()
-    assert office.orders(wire.DropParts) == [("a", ())]
-    assert office.notes == [f"removing parts of a deleted or unfinished dataset from a: {ID}"]
+    harness.hold("a", held())
+    harness.catalog.look()
+    assert harness.orders(wire.DropParts) == [("a", ())]
+    assert harness.notes == [f"removing parts of a deleted or unfinished dataset from a: {ID}"]
 
 
-def test_a_worker_that_has_lost_the_key_gets_it_again(office):
-    office.hold("a", held())
-    office.ask(commit())
-    office.write()
-    office.said.clear()
-    office.hold("a", held(owner=b""), is_first=True)
-    assert office.said == [("a", wire.TakeParts(ID, KEY, is_written=True))]
+def test_a_worker_that_has_lost_the_key_gets_it_again(harness):
+    harness.hold("a", held())
+    harness.ask(commit())
+    harness.write()
+    harness.said.clear()
+    harness.hold("a", held(owner=b""), is_first=True)
+    assert harness.said == [("a", wire.TakeParts(ID, KEY, is_written=True))]
 
 
-def test_the_last_copy_stays_although_it_is_damaged(office, monkeypatch):
-    office.hold("a", held())
-    office.ask(commit())
-    office.write()
-    office.hold("a", held(is_damaged=True))
-    office.desk.look()
-    assert office.orders(wire.DropParts) == []
-    assert office.notes == ["dataset logs: the copy of part 0 on a is damaged"]
-    assert office.ask(wire.ListDatasets())[0].datasets[0].least == 0
-    assert office.ask(wire.FindDataset("logs"))[0].places == ((0,),)  # most of its blocks may be right
+def test_the_last_copy_stays_although_it_is_damaged(harness, monkeypatch):
+    harness.hold("a", held())
+    harness.ask(commit())
+    harness.write()
+    harness.hold("a", held(is_damaged=True))
+    harness.catalog.look()
+    assert harness.orders(wire.DropParts) == []
+    assert harness.notes == ["dataset logs: the copy of part 0 on a is damaged"]
+    assert harness.ask(wire.ListDatasets())[0].datasets[0].least == 0
+    assert harness.ask(wire.FindDataset("logs"))[0].places == ((0,),)  # most of its blocks may be right

@@ -17,7 +17,7 @@ from mrcore.storage.budget import DiskBudget
 from mrcore.storage.remote_files import RemoteFile, find_remote
 from mrcore.transfer import part_reader
 from mrcore.transfer.part_reader import PartReader
-from mrcore.transfer.remote_reader import CUT, DataLine
+from mrcore.transfer.remote_reader import CUT, DataConnection
 from mrcore.transfer.segment_server import SegmentServer
 from mrcore.wire.dataset_messages import CopyPart, Holder, PartGone, list_name
 from mrcore.wire.fetch_messages import Kind
@@ -98,7 +98,9 @@ def test_a_part_goes_to_a_worker_with_room(machines, tmp_path):
 def connect():
     """Connects to the data port of a machine."""
     with contextlib.ExitStack() as stack:
-        yield lambda machine, name=LIST: stack.enter_context(contextlib.closing(DataLine(machine.address, name, KEY)))
+        yield lambda machine, name=LIST: stack.enter_context(
+            contextlib.closing(DataConnection(machine.address, name, KEY))
+        )
 
 
 def test_a_task_reads_the_copy_on_its_own_disk_as_long_as_it_is_sound(machines, tmp_path):
@@ -185,12 +187,12 @@ def test_copies_that_are_damaged_at_different_places_give_all_and_stay(machines,
 def test_many_small_parts_go_over_one_connection(machines, tmp_path, monkeypatch):
     dialled = []
 
-    class Line(DataLine):
+    class Line(DataConnection):
         def __init__(self, *where):
             dialled.append(where)
             super().__init__(*where)
 
-    monkeypatch.setattr(part_sender, "DataLine", Line)
+    monkeypatch.setattr(part_sender, "DataConnection", Line)
     (tmp_path / "file").write_bytes(b"small")
     for number in range(5):
         send_part([machines[0].holder], ID, KEY, number, bytes(tmp_path / "file"))

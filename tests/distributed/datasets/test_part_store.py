@@ -19,7 +19,7 @@ def facts(data=DATA):
     return HeldPart(ID, 0, len(data), xxh3_64(data).digest())
 
 
-class Shelf:
+class StoreHarness:
     """A store, and what it tells."""
 
     def __init__(self, folder):
@@ -54,85 +54,85 @@ class Shelf:
 
 
 @pytest.fixture
-def shelf(tmp_path):
-    shelf = Shelf(tmp_path)
-    shelf.put()
-    return shelf
+def harness(tmp_path):
+    harness = StoreHarness(tmp_path)
+    harness.put()
+    return harness
 
 
-def test_a_part_whose_checksums_are_lost_gets_new_ones_when_its_own_is_known(shelf):
-    shelf.flip("0.sums")
-    shelf.start()
-    part, = shelf.parts()
-    assert part.is_damaged and "corrupt" in shelf.notes[0] and shelf.disk.held == len(DATA)
-    assert shelf.store.mend(facts())
-    assert not shelf.told[-1].is_damaged
-    with_sums = shelf.store.open(ID, 0)
+def test_a_part_whose_checksums_are_lost_gets_new_ones_when_its_own_is_known(harness):
+    harness.flip("0.sums")
+    harness.start()
+    part, = harness.parts()
+    assert part.is_damaged and "corrupt" in harness.notes[0] and harness.disk.held == len(DATA)
+    assert harness.store.mend(facts())
+    assert not harness.told[-1].is_damaged
+    with_sums = harness.store.open(ID, 0)
     assert with_sums.count(0, 0, len(DATA)) == DATA.count(0)
     with_sums.close()
 
 
-def test_a_part_with_a_flipped_bit_cannot_be_mended_alone_and_stays(shelf):
-    shelf.flip("0")
-    assert shelf.store.mend(facts())  # nobody knows yet
-    shelf.store.doubt(ID, 0, DiskFullError("a block fails"))
-    assert not shelf.store.mend(facts()) and shelf.store.has(ID, 0) and shelf.gone == []
-    shelf.put()  # a copy of somebody else
-    assert shelf.store.mend(facts()) and not shelf.parts()[0].is_damaged and shelf.disk.held == len(DATA)
+def test_a_part_with_a_flipped_bit_cannot_be_mended_alone_and_stays(harness):
+    harness.flip("0")
+    assert harness.store.mend(facts())  # nobody knows yet
+    harness.store.doubt(ID, 0, DiskFullError("a block fails"))
+    assert not harness.store.mend(facts()) and harness.store.has(ID, 0) and harness.gone == []
+    harness.put()  # a copy of somebody else
+    assert harness.store.mend(facts()) and not harness.parts()[0].is_damaged and harness.disk.held == len(DATA)
 
 
-def test_parts_without_a_key_stay_until_it_is_sent_again(shelf):
-    shelf.flip("key")
-    shelf.start()
-    assert [part.owner for part in shelf.parts()] == [b""]
-    shelf.store.keep_key(ID, KEY)
-    shelf.start()
-    assert [part.owner for part in shelf.parts()] == [owner_mark(KEY)]
+def test_parts_without_a_key_stay_until_it_is_sent_again(harness):
+    harness.flip("key")
+    harness.start()
+    assert [part.owner for part in harness.parts()] == [b""]
+    harness.store.keep_key(ID, KEY)
+    harness.start()
+    assert [part.owner for part in harness.parts()] == [owner_mark(KEY)]
 
 
-def test_strange_names_are_in_nobodys_way(shelf):
-    folder = shelf.folder / "datasets"
+def test_strange_names_are_in_nobodys_way(harness):
+    folder = harness.folder / "datasets"
     (folder / "notes.txt").write_text("mine")
     (folder / f"{ID}.bak").mkdir()
     (folder / ID / "0.x.new").write_text("unfinished")
     (folder / ID / "99999").write_text("no dataset has so many")
-    shelf.start()
-    assert [part.part for part in shelf.parts()] == [0]
+    harness.start()
+    assert [part.part for part in harness.parts()] == [0]
     assert sorted(path.name for path in (folder / ID).iterdir()) == ["0", "0.sums", "99999", "key"]
-    assert len(shelf.notes) == 2 and all("not a dataset" in note for note in shelf.notes)
+    assert len(harness.notes) == 2 and all("not a dataset" in note for note in harness.notes)
 
 
-def test_a_part_that_is_sent_again_takes_the_place_of_other_bytes(shelf):
-    shelf.put(DATA + b"grown")
-    assert shelf.parts()[0].size_bytes == len(DATA) + 5 == shelf.disk.held == shelf.store.held_bytes
-    shelf.put(DATA + b"grown")
-    assert len(shelf.told) == 3  # also if it is here already: the coordinator may not know
+def test_a_part_that_is_sent_again_takes_the_place_of_other_bytes(harness):
+    harness.put(DATA + b"grown")
+    assert harness.parts()[0].size_bytes == len(DATA) + 5 == harness.disk.held == harness.store.held_bytes
+    harness.put(DATA + b"grown")
+    assert len(harness.told) == 3  # also if it is here already: the coordinator may not know
 
 
-def test_a_full_disk_keeps_no_part_without_checksums(shelf, monkeypatch):
-    shelf.store.drop(ID)
+def test_a_full_disk_keeps_no_part_without_checksums(harness, monkeypatch):
+    harness.store.drop(ID)
 
     def _write(path, data):
         raise DiskFullError("no space left")
 
     monkeypatch.setattr(checked_parts, "write_sealed", _write)
     with pytest.raises(DiskFullError):
-        shelf.put()
-    (shelf.folder / "output").write_bytes(DATA)
+        harness.put()
+    (harness.folder / "output").write_bytes(DATA)
     with pytest.raises(DiskFullError):
-        shelf.store.link(bytes(shelf.folder / "output"), facts())
-    assert shelf.disk.held == 0 and os.listdir(shelf.folder / "datasets") == []
+        harness.store.link(bytes(harness.folder / "output"), facts())
+    assert harness.disk.held == 0 and os.listdir(harness.folder / "datasets") == []
 
 
-def test_a_part_that_comes_while_all_are_listed_is_told_after_them(shelf):
+def test_a_part_that_comes_while_all_are_listed_is_told_after_them(harness):
     def take(parts):
-        adding = threading.Thread(target=shelf.put, args=(DATA + b"new",))
+        adding = threading.Thread(target=harness.put, args=(DATA + b"new",))
         adding.start()
         adding.join(0.2)
-        shelf.told.append("all")
+        harness.told.append("all")
         threads.append(adding)
 
     threads = []
-    shelf.store.tell(take)
+    harness.store.tell(take)
     threads[0].join()
-    assert [one == "all" for one in shelf.told] == [False, True, False]
+    assert [one == "all" for one in harness.told] == [False, True, False]

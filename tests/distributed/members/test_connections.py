@@ -5,8 +5,8 @@ import select
 import socket
 import time
 
-from mrcore.distributed.members import connections as member_lines
-from mrcore.distributed.members.connections import QUEUE_BYTES, MemberLines
+from mrcore.distributed.members import connections as member_connections
+from mrcore.distributed.members.connections import QUEUE_BYTES, MemberConnections
 from mrcore.net.event_loop import EventLoop
 from mrcore.net.process_clock import ProcessClock
 from mrcore.transfer import segment_server
@@ -29,19 +29,19 @@ def test_a_member_that_takes_nothing(monkeypatch):
 
     with SegmentServer(listener) as server:
         server.hear_members({name_of(KEY): KEY}, hear)
-        lines = MemberLines(loop, lambda: KEY, lambda text: None)
-        loop.soon(lambda: lines.say((address,), b"first"))
+        connections = MemberConnections(loop, lambda: KEY, lambda text: None)
+        loop.soon(lambda: connections.say((address,), b"first"))
         wait_for(lambda: heard)
         for _ in range(2000):
-            loop.soon(lambda: lines.say((address,), bytes(50_000)))
-        (line,) = lines._lines.values()
-        wait_for(lambda: not loop._calls and line.connection.waiting > QUEUE_BYTES // 2)
-        connection = line.connection
-        loop.soon(lines.close)
+            loop.soon(lambda: connections.say((address,), bytes(50_000)))
+        (outgoing,) = connections._outgoing.values()
+        wait_for(lambda: not loop._calls and outgoing.connection.waiting > QUEUE_BYTES // 2)
+        connection = outgoing.connection
+        loop.soon(connections.close)
         time.sleep(0.05)
         os.eventfd_write(go, 1)
         wait_for(lambda: len(heard) > 10 and connection.end is not None)  # it closes when its queue is empty
-        assert loop.is_alive and not lines._lines
+        assert loop.is_alive and not connections._outgoing
     os.close(go)
     loop.close()
 
@@ -49,15 +49,15 @@ def test_a_member_that_takes_nothing(monkeypatch):
 def test_what_a_member_hears_is_older_than_what_it_does_next(monkeypatch):
     """Both clocks stand still, and that of the speaker is 0.4 s ahead."""
     speaker, listener = ProcessClock(lambda: 1_400_000_000), ProcessClock(lambda: 1_000_000_000)
-    monkeypatch.setattr(member_lines, "process_clock", lambda: speaker)
+    monkeypatch.setattr(member_connections, "process_clock", lambda: speaker)
     monkeypatch.setattr(segment_server, "process_clock", lambda: listener)
     effects, loop, port = [], EventLoop(), socket.create_server(("127.0.0.1", 0))
     address = f"{PLAIN}127.0.0.1:{port.getsockname()[1]}"
     with SegmentServer(port) as server:
         server.hear_members({name_of(KEY): KEY}, lambda body: effects.append(listener.stamp()))
-        lines, cause = MemberLines(loop, lambda: KEY, lambda text: None), speaker.stamp()
-        loop.soon(lambda: lines.say((address,), b"news"))
+        connections, cause = MemberConnections(loop, lambda: KEY, lambda text: None), speaker.stamp()
+        loop.soon(lambda: connections.say((address,), b"news"))
         wait_for(lambda: effects)
-        loop.soon(lines.close)
+        loop.soon(connections.close)
     loop.close()
     assert effects[0] > cause

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from mrcore.distributed.members.contact import Contact, contact_of, is_true, parse_contact
-from mrcore.distributed.members.ring_membership import AGAIN_NS, FEW_NS, SETTLE_NS, RingKeeper
+from mrcore.distributed.members.ring_membership import AGAIN_NS, FEW_NS, SETTLE_NS, RingMembership
 from mrcore.errors import ProtocolError, UsageError
 
 HOSTS = 4
@@ -16,43 +16,43 @@ def workers(*hosts, ring=0):
 
 
 def test_a_ring_begins_when_there_are_enough_hosts():
-    keeper = RingKeeper(HOSTS, 0)
-    assert keeper.look(workers(*"abcaa"), SETTLE_NS, 7) == []
-    found = keeper.look(workers(*"abcad"), SETTLE_NS, 8)
+    membership = RingMembership(HOSTS, 0)
+    assert membership.look(workers(*"abcaa"), SETTLE_NS, 7) == []
+    found = membership.look(workers(*"abcad"), SETTLE_NS, 8)
     assert [(one.to, one.ring) for one in found] == [("w0", 8), ("w1", 8), ("w2", 8), ("w4", 8)]
     assert {one.first for one in found} == {tuple(workers(*"abcad")[one.to] for one in found)}
-    assert keeper.look(workers(*"abcad"), SETTLE_NS + 1, 9) == [], "not again so soon"
+    assert membership.look(workers(*"abcad"), SETTLE_NS + 1, 9) == [], "not again so soon"
 
 
 def test_a_coordinator_that_has_just_started_waits_for_news_of_an_older_ring():
-    keeper = RingKeeper(HOSTS, 0)
-    assert keeper.look(workers(*"abcd"), SETTLE_NS - 1, 7) == []
+    membership = RingMembership(HOSTS, 0)
+    assert membership.look(workers(*"abcd"), SETTLE_NS - 1, 7) == []
     there = workers(*"abcd", ring=5)
-    assert keeper.look(there, SETTLE_NS + 1, 7) == []
-    assert keeper.ring == 5
+    assert membership.look(there, SETTLE_NS + 1, 7) == []
+    assert membership.ring == 5
 
 
 def test_who_comes_later_or_is_in_another_ring_is_asked_in():
-    keeper = RingKeeper(HOSTS, 0)
+    membership = RingMembership(HOSTS, 0)
     there = workers(*"abcde", ring=5) | {"x": Contact("f", 1, ("f:1",)), "y": Contact("g", 1, ("g:1",), 4)}
     there["z"] = Contact("a", 1, ("a:2",))  # its host has a member already
-    found = keeper.look(there, 1, 7)
+    found = membership.look(there, 1, 7)
     assert [(one.to, one.ring, one.first) for one in found] == [("x", 5, ()), ("y", 5, ())]
     assert {one.ring for one in found[0].contacts} == {5}
-    assert keeper.look(there, AGAIN_NS, 7) == []
-    assert [one.to for one in keeper.look(there, AGAIN_NS + 1, 7)] == ["x", "y"]
+    assert membership.look(there, AGAIN_NS, 7) == []
+    assert [one.to for one in membership.look(there, AGAIN_NS + 1, 7)] == ["x", "y"]
 
 
 def test_a_host_has_one_member():
     """Two can come when the first one only seemed dead."""
     there = workers(*"abcda", ring=5)
-    assert [(one.to, one.ring) for one in RingKeeper(HOSTS, 0).look(there, 1, 7)] == [("w4", 0)]
+    assert [(one.to, one.ring) for one in RingMembership(HOSTS, 0).look(there, 1, 7)] == [("w4", 0)]
 
 
 def test_a_ring_with_too_few_hosts_is_given_up():
-    keeper, few = RingKeeper(HOSTS, 0), workers(*"abc", ring=5)
-    assert keeper.look(few, FEW_NS, 7) == []
-    assert [(one.to, one.ring) for one in keeper.look(few, FEW_NS + 1, 7)] == [("w0", 0), ("w1", 0), ("w2", 0)]
+    membership, few = RingMembership(HOSTS, 0), workers(*"abc", ring=5)
+    assert membership.look(few, FEW_NS, 7) == []
+    assert [(one.to, one.ring) for one in membership.look(few, FEW_NS + 1, 7)] == [("w0", 0), ("w1", 0), ("w2", 0)]
 
 
 def test_contacts():

@@ -7,7 +7,7 @@ import time
 import msgspec
 import pytest
 
-from mrcore.distributed.coordinator.backend import Door
+from mrcore.distributed.coordinator.backend import LoopListener
 from mrcore.distributed.pbft.clients import name_of_coordinator, number_of_coordinator
 from mrcore.distributed.pbft.key_files import WORKER
 from mrcore.distributed.pbft.quorum_link import QuorumLink, party_at
@@ -51,11 +51,11 @@ def test_a_coordinator_cannot_answer_in_the_place_of_another_one(tmp_path):
         for number in (2, 4):
             group.stop_seat(number)
         with liar.loop.holding():
-            door = Door(folder, group.addresses[1:2], liar._options.tokens, liar.loop, liar._admit, print)
+            listener = LoopListener(folder, group.addresses[1:2], liar._options.tokens, liar.loop, liar._admit, print)
         party = party_at(group.addresses, group.tokens_of(WORKER), Role.WORKER, "w")
         loop.soon(lambda: links.append(QuorumLink(loop, party, heard.put, heard.put, print)))
         assert "2 of 4 coordinators answer" in str(heard.get(timeout=20))
-        liar.loop.soon(door.close)
+        liar.loop.soon(listener.close)
         loop.soon(links[0].close)
     finally:
         loop.close()

@@ -15,7 +15,7 @@ from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
 from mrcore.distributed.driver import opening
 from mrcore.distributed.raft import raft_coordinator
 from mrcore.distributed.raft.peer_links import Group
-from mrcore.distributed.raft.raft_backend import RaftHome
+from mrcore.distributed.raft.raft_backend import RaftBackend
 from mrcore.errors import UsageError
 from mrcore.executors.base import Watcher
 from mrcore.executors.job_events import AttemptBegan
@@ -76,10 +76,10 @@ class Stopping(Watcher):
 @pytest.mark.slow
 def test_a_job_goes_on_when_its_leader_is_gone(group, tmp_path):
     run_job(group, tmp_path / "first")
-    before, secret = group.leader, group.server._home.secret
+    before, secret = group.leader, group.server._backend.secret
     run_job(group, tmp_path / "second", watcher := Stopping(group))
     watcher.thread.join()
-    assert group.leader != before and group.server._home.secret == secret
+    assert group.leader != before and group.server._backend.secret == secret
     group.start_seat(before)
     assert images(group)[1] == 2
 
@@ -88,7 +88,7 @@ def test_a_job_goes_on_when_its_leader_is_gone(group, tmp_path):
 @pytest.mark.parametrize("moment", ["before", "between", "after"])
 def test_a_leader_may_go_at_any_time_while_a_job_is_submitted(group, tmp_path, monkeypatch, moment):
     """Before a quorum has the job's files, when it has them and not the job, and when it has both."""
-    leader, spread, submit = group.leader, RaftHome.spread, ClusterServer.submit
+    leader, spread, submit = group.leader, RaftBackend.spread, ClusterServer.submit
     stopping = threading.Thread(target=group.stop_seat, args=[leader])
 
     def stop():
@@ -97,9 +97,9 @@ def test_a_leader_may_go_at_any_time_while_a_job_is_submitted(group, tmp_path, m
             return True
         return False
 
-    def spread_or_stop(home, step, blobs, told):
+    def spread_or_stop(backend, step, blobs, told):
         if moment != "before" or not stop():
-            spread(home, step, blobs, lambda: None if moment == "between" and stop() else told())
+            spread(backend, step, blobs, lambda: None if moment == "between" and stop() else told())
 
     def submit_and_stop(server, *job):
         submit(server, *job)
@@ -107,7 +107,7 @@ def test_a_leader_may_go_at_any_time_while_a_job_is_submitted(group, tmp_path, m
             server.coordinator.flush(time.monotonic_ns())
             stop()
 
-    monkeypatch.setattr(RaftHome, "spread", spread_or_stop)
+    monkeypatch.setattr(RaftBackend, "spread", spread_or_stop)
     monkeypatch.setattr(ClusterServer, "submit", submit_and_stop)
     run_job(group, tmp_path / "job")
     stopping.join()
@@ -220,7 +220,7 @@ def test_a_coordinator_that_was_alone_founds_a_group(tmp_path):
     shutil.rmtree(state)
     options = ServerOptions(state, group.addresses, group.tokens, notes)
     alone = ClusterServer(options)
-    secret, done = alone._home.secret, threading.Event()
+    secret, done = alone._backend.secret, threading.Event()
     alone.loop.soon(lambda: (alone.detach("j1", is_detached=True), done.set()))
     done.wait()
     alone.close()
@@ -228,7 +228,7 @@ def test_a_coordinator_that_was_alone_founds_a_group(tmp_path):
         with pytest.raises(UsageError, match="only itself"):
             group.start_seat(1, peers=(*group.addresses, *free_addresses(1)))
         group.start_seat(1)
-        assert group.server._home.secret == secret
+        assert group.server._backend.secret == secret
         assert list(group.server.coordinator.scheduler.ledger.waiting) == ["j1"]
         group.stop_seat(1)
         with pytest.raises(UsageError, match="--log raft"):

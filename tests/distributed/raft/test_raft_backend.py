@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from mrcore.cluster.clocks.interval import IntervalClock
-from mrcore.distributed.raft.raft_backend import RaftHome, RaftLog
+from mrcore.distributed.raft.raft_backend import RaftBackend, RaftLog
 from mrcore.distributed.raft.replica import Decided, Replica
 from mrcore.net.event_loop import EventLoop
 from mrcore.net.greeting import Known
@@ -19,15 +19,15 @@ from tests.distributed.small_cluster import wait_for
 
 def test_a_worker_that_comes_while_its_coordinator_ends_hears_of_that(monkeypatch):
     """Otherwise it would wait for an answer."""
-    monkeypatch.setattr(RaftHome, "count_voters", lambda home: None)
+    monkeypatch.setattr(RaftBackend, "count_voters", lambda backend: None)
     leader = SimpleNamespace(blobs=None, addresses=())
-    home, loop = RaftHome(leader, None, b""), EventLoop()
-    home.open_door(loop, lambda known: None)
+    backend, loop = RaftBackend(leader, None, b""), EventLoop()
+    backend.listen(loop, lambda known: None)
     loop.close()
     ours, theirs = socket.socketpair()
     with theirs:
-        home.pass_on(Known(TcpConnection(ours, lambda fd, mask: None), None, b""))
-        home.leave()
+        backend.pass_on(Known(TcpConnection(ours, lambda fd, mask: None), None, b""))
+        backend.leave()
         assert theirs.recv(1) == b""
 
 
@@ -49,13 +49,13 @@ def servers(group):
 
 
 def test_a_step_waits_until_the_group_says_that_a_quorum_has_its_files(monkeypatch):
-    monkeypatch.setattr(RaftHome, "count_voters", lambda home: None)
+    monkeypatch.setattr(RaftBackend, "count_voters", lambda backend: None)
     asked, told = [], []
     leader = SimpleNamespace(blobs=None, addresses=())
     leader.spread = lambda step, blobs, then: asked.append(then)
-    home = RaftHome(leader, None, b"")
-    home.open_door(SimpleNamespace(soon=lambda call: call()), print)
-    home.spread("j-p0", [], lambda: told.append(True))
+    backend = RaftBackend(leader, None, b"")
+    backend.listen(SimpleNamespace(soon=lambda call: call()), print)
+    backend.spread("j-p0", [], lambda: told.append(True))
     assert not told
     asked.pop()()
     assert told

@@ -7,7 +7,7 @@ import pytest
 from mrcore.cluster.clocks.interval import IntervalClock
 from mrcore.distributed.raft import takeover
 from mrcore.distributed.raft.replica import Replica
-from mrcore.distributed.raft.takeover import Succession, uncertainty
+from mrcore.distributed.raft.takeover import Takeover, uncertainty
 from mrcore.resources import KernelClock
 
 MS = 1_000_000
@@ -31,7 +31,7 @@ class Leader:
 def test_it_must_know_all_that_was_final_and_have_the_files_of_jobs(monkeypatch):
     monkeypatch.setattr(takeover, "uncertainty", lambda: IntervalClock(0, is_exact=True))
     leader = Leader(0)
-    waiting = Succession(leader, 1)
+    waiting = Takeover(leader, 1)
     assert not waiting.is_over(7) and not leader.fetches
     leader.reads.pop()(8)
     assert not waiting.is_over(7)
@@ -47,7 +47,7 @@ def test_what_it_shows_was_written_in_the_past_by_any_clock(monkeypatch):
     monkeypatch.setattr(takeover, "uncertainty", lambda: IntervalClock(100 * MS))
     written = IntervalClock(100 * MS).now(now[0] + 200 * MS).latest_ns
     leader = Leader(written)
-    waiting = Succession(leader, 1)
+    waiting = Takeover(leader, 1)
     waiting.is_over(1)
     leader.reads.pop()(1)
     waiting.is_over(1)

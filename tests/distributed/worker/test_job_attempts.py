@@ -14,7 +14,7 @@ from mrcore.engine.spec import Span, encode_spec
 from mrcore.engine.udf.program import Program, write_program
 from mrcore.executors.job_events import Watcher
 from mrcore.executors.local.pool import ProcessEnvironment, worker_pool
-from mrcore.executors.local.worker_slot import RecordKeeper, WorkerSettings
+from mrcore.executors.local.worker_slot import JobRecorder, WorkerSettings
 from mrcore.executors.worker_process import environment
 from mrcore.ids import AttemptId, CancelReason, FailureClass
 from mrcore.net.unix_socket import listen
@@ -30,7 +30,7 @@ class Here:
     def __init__(self, folder):
         self.folder, self.said = os.fsencode(folder), queue.SimpleQueue()
         self.loop = worker_pool().loop
-        settings = WorkerSettings(self.folder, self.folder, os.urandom(32), 0, 1, Watcher(), RecordKeeper())
+        settings = WorkerSettings(self.folder, self.folder, os.urandom(32), 0, 1, Watcher(), JobRecorder())
         self.attempts = self.call(
             lambda: JobAttempts(worker_pool(), settings, None, listen(self.folder), self.said.put)
         )

@@ -96,7 +96,7 @@ class Room(Observer):
     def start(self) -> None:
         settings = Settings(
             TOKEN, lambda: self.rng.randbytes(32), ProcessClock(), SchedulerConfig(),
-            compact_bytes=self.compact_bytes, strangers_max=3, secret=self.secret,
+            compact_bytes=self.compact_bytes, unauthenticated_max=3, secret=self.secret,
         )  # fmt: skip
         self.directory = self.disk.directory(b"/journal")
         self.coordinator = Coordinator(FileLog(self.directory, 7), settings, self, self.now_ns, self)
@@ -110,7 +110,7 @@ class Room(Observer):
         """Somebody who connects, and proves what can be proved with a token."""
         return Peer(self, name, token)
 
-    def stranger(self) -> Line:
+    def unauthenticated_peer(self) -> Line:
         """Somebody who connects, and says nothing."""
         line = Line()
         self.coordinator.accept(line, self.now_ns)

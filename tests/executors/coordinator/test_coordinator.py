@@ -148,12 +148,12 @@ def test_a_mistake_of_a_peer_closes_its_connection_only(room, data):
 
 
 def test_who_has_another_token_is_refused(room):
-    stranger = room.peer("eve", b"another token, as long")
-    assert stranger.line.closed and "token" in room.errors[0][1]
+    unauthenticated_peer = room.peer("eve", b"another token, as long")
+    assert unauthenticated_peer.line.closed and "token" in room.errors[0][1]
 
 
-def test_strangers_are_few_and_have_little_time(room):
-    lines = [room.stranger() for _ in range(5)]
+def test_unauthenticated_peers_are_few_and_have_little_time(room):
+    lines = [room.unauthenticated_peer() for _ in range(5)]
     assert [line.closed for line in lines] == [False] * 3 + [True] * 2
     room.pass_time(11)
     assert all(line.closed for line in lines)
@@ -295,10 +295,10 @@ def test_the_journal_is_compacted_and_means_the_same(room):
 
 
 def test_a_coordinator_that_is_stopped_closes_what_it_has(room):
-    ann, stranger = room.peer("ann"), room.stranger()
+    ann, unauthenticated_peer = room.peer("ann"), room.unauthenticated_peer()
     ann.register()
     room.coordinator.stop(room.now_ns)
-    assert ann.line.closed and stranger.closed
+    assert ann.line.closed and unauthenticated_peer.closed
     room.start()
     assert room.coordinator.scheduler.ledger.life == 2
 

@@ -46,7 +46,7 @@ def hello():
 def test_garbage_ends_a_connection_at_once(ground):
     wrong = {b"GET / HTTP/1.1\r\n\r\n": "TLS 1.3 handshake failed", MAGIC: "TLS 1.3 handshake failed"}
     for said, why in wrong.items():
-        link = ground.stranger(said)
+        link = ground.unauthenticated_peer(said)
         ground.listener._noted_ns = 0  # each is to be told of
         ground.loop.until(lambda: ground.notes)
         assert why in ground.notes.pop()
@@ -66,16 +66,16 @@ def test_inside_tls_garbage_and_a_frame_of_4_gib_end_a_connection_at_once(ground
 
 
 def test_who_says_nothing_more_has_ten_seconds_and_then_all_of_them_are_gone(ground):
-    ground.stranger()
-    ground.stranger(TlsFilter(dialler_context()).take())
+    ground.unauthenticated_peer()
+    ground.unauthenticated_peer(TlsFilter(dialler_context()).take())
     ground.dial(begin=lambda binding, deadline_ns: Says(b""))
     ground.dial(begin=lambda binding, deadline_ns: Says(hello()))
-    ground.loop.until(lambda: len(ground.listener._strangers) == 4 and not ground.loop.turn(50))
+    ground.loop.until(lambda: len(ground.listener._unauthenticated) == 4 and not ground.loop.turn(50))
     ground.listener.tick(time.monotonic_ns())
-    assert (len(ground.listener._strangers), ground.listener.refused) == (4, 0)
+    assert (len(ground.listener._unauthenticated), ground.listener.refused) == (4, 0)
     assert 0 < ground.listener.timeout_s < 10
     ground.time_is_up()
-    assert (len(ground.listener._strangers), ground.listener.refused) == (0, 4)
+    assert (len(ground.listener._unauthenticated), ground.listener.refused) == (0, 4)
     assert ground.listener.timeout_s is None
     assert "did not authenticate in time" in ground.notes[0]
 
@@ -83,23 +83,23 @@ def test_who_says_nothing_more_has_ten_seconds_and_then_all_of_them_are_gone(gro
 def test_who_sends_too_much_before_a_proof_is_refused(ground):
     record = b"\x16\x03\x01\x40\x00"  # of TLS, with 16 KiB
     hello_of_64_kib = b"\x01\x01\x00\x00"
-    ground.stranger(record + hello_of_64_kib + bytes((1 << 14) - 4) + record + bytes(1 << 14))
+    ground.unauthenticated_peer(record + hello_of_64_kib + bytes((1 << 14) - 4) + record + bytes(1 << 14))
     ground.loop.until(lambda: ground.notes)
     assert "sent more than 16384 bytes" in ground.notes[0]
 
 
 def test_when_there_are_too_many_the_oldest_of_the_scanner_goes_and_a_worker_gets_in(ground):
     ground.listener.close()
-    ground.listener = ground.listen(strangers_max=8)
-    ground.stranger(host="127.0.0.2")
+    ground.listener = ground.listen(unauthenticated_max=8)
+    ground.unauthenticated_peer(host="127.0.0.2")
     for _ in range(19):
-        ground.stranger()
+        ground.unauthenticated_peer()
     ground.loop.until(lambda: ground.listener.refused == 12)
-    hosts = [stranger.host for stranger in ground.listener._strangers.values()]
+    hosts = [unauthenticated_peer.host for unauthenticated_peer in ground.listener._unauthenticated.values()]
     assert hosts == ["127.0.0.2"] + ["127.0.0.1"] * 7, "a scanner is in its own way"
     ground.dial()
     ground.loop.until(lambda: ground.connected and ground.admitted)
-    assert len(ground.listener._strangers) == 7
+    assert len(ground.listener._unauthenticated) == 7
     assert len(ground.notes) == 1, "one line a second"
 
 
@@ -113,9 +113,9 @@ class Full:
         raise self.errors.pop(0)
 
 
-def test_without_a_free_descriptor_a_stranger_goes_or_the_listener_rests(ground):
-    ground.stranger()
-    ground.loop.until(lambda: ground.listener._strangers)
+def test_without_a_free_descriptor_an_unauthenticated_peer_goes_or_the_listener_rests(ground):
+    ground.unauthenticated_peer()
+    ground.loop.until(lambda: ground.listener._unauthenticated)
     full = OSError(errno.EMFILE, "Too many open files")
     ground.listener._accept(Full(full, BlockingIOError()))
     assert (ground.listener.refused, len(ground.loop.handlers)) == (1, 1)
@@ -128,7 +128,7 @@ def test_without_a_free_descriptor_a_stranger_goes_or_the_listener_rests(ground)
     ground.loop.until(lambda: ground.connected)
 
 
-def test_a_defect_that_a_stranger_finds_costs_his_connection_alone(ground):
+def test_a_defect_that_an_unauthenticated_peer_finds_costs_his_connection_alone(ground):
     def fail(binding, deadline_ns):
         raise RuntimeError("a defect")
 
@@ -143,10 +143,10 @@ def test_a_defect_that_a_stranger_finds_costs_his_connection_alone(ground):
 
 def test_connections_leave_descriptors_to_the_rest_of_the_process(ground, monkeypatch):
     monkeypatch.setattr(listener, "descriptors", lambda: 4)
-    ground.stranger()
+    ground.unauthenticated_peer()
     ground.loop.until(lambda: ground.notes)
     assert "too many open files: raise the open file limit" in ground.notes[-1]
-    assert not ground.listener._strangers
+    assert not ground.listener._unauthenticated
     monkeypatch.undo()
     ground.time_is_up()
     ground.dial()
@@ -154,13 +154,13 @@ def test_connections_leave_descriptors_to_the_rest_of_the_process(ground, monkey
 
 
 @pytest.mark.parametrize("count", [300, pytest.param(10_000, marks=pytest.mark.soak)])
-def test_thousands_of_strangers_take_a_bounded_room(ground, count):
+def test_thousands_of_unauthenticated_peers_take_a_bounded_room(ground, count):
     garbage = (b"", b"\0" * 300, TlsFilter(dialler_context()).take(), b"GET / HTTP/1.1\r\n\r\n")
     ground.listener.close()
-    ground.listener = ground.listen(strangers_max=32)
+    ground.listener = ground.listen(unauthenticated_max=32)
     sizes = []
     for number in range(count):
-        ground.stranger(garbage[number % 4]).close()
+        ground.unauthenticated_peer(garbage[number % 4]).close()
         ground.loop.turn()
         if number in (count // 2, count - 1):
             ground.loop.until(lambda: not ground.loop.turn())

@@ -171,7 +171,7 @@ def test_a_process_that_looks_at_files_makes_clones_of_itself(pool, tmp_path):
     for one in (third, *taken):
         assert one.is_alive() and resources.children(one.pid) == []
         assert resources.children(os.getpid()).count(one.pid) == 1
-        assert resources.processes_with(f"MRCORE_WORKER={one._line.mark}") == [one.pid]
+        assert resources.processes_with(f"MRCORE_WORKER={one._channel.mark}") == [one.pid]
         assert inheritable(one.pid) <= inheritable(os.getpid()), "programs of users' functions would get them"
         on(pool, one.close)
         assert gone(one.pid)
