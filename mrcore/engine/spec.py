@@ -411,7 +411,7 @@ class FileRange(msgspec.Struct, frozen=True, array_like=True):
 
 
 class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
-    """A file of text or elements.
+    """A file of text, rows or elements, for :func:`mrcore.engine.parts.open_part`.
 
     Attributes:
         form: ``lines``: text; ``keyed lines`` or ``elements``: a run file, which can be merged with others by key;
@@ -426,12 +426,14 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
         folders: columns whose values are the names of folders: there is a file for each combination of values, and a
             list of them (:mod:`mrcore.storage.part_list`). The rows come sorted by these columns.
         text: what happens to the text on its way into the file; None: nothing.
-        into: the text goes there, and the task leaves no file (:func:`mrcore.engine.part_output.open_part`).
+        into: the text goes there, and the task leaves no file of its own.
         samples: of keyed lines, as for :class:`ShuffleWrite`.
         columns: rows of these go into a column file (:mod:`mrcore.storage.column_file`); functions make them as lines
             of CSV. Keyed lines stay lines until they are merged.
         measures_text: the payload of a column file of groups is the size that they have as CSV.
         partition_by: the columns by which a column file is partitioned.
+        seed: with ``samples``, chooses the keys that are sampled.
+        rebatches: the bytes of a table must not depend on where the batches end that the task gives it.
     """
 
     form: str = "lines"
@@ -447,6 +449,19 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
     columns: tuple[Column, ...] | None = None
     measures_text: bool = False
     partition_by: tuple[str, ...] = ()
+    seed: int = 0
+    rebatches: bool = False
+
+    @property
+    def kind(self) -> str:
+        """The kind of file: a key of :data:`mrcore.engine.parts.WRITERS`."""
+        if self.folders:
+            return "folders"
+        if self.form in ("elements", "keyed lines"):  # lines become columns or a table only when they are merged
+            return "run"
+        if self.columns is not None:
+            return "columns"
+        return "text" if self.table is None else "table"
 
     @property
     def is_list(self) -> bool:

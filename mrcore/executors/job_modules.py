@@ -21,12 +21,16 @@ _DECOMPRESSORS = {
     "bzip2": "bz2", "xz": "lzma", "lz4": "lz4.frame",
 }  # fmt: skip
 """By compression. All names but these and that of pyarrow are relative to ``mrcore``."""
-EVERY_JOB = ("executors.attempt_runner", "executors.worker_client", "engine.copy_task")
-ROWS = ("engine.rows.group_tasks", "engine.scan.boundary_task", "engine.aggregates.registry", "storage.run_index")
+EVERY_JOB = ("executors.attempt_runner", "executors.worker_client", "engine.copy_task", "engine.parts.text_part")
+ROWS = (
+    "engine.rows.group_tasks", "engine.scan.boundary_task", "engine.aggregates.registry", "storage.run_index",
+    "engine.parts.column_part",
+)  # fmt: skip
 COLUMNAR = (*ROWS, "engine.scan.parquet_rows", "engine.scan.pushdown", "engine.expr.expression_types")
 BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet")
 FUNCTIONS = (
     "engine.python.python_map", "engine.python.python_reduce", "engine.shuffle.line_merge", "storage.run_index",
+    "engine.parts.run_part",
 )  # fmt: skip
 ROW_STAGES = (
     *FUNCTIONS, "plan.functions.operator_functions", "engine.scan.column_rows", "engine.rows.grouped_merge",
@@ -101,7 +105,7 @@ def modules_of(
     if any(isinstance(read.form, Columnar) for read in graph.inputs):
         names += BY_PYARROW if needs_pyarrow else COLUMNAR
     if any(stage.table for stage in graph.stages):
-        names += [PYARROW, "engine.rows.parquet_part", "formats.parquet"]
+        names += [PYARROW, "engine.parts.table_part", "formats.parquet"]
     if any(stage.line_order is not None for stage in graph.stages):
         names += ["engine.text.sort_map"]
     if not all(stage.is_native for stage in graph.stages):

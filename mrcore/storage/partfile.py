@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 import os
 
 from xxhash import xxh3_64
@@ -64,11 +63,6 @@ class PartWriter:
             start_writeback(self._file.fileno(), self._sent, self.size - self._sent)
             self._sent = self.size
 
-    def remove(self) -> None:
-        """Closes the file, and removes it."""
-        self._file.close()
-        os.unlink(self.path)
-
     def __enter__(self) -> PartWriter:
         return self
 
@@ -93,18 +87,6 @@ def copy_part(path: bytes, target: bytes) -> None:
     with PartWriter(target) as copy, open(path, "rb", buffering=0) as file:
         while data := file.read(CHECK_BYTES):
             copy.write(data)
-
-
-def copy_lines(path: bytes, target: bytes, count: int, disk: DiskBudget | None) -> int:
-    """Copies the first lines of a file to a new one, and returns their bytes."""
-    with open(path, "rb") as file, PartWriter(target, sync=False, disk=disk) as copy:
-        left = sum(map(len, itertools.islice(file, count)))
-        file.seek(0)
-        while left:
-            data = file.read(min(left, CHECK_BYTES))
-            copy.write(data)
-            left -= len(data)
-    return copy.size
 
 
 def lines_of_part(path: bytes) -> Iterator[bytes]:

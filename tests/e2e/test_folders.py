@@ -135,7 +135,7 @@ def test_what_is_refused(shell, monkeypatch):
     assert shell.run("convert", "--partition-by", "k", "x.csv").failed(2, "--partition-by requires an output dir")
     with pytest.raises(mr.UsageError, match="partition_by cannot be combined with single=True"):
         read.write_csv("out", partition_by="k", single=True)
-    monkeypatch.setattr("mrcore.engine.rows.folder_parts.FOLDERS_MAX", 2)
+    monkeypatch.setattr("mrcore.engine.parts.folder_parts.FOLDERS_MAX", 2)
     with pytest.raises(mr.UsageError, match="more than 2 partition directories: partition by fewer columns"):
         read.write_csv("out", partition_by="k", reducers=3, executor=mr.Inline())
     assert not os.path.exists("out")

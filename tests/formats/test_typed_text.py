@@ -8,7 +8,9 @@ from each import each
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from mrcore.engine.parts import open_part
 from mrcore.engine.python.python_output import PythonOutput
+from mrcore.engine.spec import PartWrite
 from mrcore.errors import CorruptionError, InputError
 from mrcore.formats.typed_text import parse_line, read_typed
 from mrcore.kernels.chain import Chain, YieldError
@@ -32,7 +34,8 @@ def write(path, elements, columns, types=()):
     """Writes elements as a task does; the types of its columns."""
     if os.path.exists(path):
         os.unlink(path)
-    with PythonOutput(path, columns=columns, keyed=False, sync=False, disk=None, types=types) as output:
+    with open_part(path, PartWrite(), sync=False, disk=None) as part:
+        output = PythonOutput(part, columns, types)
         chain = Chain([], output.sink)
         for element in elements:
             chain.push(element)

@@ -198,7 +198,7 @@ def test_tasks_merge_the_lines_of_an_ordered_result(run, job, monkeypatch):
     monkeypatch.setattr("mrcore.plan.physical.partitions.FEW_BYTES", 1)
     monkeypatch.setattr(reduce_ranges, "RANGE_BYTES_MIN", 8 << 10)
     wanted, partitions = run(job, 1, single=True)
-    monkeypatch.setattr(PartMerger, "merging", None)
+    monkeypatch.setattr(PartMerger, "_merging", None)
     assert partitions > 1 and run(job, SLOTS, single=True)[0] == wanted
 
 

@@ -9,8 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 import mrcore as mr
-from mrcore.engine import part_output
-from mrcore.engine.part_output import RangeWriter
+from mrcore.engine.parts import range_writer
+from mrcore.engine.parts.range_writer import RangeWriter
 from mrcore.errors import CorruptionError, DiskFullError, OutputExistsError
 from mrcore.runtime.sinks.single import DescriptorSink, FileSink
 from mrcore.runtime.stages import joined_parts, single_file
@@ -30,9 +30,9 @@ def sink(tmp_path):
 @pytest.mark.parametrize("refused", [None, "allocate", "_MADV_POPULATE_WRITE"])
 @pytest.mark.parametrize("copies", [False, True])
 def test_ranges_are_filled_in_any_order_and_any_number_of_times(sink, tmp_path, monkeypatch, refused, copies):
-    monkeypatch.setattr(part_output, "_WINDOW_BYTES", 64 << 10)
+    monkeypatch.setattr(range_writer, "_WINDOW_BYTES", 64 << 10)
     if refused is not None:
-        monkeypatch.setattr(part_output, refused, (lambda *args: False) if refused == "allocate" else 9999)
+        monkeypatch.setattr(range_writer, refused, (lambda *args: False) if refused == "allocate" else 9999)
     (tmp_path / "text").write_bytes(TEXT)
     sink.write([b"head"], 0)
     ranges = sink.reserve([100_001, 0, 5, len(TEXT) - 100_006])

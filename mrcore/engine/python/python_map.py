@@ -10,6 +10,7 @@ from typing import cast
 import msgspec
 
 from mrcore.engine.context import Context
+from mrcore.engine.parts import open_part
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.python.record_progress import RecordProgress, SteppedElementFeed, SteppedKeyFeed, row_places
 from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, plain
@@ -173,12 +174,8 @@ def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 def _run_part(task: _Task, target: PartWrite) -> TaskResult:
     spec, env = task.spec, task.env
-    keyed = target.form != "lines"
-    with PythonOutput(
-        env.output, columns=task.program.columns if not keyed else 0, keyed=keyed, sync=spec.sync,
-        disk=None if target.is_result else env.disk, limit=target.limit, head=target.head, table=target.table,
-        text=target.text, left=target.columns, partition_by=target.partition_by,
-    ) as output:  # fmt: skip
+    with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
+        output = PythonOutput(part, task.program.columns)
         sink = output.sink
         if isinstance(task.program.rows, RowWriting) and (rows := task.native_rows()):
             from mrcore.engine.rows.row_output import RowTaker, writer_to
@@ -191,9 +188,9 @@ def _run_part(task: _Task, target: PartWrite) -> TaskResult:
             bytes_in, records_in = _run_source(task, sink)
         output.finish()
     return TaskResult(
-        spec.task, env.output, bytes_in, output.size, records_in, output.records, output.check,
+        spec.task, env.output, bytes_in, part.size, records_in, output.records, part.check,
         counters=task.ctx.counts(), types=sink.types, payload=sink.payload_bytes, skipped=task.skipped,
-        pruned=task.pruned, raw_bytes=output.raw_bytes, sizes=output.sizes if target.partition_by else (),
+        pruned=task.pruned, raw_bytes=part.raw_bytes, sizes=part.sizes,
     )  # fmt: skip
 
 

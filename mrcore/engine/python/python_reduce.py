@@ -8,6 +8,7 @@ from typing import Any, cast
 from mrcore.engine.aggregates import folder_of
 from mrcore.engine.aggregates.verification import is_tried, tried_again
 from mrcore.engine.context import Context
+from mrcore.engine.parts import open_part
 from mrcore.engine.python.program_input import open_input
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.rows.folder_parts import FolderRow
@@ -62,14 +63,9 @@ def write_rows(
     ctx = Context(spec.task, "reduce", env.note, env.traceparent)
     with (
         open_input(spec, env, spec.memory, program) as records,
-        PythonOutput(
-            path or env.output, columns=0 if target.form == "elements" else program.columns,
-            keyed=target.form != "lines", sync=spec.sync,
-            disk=None if target.is_result else env.disk,  # a budget for intermediate files only
-            limit=target.limit, head=target.head, table=target.table, in_folders=bool(target.folders),
-            text=target.text, samples=target.samples, seed=spec.task, left=target.columns,
-        ) as output,
-    ):  # fmt: skip
+        open_part(path or env.output, target, sync=spec.sync, disk=env.disk) as part,
+    ):
+        output = PythonOutput(part, program.columns)
         skipped = 0
         if program.merging is None:
             skipped = _reduce(spec, program, ctx, env, records, output)
@@ -79,10 +75,10 @@ def write_rows(
         output.finish()
     merging = records.merging
     return TaskResult(
-        spec.task, path or env.output, merging.bytes_in, output.size, records.records, output.records, output.check,
+        spec.task, path or env.output, merging.bytes_in, part.size, records.records, output.records, part.check,
         passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
         counters=ctx.counts(), types=output.sink.types, payload=output.sink.payload_bytes,
-        skipped=skipped, samples=output.samples, raw_bytes=output.raw_bytes,
+        skipped=skipped, samples=part.samples, raw_bytes=part.raw_bytes,
     )  # fmt: skip
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.expr.failing_rows import SoundRows
+from mrcore.engine.parts import open_part
 from mrcore.engine.row_spec import Lookup
 from mrcore.engine.rows.broadcast_tables import table_of, too_large
-from mrcore.engine.rows.column_part import ColumnPart
 from mrcore.engine.rows.row_pipeline import pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import held_by_reader, reader_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
@@ -37,7 +37,7 @@ def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     if isinstance(source.form, Parquet):
         pipeline.push_down(reader, None if source.skips else [column.name for column in target.columns])
     sound, bytes_in = SoundRows(source, env.left_out), 0
-    with ColumnPart(env.output, target.columns, sync=spec.sync, disk=env.disk) as part:
+    with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
         for span in source.spans:
             is_input = span.document != NO_DOCUMENT
             now_reading(span.path if is_input else None)
@@ -53,7 +53,6 @@ def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 is_joined = any(isinstance(step, Lookup) and step.how != FILTER for step in source.steps)
                 kind = MrcoreError if is_joined else UserCodeError  # as when the map tasks of a shuffle take the steps
                 raise kind(f"{error}: {shown(span.path)}" if is_input else str(error)) from error
-        part.finish()
     return TaskResult(
         spec.task, env.output, bytes_in, part.size, reader.rows - sound.skipped, part.rows, part.check,
         memory=sum(table.memory_bytes for table in tables), skipped=reader.skipped + sound.skipped,

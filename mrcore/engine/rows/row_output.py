@@ -15,7 +15,6 @@ from mrcore.engine.udf.program import RowWriting
 from mrcore.errors import MrcoreError
 from mrcore.formats.folders import folder_of
 from mrcore.formats.row_form import CARRIED_KEYS, Column, JsonLines
-from mrcore.kernels.columns import LineWriter
 from mrcore.kernels.lookup import FILTER
 from mrcore.kernels.rows import NotRows
 
@@ -95,8 +94,8 @@ class RowTaker:
 
 def writer_to(writing: RowWriting, output: PythonOutput) -> Callable[[Columns], None]:
     """Returns a function that writes batches, after the steps, into the output of a task."""
-    lines = LineWriter(writing.form, [column.name for column in columns_after(writing.columns, writing.steps)])
-    return lambda columns: output.write_rows(columns, lines)
+    output.part.line_format = (writing.form, [column.name for column in columns_after(writing.columns, writing.steps)])
+    return output.write_rows
 
 
 def write_merged(

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from mrcore.engine.rows.column_part import ColumnPart
-from mrcore.engine.spec import IndexKeys, PartWrite, TaskResult
 from mrcore.errors import BadRecordError
 from mrcore.kernels.key_rows import read_rows
 from mrcore.storage.documents import read_documents, unescape
@@ -12,12 +10,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.shuffle.bucket_sorting import BucketSorting
-    from mrcore.engine.shuffle.merging import Merging
-    from mrcore.engine.spec import TaskSpec
-    from mrcore.formats.row_form import Column
-    from mrcore.kernels.merge import Merge
+    from mrcore.engine.parts import Part
 
 SHOWN_BYTES = 60
 
@@ -31,35 +24,29 @@ def not_utf8(column: str, value: bytes) -> BadRecordError:
     return BadRecordError(f"a {column} is not UTF-8, which columns need: {shown}: {remedy}")
 
 
-def run_rows(
-    spec: TaskSpec, env: TaskEnv, chunks: Iterable[bytes | memoryview], merging: Merging, merge: Merge | BucketSorting
-) -> TaskResult:  # fmt: skip
-    """Finishes a reduce task whose output is ``chunks``. Those of an index have the numbers of its files."""
-    target, operator = spec.target, spec.operator
-    assert isinstance(target, PartWrite) and target.columns is not None
-    files = None
-    if isinstance(operator, IndexKeys):
-        files = [_checked(unescape(name)) for name in read_documents(env.file(operator.documents))]
-    with ColumnPart(
-        env.output, target.columns, sync=spec.sync, disk=env.disk, measures_text=target.measures_text
-    ) as part:
-        write_rows(part, chunks, target.columns, files, env.progress)
-    return TaskResult(
-        spec.task, env.output, merging.bytes_in, part.size, merge.records_in, part.rows, part.check,
-        passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
-        payload=part.text_bytes or part.raw_bytes, raw_bytes=part.raw_bytes,
-    )  # fmt: skip
+def file_names(path: bytes) -> list[bytes]:
+    """Returns the names in an index's list of documents.
+
+    Raises:
+        BadRecordError: a name is not UTF-8.
+    """
+    return [_checked(unescape(name)) for name in read_documents(path)]
 
 
 def write_rows(
-    part: ColumnPart, chunks: Iterable[bytes | memoryview], columns: tuple[Column, ...],
-    files: list[bytes] | None = None, progress: Callable[[int], None] = lambda count: None,
+    part: Part, chunks: Iterable[bytes | memoryview], files: list[bytes] | None = None,
+    progress: Callable[[int], None] = lambda count: None,
 ) -> None:  # fmt: skip
-    """Writes the rows of lines that come in chunks of any length, and finishes the file.
+    """Writes the rows of lines that come in chunks of any length.
+
+    Args:
+        files: the names of the files, if the lines are those of an index and have their numbers.
 
     Raises:
         BadRecordError: a key is not UTF-8.
     """
+    columns = part.target.columns
+    assert columns is not None
     held: list[bytes] = []  # the beginning of a line
     for chunk in chunks:
         held.append(bytes(chunk))
@@ -71,7 +58,6 @@ def write_rows(
             except UnicodeError as error:
                 raise not_utf8(columns[0].name, error.args[0]) from None
         progress(0)
-    part.finish()
 
 
 def _checked(name: bytes) -> bytes:

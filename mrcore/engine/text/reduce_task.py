@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 
-from mrcore.engine.part_output import open_part
+from msgspec.structs import replace
+
+from mrcore.engine.parts import open_part
 from mrcore.engine.shuffle.bucket_sorting import BucketSorting
 from mrcore.engine.shuffle.reduce_input import open_merge
-from mrcore.engine.spec import CountKeys, IndexKeys, NumberOnly, PartWrite, RunSource, SortLines, TaskResult
+from mrcore.engine.spec import CountKeys, IndexKeys, PartWrite, RunSource, SortLines, TaskResult
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.parts import Part
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
     from mrcore.kernels.merge import Merge
@@ -36,32 +40,41 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         kind = "unsorted lines" if isinstance(operator, SortLines) else "unsorted sum"
     with open_merge(spec, env, memory, kind) as merging, contextlib.ExitStack() as stack:
         merge, chunks = _plan_chunks(spec, env, merging, stack)
-        if isinstance(target, PartWrite) and target.columns is not None:
-            from mrcore.engine.text.key_rows import run_rows
-
-            return run_rows(spec, env, chunks, merging, merge)
-        if isinstance(target, NumberOnly):
+        result = TaskResult(spec.task, env.output, 0, 0, 0, 0)
+        if isinstance(target, PartWrite):
+            part = _write_part(spec, target, chunks, env)
+            result = replace(
+                result, bytes_out=part.size, records_out=part.rows, check=part.check, payload=part.payload,
+                raw_bytes=part.raw_bytes,
+            )  # fmt: skip
+        else:
             for _ in chunks:  # the merge only counts its records
                 pass
-            size, check = 0, ""
-        else:
-            assert isinstance(target, PartWrite)
-            chunks = iter(chunks)
-            first = next(chunks, b"")  # passes over temporary files come before it, and may need every descriptor
-            env.progress(0)
-            with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
-                part.write(first)
-                del first
-                for chunk in chunks:
-                    part.write(chunk)
-                    env.progress(0)
-            size, check = part.size, part.check
     top = target.top if isinstance(target, PartWrite) else None
-    records_out = top if top and top < merge.records_out else merge.records_out
-    return TaskResult(
-        spec.task, env.output, merging.bytes_in, size, merge.records_in, records_out, check,
+    keys = top if top and top < merge.records_out else merge.records_out
+    return replace(
+        result, bytes_in=merging.bytes_in, records_in=merge.records_in, records_out=result.records_out or keys,
         passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
     )  # fmt: skip
+
+
+def _write_part(spec: TaskSpec, target: PartWrite, chunks: Iterable[bytes | memoryview], env: TaskEnv) -> Part:
+    """Writes the lines as they are, or as rows if the target has columns."""
+    # Passes over temporary files come before the first chunk, and may need every descriptor.
+    chunks = iter(chunks)
+    chunks = itertools.chain(iter([next(chunks, b"")]), chunks)  # unlike a list, its iterator lets go of the chunk
+    env.progress(0)
+    with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
+        if target.columns is None:
+            for chunk in chunks:
+                part.write(chunk)
+                env.progress(0)
+        else:
+            from mrcore.engine.text.key_rows import file_names, write_rows
+
+            files = file_names(env.file(spec.operator.documents)) if isinstance(spec.operator, IndexKeys) else None
+            write_rows(part, chunks, files, env.progress)
+    return part
 
 
 def _plan_chunks(

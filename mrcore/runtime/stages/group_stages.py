@@ -22,7 +22,7 @@ from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.partitions import decides_parts, shuffle_of
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import LeftRows, Lines, Rows, Shuffled
-from mrcore.runtime.stages.left_parts import left_part
+from mrcore.runtime.stages.joiner import PartJoiner
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
 
 TYPE_CHECKING = False
@@ -47,8 +47,9 @@ class GroupStages:
     def run(self, index: int) -> int:
         """Runs a stage; returns how many parts it made."""
         steps = self._steps
-        delivery, read = steps.deliveries.get(index), self._graph.stages[index].sources[0].read
-        take = None if delivery is None else delivery.take
+        read = self._graph.stages[index].sources[0].read
+        joiner = PartJoiner(steps, index, self._reduce_specs(index, 1)[0].target)
+        take = joiner.take
         if self._graph.stages[index].sources[0].sides:
             from mrcore.runtime.stages.table_steps import provide_sides
 
@@ -68,16 +69,7 @@ class GroupStages:
             else:
                 steps.counters.add_maps(maps, native=True, reads_input=False)
         steps.counters.add_reduces(tasks, native=True)
-        lines = self._graph.stages[index].lines
-        if lines is not None and lines.grouped is not None:  # run files, which the next stage merges
-            steps.leave_runs(index, parts)
-        elif delivery is not None:
-            delivery.end_native(parts)
-        elif self._graph.stages[index].left_columns is not None:
-            steps.left.put(index, [left_part(part) for part in parts])
-        else:
-            steps.leave_text(index, parts)
-        return len(parts)
+        return joiner.finish(parts)
 
     def _group_in_place(self, index: int) -> list[TaskResult] | None:
         """Runs a stage without its shuffle, if its rows are partitioned by the key; returns its parts."""

@@ -37,7 +37,7 @@ def join_parts(
         operators = [replace(one, types=one.types[:1] * len(some)) for one, some in zip(operators, parts, strict=True)]
         target = replace(target, head=b"", text=None)
     specs = [
-        TaskSpec(task, TextSource(_spans_of(pieces)), (operator,), target, steps.grant.memory, target.is_result)
+        TaskSpec(task, TextSource(spans_of_pieces(pieces)), (operator,), target, steps.grant.memory, target.is_result)
         for task, (pieces, operator) in enumerate(zip(parts, operators, strict=True))
     ]
     return steps.run(stage, Step("join", specs), take)[0]
@@ -74,16 +74,27 @@ def _compress(
     assert target.text is not None
     total = sum(piece.bytes_out for pieces in parts for piece in pieces)
     size = compressed_range_bytes(total + len(target.head), target.text.compression, len(target.head))
-    specs, counts = list[TaskSpec](), list[int]()
+    specs: list[TaskSpec] = []
+    counts: list[int] = []
     for pieces in parts:
-        ranges = list(ranges_of(_spans_of(pieces), size, len(target.head))) or [()]
+        ranges = compression_specs(pieces, target, size, len(specs), steps.grant.memory)
         counts.append(len(ranges))
-        for number, spans in enumerate(ranges):
-            to = PartWrite(head=b"" if number else target.head, text=target.text)
-            operator = CopyText(is_last=number == len(ranges) - 1)
-            specs.append(TaskSpec(len(specs), TextSource(spans), (operator,), to, steps.grant.memory, sync=False))
+        specs += ranges
     done = iter(steps.run(stage, Step("compress", specs, is_interim=True))[0])
     return [list(itertools.islice(done, count)) for count in counts]
+
+
+def compression_specs(
+    pieces: Sequence[TaskResult], target: PartWrite, size: int, first_task: int, memory: int
+) -> list[TaskSpec]:
+    """Returns tasks that each compress ``size`` bytes of one file. Their outputs, concatenated, are that file."""
+    ranges = list(ranges_of(spans_of_pieces(pieces), size, len(target.head))) or [()]
+    specs = []
+    for number, spans in enumerate(ranges):
+        to = PartWrite(head=b"" if number else target.head, text=target.text)
+        operator = CopyText(is_last=number == len(ranges) - 1)
+        specs.append(TaskSpec(first_task + number, TextSource(spans), (operator,), to, memory, sync=False))
+    return specs
 
 
 def compressed_range_bytes(total: int, compression: str, least: int = 0) -> int:
@@ -110,10 +121,9 @@ def ranges_of(files: Iterable[Span], size: int, before: int = 0) -> Iterator[tup
         yield tuple(spans)
 
 
-def span_of_file(path: bytes, size: int) -> Span:
-    """Returns the span of a whole file in the job's folder."""
-    return Span(os.path.basename(path), 0, size, size, NO_DOCUMENT, raw=True)
-
-
-def _spans_of(pieces: Sequence[TaskResult]) -> tuple[Span, ...]:
-    return tuple([span_of_file(piece.output, piece.bytes_out) for piece in pieces])
+def spans_of_pieces(pieces: Iterable[TaskResult]) -> tuple[Span, ...]:
+    """Returns a span for each of some whole files in the job's folder."""
+    return tuple([
+        Span(os.path.basename(piece.output), 0, piece.bytes_out, piece.bytes_out, NO_DOCUMENT, raw=True)
+        for piece in pieces
+    ])  # fmt: skip

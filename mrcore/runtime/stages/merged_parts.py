@@ -6,17 +6,19 @@ and the results of clusters and of resumable jobs.
 
 from __future__ import annotations
 
+import functools
 import os
 from typing import Any
 
 from msgspec.structs import replace
 
 from mrcore import config
+from mrcore.engine.parts import open_part
 from mrcore.engine.spec import MergeLines, PartWrite, RunSource, TaskSpec
 from mrcore.engine.udf.pickling import loads
 from mrcore.executors.base import Step
-from mrcore.kernels.output import elements_of, first_elements, lines_of
-from mrcore.runtime.stages.left_parts import LeftPart
+from mrcore.kernels.output import elements_of, first_elements, lines_of, put_typed
+from mrcore.runtime.stages.left_parts import LeftPart, remove_file
 from mrcore.runtime.stages.reduce_ranges import ALL_COLUMNS, choose_ranges, samples_for
 
 TYPE_CHECKING = False
@@ -25,19 +27,19 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
+    from mrcore.engine.parts import Part
+    from mrcore.engine.python.column_types import Types
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskResult
-    from mrcore.formats.row_form import Column
+    from mrcore.runtime.stages.delivery import Delivery
     from mrcore.runtime.stages.stage_steps import StageSteps
-    from mrcore.storage.budget import DiskBudget
-    from mrcore.storage.workdir import WorkDir
 
 OPEN_RUNS = 256  # most files that the last merge opens
 SLICE_BYTES = 32 * config.MIB  # about as much as a task of the next stage reads
 
 
 def sampled_for_merge(steps: StageSteps, index: int, specs: Sequence[TaskSpec]) -> Sequence[TaskSpec]:
-    """Returns the specs of a stage's reduce tasks, which sample their keys if :func:`merge_in_tasks` may follow."""
+    """Returns the specs of a stage's reduce tasks, which sample their keys if tasks may merge their parts."""
     target, slots = specs[0].target, steps.sizing.slots
     if not isinstance(target, PartWrite) or target.form != "keyed lines" or slots < 2:
         return specs
@@ -46,59 +48,47 @@ def sampled_for_merge(steps: StageSteps, index: int, specs: Sequence[TaskSpec]) 
     # On a cluster, every machine would fetch all lines. A resumed job would need the ranges of its first run.
     if steps.options.cluster is not None or steps.execution.is_resumable or has_visible_parts(steps.graph, index):
         return specs
-    target = replace(target, samples=samples_for(slots, len(specs)))
-    return [replace(spec, target=target) for spec in specs]
-
-
-def merge_in_tasks(steps: StageSteps, index: int, parts: Sequence[TaskResult]) -> list[TaskResult] | None:
-    """Returns the keyed lines of all parts as consecutive pieces of text; None: :class:`PartMerger` has to merge them.
-
-    Raises:
-        UserCodeError: the parts have lines of different types.
-    """
-    samples = [sample for part in parts for sample in part.samples or ()]
-    if not samples or len(ranges := choose_ranges(samples, 1, steps.sizing.slots, ALL_COLUMNS)) < 2:
-        return None
-    from mrcore.engine.python.column_types import differ, merged_types
-
-    types = merged_types([part.types for part in parts])
-    if any(differ(part.types, types) for part in parts):
-        return None
-    names = tuple([os.path.basename(part.output) for part in parts])
-    target = PartWrite(columns=steps.graph.stages[index].left_columns)
-    specs = [
-        TaskSpec(task, RunSource(names=names, keys=keys), (MergeLines(),), target, steps.grant.memory, sync=False)
-        for task, keys in enumerate(ranges)
-    ]
-    steps.executor.grow(min(steps.sizing.workers, len(specs)))
-    pieces, _ = steps.run(index, Step("merge", specs))
-    steps.executor.remove([part.output for part in parts])
-    if target.columns is not None:
-        return pieces
-    records = sum(part.records_out for part in parts)  # only the sum is known, and needed
-    return [
-        replace(piece, records_out=0 if piece.task else records, types=types, payload=piece.bytes_out)
-        for piece in pieces
-    ]
+    samples = samples_for(slots, len(specs))
+    return [replace(spec, target=replace(target, samples=samples, seed=spec.task)) for spec in specs]
 
 
 class PartMerger:
-    """Merges parts of one stage.
+    """Reads and merges the run files that the tasks of a stage have written, for its joiner."""
 
-    Args:
-        memory: bytes that a merge may hold.
-    """
+    def __init__(self, steps: StageSteps, index: int) -> None:
+        self._steps = steps
+        self._index = index
+        self._work = steps.execution.work
+        self._disk = steps.execution.disk
 
-    def __init__(self, work: WorkDir, disk: DiskBudget, memory: int) -> None:
-        self._work, self._disk, self._memory = work, disk, memory
+    def merge_in_tasks(self, parts: Sequence[TaskResult]) -> tuple[PartWrite, list[TaskResult]] | None:
+        """Returns the keyed lines of all parts as consecutive pieces, and their target; None if tasks cannot do that.
 
-    def merging(self, parts: Sequence[TaskResult]) -> Merging:
-        """Returns a merge of keyed lines or elements, which is a context manager."""
-        from mrcore.engine.shuffle.merging import Limits, Merging, find_runs
+        Raises:
+            UserCodeError: the parts have lines of different types.
+        """
+        steps, stage = self._steps, self._steps.graph.stages[self._index]
+        samples = [sample for part in parts for sample in part.samples or ()]
+        if not samples or len(ranges := choose_ranges(samples, 1, steps.sizing.slots, ALL_COLUMNS)) < 2:
+            return None
+        from mrcore.engine.python.column_types import differ, merged_types
 
-        runs = find_runs(tuple(part.output for part in parts), 0)
-        limits = Limits(self._memory, OPEN_RUNS)
-        return Merging(runs, limits, self._work.file("final"), kind="values", disk=self._disk)
+        types = merged_types([part.types for part in parts])
+        if any(differ(part.types, types) for part in parts):
+            return None
+        names = tuple([os.path.basename(part.output) for part in parts])
+        target = PartWrite(table=stage.table, columns=stage.left_columns)
+        specs = [
+            TaskSpec(task, RunSource(names=names, keys=keys), (MergeLines(),), target, steps.grant.memory, sync=False)
+            for task, keys in enumerate(ranges)
+        ]
+        steps.executor.grow(min(steps.sizing.workers, len(specs)))
+        pieces, _ = steps.run(self._index, Step("merge", specs))
+        steps.executor.remove([part.output for part in parts])
+        if target.columns is None:
+            records = sum(part.records_out for part in parts)  # only the sum is known, and needed
+            pieces = [replace(piece, records_out=0 if piece.task else records, types=types) for piece in pieces]
+        return target, pieces
 
     def elements(self, parts: Sequence[TaskResult], *, by_key: bool) -> Iterator[Any]:
         """Yields the elements of all parts: merged by their keys, or one part after the other."""
@@ -107,11 +97,29 @@ class PartMerger:
                 for block in _blocks_of(part):
                     yield from elements_of(block, loads)
             return
-        with self.merging(parts) as merging:
+        with self._merging(parts) as merging:
             for chunk in merging.final("records", None):
                 yield from elements_of(chunk, loads)
 
-    def merged(self, parts: Sequence[TaskResult], path: bytes, limit: int | None = None) -> LeftPart:
+    def deliver_lines(self, parts: Sequence[TaskResult], delivery: Delivery) -> None:
+        """Delivers keyed lines as one text, in which each column has one type, and removes the parts."""
+        from mrcore.engine.python.column_types import differ, merged_types
+
+        types = merged_types([part.types for part in parts])
+        parts = [self._retyped(part, types) if differ(part.types, types) else part for part in parts]
+        with self._merging(parts) as merging:
+            delivery.write(map(lines_of, merging.final("records", None)), sum(part.records_out for part in parts))
+        delivery.types = [types]
+        for part in parts:
+            remove_file(part.output, self._disk)
+
+    def write_lines(self, parts: Sequence[TaskResult], output: Part) -> None:
+        """Writes keyed lines into one part, without their keys."""
+        with self._merging(parts) as merging:
+            for chunk in merging.final("records", None):
+                output.write(lines_of(chunk))
+
+    def write_merged(self, parts: Sequence[TaskResult], path: bytes, limit: int | None) -> LeftPart:
         """Writes the elements of all parts into one run file, in slices that several tasks can read.
 
         Args:
@@ -119,38 +127,36 @@ class PartMerger:
         """
         slices = 1 + sum(part.bytes_out for part in parts) // SLICE_BYTES
         payload = sum(part.payload for part in parts)
-        with self.merging(parts) as merging:
+        with self._merging(parts) as merging:
             merge = merging.final("records", None)
             blocks = ((block, merge.records_out, payload) for block in merge)
             return self._write(path, slices, blocks if limit is None else _first(merge, limit))
 
-    def merged_rows(self, parts: Sequence[TaskResult], path: bytes, columns: tuple[Column, ...]) -> LeftPart:
-        """Writes the keyed lines of CSV of all parts into one column file."""
-        from mrcore.engine.rows.column_part import ColumnPart
+    def write_first(self, part: TaskResult, path: bytes, count: int) -> LeftPart:
+        """Copies the first elements of a part, which need not have keys."""
+        return self._write(path, 1, _first(_blocks_of(part), count))
 
-        with self.merging(parts) as merging, ColumnPart(path, columns, sync=False, disk=self._disk) as file:
-            for chunk in merging.final("records", None):
-                file.write(lines_of(chunk))
-            file.finish()
-        return LeftPart(path, file.size, file.text_bytes, raw_bytes=file.raw_bytes, rows=file.rows)
+    def _merging(self, parts: Sequence[TaskResult]) -> Merging:
+        from mrcore.engine.shuffle.merging import Limits, Merging, find_runs
 
-    def first(self, part: TaskResult, path: bytes, limit: int, columns: tuple[Column, ...] | None = None) -> LeftPart:
-        """Copies the first elements of a part, which need not have keys; or the first rows of a column file."""
-        if columns is None:
-            return self._write(path, 1, _first(_blocks_of(part), limit))
-        from mrcore.engine.rows.column_part import ColumnPart
-        from mrcore.kernels.columns import Columns
-        from mrcore.storage.column_file import read_batches
+        runs = find_runs(tuple(part.output for part in parts), 0)
+        limits = Limits(self._steps.sizing.share, OPEN_RUNS)
+        return Merging(runs, limits, self._work.file("final"), kind="values", disk=self._disk)
 
-        batch = Columns([column.type for column in columns])
-        with ColumnPart(path, columns, sync=False, disk=self._disk) as file:
-            for _ in read_batches(part.output, [column.name for column in columns], batch):
-                batch.keep(list(range(min(batch.rows, limit))))
-                file.add(batch)
-                if not (limit := limit - batch.rows):
-                    break
-            file.finish()
-        return LeftPart(path, file.size, file.raw_bytes, raw_bytes=file.raw_bytes, rows=file.rows)
+    def _retyped(self, part: TaskResult, types: Types) -> TaskResult:
+        """Replaces a run of keyed lines by one whose columns have these types."""
+        from mrcore.engine.python.python_output import PythonOutput
+        from mrcore.formats.typed_text import parse_line
+
+        path = self._work.file(f"typed-{part.task}")
+        remove_file(path, self._disk)  # left by the run that this one resumes
+        with open_part(path, PartWrite("keyed lines"), sync=False, disk=self._disk) as run:
+            output = PythonOutput(run, len(types), types)
+            for block in _blocks_of(part):
+                put_typed(block, functools.partial(parse_line, types=part.types), output.sink)
+            output.finish()
+        remove_file(part.output, self._disk)
+        return replace(part, output=path, types=types)
 
     def _write(self, path: bytes, slices: int, blocks: Iterable[tuple[Buffer, int, int]]) -> LeftPart:
         """Writes blocks, each with the numbers of records, and bytes of elements, that there are up to its end."""

@@ -7,10 +7,10 @@ from mrcore.engine.spec import RowSource, ShuffleWrite, SketchWrite
 from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.partitions import decides_parts
 from mrcore.plan.physical.sizing import size_reduce
-from mrcore.plan.physical.stages import Exchange, Lines, Runs, Top
-from mrcore.runtime.stages.delivery import best_lines
+from mrcore.plan.physical.stages import Exchange, Lines, Runs
 from mrcore.runtime.stages.distribution import is_distributed, run_distribution
-from mrcore.runtime.stages.left_parts import LeftPart, left_part, remove_file
+from mrcore.runtime.stages.joiner import PartJoiner
+from mrcore.runtime.stages.left_parts import LeftPart
 from mrcore.runtime.stages.native_tasks import NativeTasks
 
 TYPE_CHECKING = False
@@ -42,7 +42,8 @@ class NativeStages:
         if stage.is_sketched:
             self._sketch(index, tasks)
             return 1
-        take = delivery.take if delivery is not None and delivery.is_passed_on else None
+        joiner = PartJoiner(steps, index, tasks.target)
+        take = joiner.take
         if maps != index:  # an earlier stage has shuffled the text for several stages
             reduces, parts = self._merge(index, tasks, steps.left.read_by(index, maps), take)
         elif isinstance(stage.emit, Runs):
@@ -57,17 +58,7 @@ class NativeStages:
         else:
             reduces, parts = self._shuffle_and_merge(index, tasks, take)
         steps.counters.add_reduces(reduces, native=True)
-        if delivery is not None:
-            delivery.end_native(parts)
-            return len(parts) if delivery.is_passed_on else 1
-        if isinstance(stage.emit, Top):
-            most = stage.emit.limit if stage.limit is None else min(stage.emit.limit, stage.limit)
-            steps.left.put(index, [self._best(index, parts, most)])
-        elif stage.left_columns is not None:
-            steps.left.put(index, [left_part(part) for part in parts])
-        else:
-            steps.leave_text(index, parts)
-        return len(parts)
+        return joiner.finish(parts)
 
     def _sketch(self, index: int, tasks: NativeTasks) -> None:
         """Computes the number of a stage by map tasks alone, unless those of an earlier stage have found it already."""
@@ -146,27 +137,6 @@ class NativeStages:
         specs = tasks.reduce_specs(self._steps.sizing.partitions[index], runs, is_whole=is_whole)
         _, reduces, parts = run_reduce_step(self._steps, index, Step("reduce", specs), specs[0].target, take, runs=runs)
         return reduces, parts
-
-    def _best(self, index: int, parts: Sequence[TaskResult], limit: int) -> LeftPart:
-        """Writes the best lines of all parts into one file, for a stage that reads them."""
-        from mrcore.storage.partfile import PartWriter
-
-        work, disk = self._steps.execution.work, self._steps.execution.disk
-        self._steps.executor.fetch([part.output for part in parts])
-        path = work.file(f"best-{index}")
-        remove_file(path, disk)  # left by the run that this one resumes
-        text, lines = b"".join(best_lines(parts, limit)), self._graph.stages[index].lines
-        self._steps.executor.remove([part.output for part in parts])
-        if lines is not None and lines.format == "rows":
-            from mrcore.engine.rows.column_part import ColumnPart
-            from mrcore.engine.text.key_rows import write_rows
-
-            with ColumnPart(path, lines.columns, sync=False, disk=disk, measures_text=True) as rows:
-                write_rows(rows, [text], lines.columns)
-            return LeftPart(path, rows.size, rows.text_bytes, raw_bytes=rows.raw_bytes, rows=rows.rows)
-        with PartWriter(path, sync=False, disk=disk) as written:
-            written.write(text)
-        return LeftPart(path, written.size, written.size)
 
 
 def _counted(stage: Stage, maps: Sequence[TaskResult]) -> int:

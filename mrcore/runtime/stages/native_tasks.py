@@ -92,16 +92,22 @@ class NativeTasks:
             operator = IndexKeys(aggregate.counts, self._write_documents())
         elif stage.line_order is not None:
             operator = SortLines(stage.line_order)
-        top = stage.emit.limit if isinstance(stage.emit, Top) else None
-        form = "records" if stage.lines is not None and stage.lines.format == "records" else "lines"
-        part = PartWrite(form, self._files, top, text=stage.part_options)
-        if stage.left_columns is not None:
-            part = PartWrite(columns=stage.left_columns, measures_text=self.measures_text)
-        target = NumberOnly() if isinstance(stage.emit, Number) else part
         names = tuple(os.path.basename(run.path) for run in runs)
         source = RunSource(names=names, whole=runs[0].partitions if is_whole and runs else 0)
         memory = self._grant.memory - stage.writer_bytes
-        return [TaskSpec(task, source, (operator,), target, memory, self._files) for task in range(partitions)]
+        return [TaskSpec(task, source, (operator,), self.target, memory, self._files) for task in range(partitions)]
+
+    @property
+    def target(self) -> Target:
+        """What the reduce tasks write."""
+        stage = self._stage
+        if isinstance(stage.emit, Number):
+            return NumberOnly()
+        if stage.left_columns is not None:
+            return PartWrite(columns=stage.left_columns, measures_text=self.measures_text)
+        top = stage.emit.limit if isinstance(stage.emit, Top) else None
+        form = "records" if stage.lines is not None and stage.lines.format == "records" else "lines"
+        return PartWrite(form, self._files, top, text=stage.part_options)
 
     def _write_documents(self) -> bytes:
         """Writes the names of the input files, which an index needs, into a file; returns its name."""

@@ -9,13 +9,12 @@ from msgspec.structs import replace
 from mrcore.engine.spec import PartWrite
 from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.stages import Earlier, Runs, Stored
-from mrcore.runtime.stages.first_parts import first_parts
-from mrcore.runtime.stages.left_parts import LeftPart, left_part, remove_file
-from mrcore.runtime.stages.merged_parts import PartMerger, merge_in_tasks, sampled_for_merge
+from mrcore.runtime.stages.joiner import PartJoiner
+from mrcore.runtime.stages.left_parts import LeftPart
+from mrcore.runtime.stages.merged_parts import sampled_for_merge
 from mrcore.runtime.stages.python_tasks import PythonTasks
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
 from mrcore.runtime.stages.slow_functions import expected_input_bytes, split_advice
-from mrcore.runtime.stages.typed_delivery import TypedDelivery
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -68,30 +67,20 @@ class PythonStages:
             return 0
         reads_input = any(not isinstance(source.read, Earlier) for source in self.tasks.sources(index))
         if stage.exchange is None:
-            parts, by_key = self._run_maps(index, stage, reads_input=reads_input), False
+            target = self.tasks.map_target(index, 1, stage.limit)
+            parts = self._run_maps(index, stage, reads_input=reads_input)
+        elif isinstance(stage.emit, Runs):  # later stages merge these run files
+            partitions = self.tasks.partitions(index)
+            target = self.tasks.map_target(index, partitions)
+            specs = with_samples(steps, self.tasks.map_specs(index, partitions))
+            self._prepare_advice(specs, reads_input=reads_input)
+            parts, _ = steps.run(index, Step("map", specs, reads_input=reads_input))
+            self._count_maps(parts, reads_input=reads_input)
         else:
             partitions = self.tasks.partitions(index)
-            if isinstance(stage.emit, Runs):  # later stages merge these run files
-                specs = with_samples(steps, self.tasks.map_specs(index, partitions))
-                self._prepare_advice(specs, reads_input=reads_input)
-                maps, _ = steps.run(index, Step("map", specs, reads_input=reads_input))
-                self._count_maps(maps, reads_input=reads_input)
-                steps.leave_runs(index, maps, partitions)
-                return 0
+            target = self.tasks.reduce_specs(index, partitions)[0].target
             parts = self._shuffle_and_reduce(index, partitions, reads_input=reads_input)
-            if stage.lines is not None and stage.lines.grouped is not None:
-                steps.leave_runs(index, parts)
-                return len(parts)
-            by_key = partitions > 1 and stage.ordered  # a single part is in order already
-            if by_key and (pieces := merge_in_tasks(steps, index, parts)) is not None:
-                parts, by_key = pieces, False
-        work, disk = steps.execution.work, steps.execution.disk
-        merger = PartMerger(work, disk, steps.sizing.share)
-        if (delivery := steps.deliveries.get(index)) is not None:
-            TypedDelivery(delivery, merger, work, disk).end(stage.emit, parts, by_key=by_key)
-        else:
-            self._leave(index, parts, merger, by_key=by_key)
-        return len(parts)
+        return PartJoiner(steps, index, target).finish(parts)
 
     def _shuffle_and_reduce(self, index: int, partitions: int, *, reads_input: bool) -> list[TaskResult]:
         """Runs both halves of a stage; returns its parts."""
@@ -156,33 +145,3 @@ class PythonStages:
             return pieces
         assert isinstance(target, PartWrite)
         return steps.join(index, [[pieces[spec.task] for spec in group] for group in groups], target)
-
-    def _leave(self, index: int, parts: Sequence[TaskResult], merger: PartMerger, *, by_key: bool) -> None:
-        """Keeps the parts for the stages that read them, and merges them, too, if a stage wants them in key order."""
-        left, limit = self._steps.left, self._graph.stages[index].limit
-        path = self._steps.execution.work.file(f"merged-{index}")
-        remove_file(path, self._steps.execution.disk)  # left by the run that this one resumes
-        fetch, columns = self._steps.executor.fetch, self._graph.stages[index].left_columns
-
-        def first(part: TaskResult, count: int) -> LeftPart:
-            fetch([part.output])
-            return merger.first(part, path, count, columns)
-
-        if limit is not None and not by_key:
-            read, others = first_parts(parts, limit, first)
-            left.put(index, read)
-            left.drop(index, others)
-            return
-        if by_key:
-            fetch([part.output for part in parts])
-        if by_key and columns is not None:
-            left.put(index, [merger.merged_rows(parts, path, columns)])
-            left.drop(index, [part.output for part in parts])
-            return
-        merged = merger.merged(parts, path, limit) if by_key else None
-        read = [left_part(part) for part in parts]
-        if len(self._graph.readers[index]) > 1:  # the size of shared rows decides the part files of their readers
-            read = [part._replace(payload=part.raw_bytes or part.payload) for part in read]
-        left.put(index, read if limit is None or merged is None else [merged], merged)
-        if merged is not None and (limit is not None or left.readers_in_order(index) == self._graph.readers[index]):
-            left.drop(index, [part.path for part in read])  # nobody reads them

@@ -222,13 +222,7 @@ class PythonTasks:
             limit: number of elements after which a task stops.
         """
         stage, grant = self._graph.stages[index], self._grant
-        form = "lines" if isinstance(stage.emit, Lines) else "elements"
-        target: Target = PartWrite(
-            form, self._writes_files(index), limit=limit, head=self._head(index), table=stage.table,
-            text=stage.part_options, columns=stage.left_columns, partition_by=stage.partition_by,
-        )  # fmt: skip
-        if stage.exchange is not None:
-            target = ShuffleWrite(partitions, compress=self._compresses)
+        target = self.map_target(index, partitions, limit)
         reads = [
             (self._code(index, number), read)
             for number, source in enumerate(self.sources(index)) for read in self._reads(index, number, source)
@@ -237,6 +231,17 @@ class PythonTasks:
             TaskSpec(task, read, (CallFunctions(code),), target, grant.memory - stage.writer_bytes, grant.survives)
             for task, (code, read) in enumerate(reads)
         ]
+
+    def map_target(self, index: int, partitions: int, limit: int | None = None) -> Target:
+        """Returns what the map tasks write; see :meth:`map_specs`."""
+        stage = self._graph.stages[index]
+        if stage.exchange is not None:
+            return ShuffleWrite(partitions, compress=self._compresses)
+        return PartWrite(
+            "lines" if isinstance(stage.emit, Lines) else "elements", self._writes_files(index), limit=limit,
+            head=self._head(index), table=stage.table, text=stage.part_options, columns=stage.left_columns,
+            partition_by=stage.partition_by,
+        )  # fmt: skip
 
     def reduce_specs(self, index: int, partitions: int) -> list[TaskSpec]:
         """Returns a spec for each partition of this shuffle and of an earlier stage's, without the type of the keys."""

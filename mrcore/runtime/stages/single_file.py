@@ -2,34 +2,39 @@
 
 Where one part ends and the next begins depends on workers and splits. The bytes of the file must not, so text is
 compressed in blocks at fixed offsets of the whole, and rows of Parquet and Arrow are put into batches anew.
+
+There is a class for each encoding. Each passes its bytes on to the next, and the last one gives them to the sink::
+
+    parts ─▶ _EscapedFile ─▶ _CompressedFile ─▶ _PlainFile ─▶ sink          the first two only if they are wanted
+    parts ─▶ _TableFile ──────────────────────▶ _PlainFile ─▶ sink
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
 from collections import deque
 from typing import Protocol
 
 import msgspec
 
-from mrcore.engine.copy_task import read_range
-from mrcore.engine.spec import CopyText, PartWrite, TaskSpec, TextSource
+from mrcore.engine.parts import open_part
+from mrcore.engine.parts.text_part import read_range
+from mrcore.engine.spec import CopyText, PartWrite, TaskResult, TaskSpec, TextSource
 from mrcore.executors.base import Step
 from mrcore.formats.compression import compressed
-from mrcore.formats.text_encoder import TextEncoder
 from mrcore.formats.text_options import TextOptions
-from mrcore.runtime.stages.joined_parts import compressed_range_bytes, ranges_of, span_of_file
+from mrcore.runtime.stages.joined_parts import compressed_range_bytes, compression_specs, ranges_of, spans_of_pieces
 from mrcore.runtime.stages.left_parts import remove_file
 from mrcore.storage.files import reading
-from mrcore.storage.partfile import PartWriter
+from mrcore.storage.mapped import open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
 
-    from mrcore.engine.spec import TaskResult
     from mrcore.formats.row_form import TableForm
-    from mrcore.runtime.sinks.base import Sink
+    from mrcore.formats.table_writer import TableWriter
     from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.stages.stage_steps import StageSteps
 
@@ -39,8 +44,6 @@ COPIED_BYTES = 16 << 20  # the least that a task copies: a step takes about as l
 class SingleFile(Protocol):
     """Takes the pieces of a result in their order, and gives the bytes of one file to a sink."""
 
-    size: int  # bytes that the sink was given
-
     def take(self, part: TaskResult) -> None:
         """Takes the part that a task wrote, and removes its file when it is not needed any more."""
         ...
@@ -49,20 +52,21 @@ class SingleFile(Protocol):
         """Takes whole lines that are in no file."""
         ...
 
-    def finish(self) -> None:
-        """Writes the rest, after all stages have run."""
+    def finish(self) -> int:
+        """Writes the rest, after all stages have run; returns the size of the file."""
         ...
 
 
 def single_file(steps: StageSteps, stage: int, sink: FileSink | DescriptorSink) -> SingleFile:
     """Returns what makes the file of an end."""
     lines = steps.graph.stages[stage].lines
+    file: SingleFile = _PlainFile(steps, stage, sink)
     if lines is not None and lines.table is not None:
-        return _TableFile(steps, stage, sink, lines.table)
+        return _TableFile(steps, stage, file, lines.table)
     options = TextOptions(compression=sink.compression) if lines is None or lines.text is None else lines.text
     if options.compression:
-        return _CompressedFile(steps, stage, sink, options)
-    return _EscapedFile(steps, sink, options) if options.formulas else _PlainFile(steps, stage, sink)
+        file = _CompressedFile(steps, stage, file, options.compression)
+    return _EscapedFile(steps, file, options) if options.formulas else file
 
 
 class _PlainFile:
@@ -73,7 +77,10 @@ class _PlainFile:
     """
 
     def __init__(self, steps: StageSteps, stage: int, sink: FileSink | DescriptorSink) -> None:
-        self._steps, self._stage, self._sink, self.size = steps, stage, sink, 0
+        self._steps = steps
+        self._stage = stage
+        self._sink = sink
+        self._size = 0
         self._held: deque[TaskResult] = deque()
         self._held_bytes = 0
         self._can_hold = steps.can_copy_into(sink)
@@ -81,7 +88,7 @@ class _PlainFile:
     def take(self, part: TaskResult) -> None:
         self._held.append(part)
         self._held_bytes += part.bytes_out
-        self.size += part.bytes_out
+        self._size += part.bytes_out
         most = 0
         if self._can_hold:
             with reading(part.output):
@@ -91,17 +98,17 @@ class _PlainFile:
 
     def write(self, blocks: Iterable[bytes]) -> None:
         self._append_beyond(0)
-        self.size += self._sink.write(blocks, 0)
+        self._size += self._sink.write(blocks, 0)
 
-    def finish(self) -> None:
+    def finish(self) -> int:
         steps = self._steps
         size = max(COPIED_BYTES, -(-self._held_bytes // steps.sizing.slots))
-        ranges = list(ranges_of([span_of_file(part.output, part.bytes_out) for part in self._held], size))
+        ranges = list(ranges_of(spans_of_pieces(self._held), size))
         sizes = [sum(span.stop - span.start for span in spans) for spans in ranges]
         places = self._sink.reserve(sizes) if len(ranges) > 1 and steps.executor.workers else None
         if places is None:
             self._append_beyond(0)
-            return
+            return self._size
         specs = [
             TaskSpec(task, TextSource(spans), (CopyText(),), PartWrite(into=into), steps.grant.memory)
             for task, (spans, into) in enumerate(zip(ranges, places, strict=True))
@@ -109,6 +116,7 @@ class _PlainFile:
         steps.executor.grow(min(steps.sizing.workers, len(specs)))
         steps.run(self._stage, Step("copy", specs), is_resumed=False)
         steps.executor.remove([part.output for part in self._held])
+        return self._size
 
     def _append_beyond(self, most: int) -> None:
         """Appends the oldest pieces until no more than ``most`` bytes are held."""
@@ -120,98 +128,129 @@ class _PlainFile:
 
 
 class _EscapedFile:
-    """Escapes in this process, as the text arrives."""
+    """Escapes formulas in this process, as the text arrives."""
 
-    def __init__(self, steps: StageSteps, sink: Sink, options: TextOptions) -> None:
-        self._disk, self._sink, self._encoder, self.size = steps.execution.disk, sink, TextEncoder(options), 0
+    def __init__(self, steps: StageSteps, output: SingleFile, options: TextOptions) -> None:
+        from mrcore.formats.formulas import FormulaEscaper
+
+        self._disk = steps.execution.disk
+        self._output = output
+        self._escaper = FormulaEscaper(options.formulas)
 
     def take(self, part: TaskResult) -> None:
         self.write(read_range(part.output, 0, part.bytes_out))
         remove_file(part.output, self._disk)
 
     def write(self, blocks: Iterable[bytes]) -> None:
-        self.size += self._sink.write((piece for block in blocks for piece in self._encoder.feed(block)), 0)
+        self._output.write(map(self._escaper.feed, blocks))
 
-    def finish(self) -> None:
-        self.size += self._sink.write(self._encoder.finish(), 0)
+    def finish(self) -> int:
+        return self._output.finish()
 
 
 class _CompressedFile:
     """Keeps the text in files until all offsets are known, and then has the workers compress ranges of it."""
 
-    def __init__(self, steps: StageSteps, stage: int, sink: FileSink | DescriptorSink, options: TextOptions) -> None:
-        self._steps, self._stage, self._compression = steps, stage, options.compression
-        self._escaper = TextEncoder(TextOptions(options.formulas)) if options.formulas else None
-        self._files: list[tuple[bytes, int]] = []  # paths and sizes
-        self._output = _PlainFile(steps, stage, sink)
-        self.size = 0
+    def __init__(self, steps: StageSteps, stage: int, output: SingleFile, compression: str) -> None:
+        self._steps = steps
+        self._stage = stage
+        self._output = output
+        self._compression = compression
+        self._pieces: list[TaskResult] = []
 
     def take(self, part: TaskResult) -> None:
-        if self._escaper is None:
-            self._files.append((part.output, part.bytes_out))
-            return
-        self.write(read_range(part.output, 0, part.bytes_out))
-        remove_file(part.output, self._steps.execution.disk)
+        self._pieces.append(part)
 
     def write(self, blocks: Iterable[bytes]) -> None:
-        scope = self._steps.execution
-        path = scope.work.file(f"lines-{self._stage}-{len(self._files)}")
-        remove_file(path, scope.disk)  # left by the run that this one resumes
-        with PartWriter(path, sync=False, disk=scope.disk) as file:
-            for text in blocks if self._escaper is None else self._escaper.encode(blocks):
-                file.write(text)
-        self._files.append((path, file.size))
+        self.take(_write_piece(self._steps, f"lines-{self._stage}-{len(self._pieces)}", PartWrite(), blocks))
 
-    def finish(self) -> None:
-        steps, total = self._steps, sum(size for _, size in self._files)
+    def finish(self) -> int:
+        steps = self._steps
+        total = sum(piece.bytes_out for piece in self._pieces)
         size = compressed_range_bytes(total, self._compression)
         if total <= size or not steps.executor.workers:
-            text = (piece for path, stop in self._files for piece in read_range(path, 0, stop))
+            text = (block for piece in self._pieces for block in read_range(piece.output, 0, piece.bytes_out))
             self._output.write(compressed(text, self._compression))
         else:
-            ranges = list(ranges_of([span_of_file(*file) for file in self._files], size))
-            target, memory = PartWrite(text=TextOptions(compression=self._compression)), steps.grant.memory
-            specs = [
-                TaskSpec(task, TextSource(spans), (CopyText(task == len(ranges) - 1),), target, memory, sync=False)
-                for task, spans in enumerate(ranges)
-            ]
+            target = PartWrite(text=TextOptions(compression=self._compression))
+            specs = compression_specs(self._pieces, target, size, 0, steps.grant.memory)
             steps.executor.grow(min(steps.sizing.workers, len(specs)))
             # Functions that a resumed run calls again may make other text, to which old ranges would not fit.
             steps.run(self._stage, Step("compress", specs), self._output.take, is_resumed=False)
-            self._output.finish()
-        self.size = self._output.size
+        return self._output.finish()
 
 
 class _TableFile:
-    """Writes one file of Parquet or Arrow, from parts that are files of Arrow."""
+    """Writes one file of Parquet or Arrow as its row groups become complete. The parts are files of Arrow.
 
-    def __init__(self, steps: StageSteps, stage: int, sink: Sink, table: TableForm) -> None:
-        from mrcore.formats.joined_table import JoinedTable
+    Raises:
+        UsageError: pyarrow is missing.
+    """
 
-        self._scope, self._stage, self._sink, self._table, self.size = steps.execution, stage, sink, table, 0
-        self._joined = JoinedTable(table, self._put)
+    def __init__(self, steps: StageSteps, stage: int, output: SingleFile, table: TableForm) -> None:
+        from mrcore.formats.arrow_library import import_pyarrow
+        from mrcore.formats.table_writer import FixedBatches
+
+        self._arrow = import_pyarrow()
+        self._steps = steps
+        self._stage = stage
+        self._output = output
+        self._table = table
+        self._batches = FixedBatches()
+        self._writer: TableWriter | None = None
+        self._is_writing = False
 
     def take(self, part: TaskResult) -> None:
-        self._add(part.output)
+        from mrcore.formats.arrow_types import without_views
+
+        arrow = self._arrow
+        with (
+            self._writing() as writer,
+            open_input(part.output) as fd,
+            arrow.memory_map(f"/proc/self/fd/{fd}") as source,  # so that the part takes no private memory
+        ):
+            file = arrow.ipc.open_file(source)
+            plain = arrow.schema([field.with_type(without_views(field.type)) for field in file.schema])
+            has_views = plain != file.schema  # which pyarrow cannot copy; the writer makes them again
+            for batch in map(file.get_batch, range(file.num_record_batches)):
+                for fixed in self._batches.add(batch, plain if has_views else None):
+                    writer.add_batch(fixed)
+                arrow.default_memory_pool().release_unused()
+        remove_file(part.output, self._steps.execution.disk)
 
     def write(self, blocks: Iterable[bytes]) -> None:
-        from mrcore.engine.rows.parquet_part import ParquetPart
+        target = PartWrite(table=msgspec.structs.replace(self._table, form="arrow"))
+        self.take(_write_piece(self._steps, f"merged-{self._stage}", target, blocks))
 
-        path = self._scope.work.file(f"merged-{self._stage}")
-        remove_file(path, self._scope.disk)  # left by the run that this one resumes
-        form = msgspec.structs.replace(self._table, form="arrow")
-        with ParquetPart(path, form, sync=False, disk=self._scope.disk) as part:
-            for block in blocks:
-                part.write(block)
-            part.finish()
-        self._add(path)
+    def finish(self) -> int:
+        with self._writing() as writer:
+            for fixed in self._batches.flush():
+                writer.add_batch(fixed)
+            writer.close()
+        return self._output.finish()
 
-    def _add(self, path: bytes) -> None:
-        self._joined.add(path)
-        remove_file(path, self._scope.disk)
+    @contextlib.contextmanager
+    def _writing(self) -> Iterator[TableWriter]:
+        from mrcore.formats.registry import FORMATS
 
-    def finish(self) -> None:
-        self._joined.finish()
+        self._is_writing = True
+        try:
+            self._writer = self._writer or FORMATS[self._table.form].create(self._pass_on, self._table.columns)
+            yield self._writer
+        finally:
+            self._is_writing = False
 
-    def _put(self, data: bytes) -> None:
-        self.size += self._sink.write((data,), 0)
+    def _pass_on(self, data: bytes) -> None:
+        if self._is_writing:  # else the job has failed, and pyarrow ends the file as its writer is collected
+            self._output.write((data,))
+
+
+def _write_piece(steps: StageSteps, name: str, target: PartWrite, blocks: Iterable[bytes]) -> TaskResult:
+    """Writes lines into a file of the job's folder, as a task would have."""
+    scope = steps.execution
+    path = scope.work.file(name)
+    remove_file(path, scope.disk)  # left by the run that this one resumes
+    with open_part(path, target, sync=False, disk=scope.disk) as piece:
+        for block in blocks:
+            piece.write(block)
+    return TaskResult(0, path, 0, piece.size, 0, 0, piece.check)

@@ -9,12 +9,11 @@ from msgspec.structs import replace
 from mrcore.engine.spec import CopyText, PartWrite
 from mrcore.errors import BadRecordError
 from mrcore.runtime.counters import Counters
-from mrcore.runtime.sinks.single import DescriptorSink, FileSink
+from mrcore.runtime.sinks.single import FileSink
 from mrcore.runtime.stages.delivery import Delivery
-from mrcore.runtime.stages.left_parts import LeftPart, LeftParts, remove_file
+from mrcore.runtime.stages.left_parts import LeftParts
 from mrcore.runtime.stages.native_tasks import Grant
 from mrcore.runtime.stages.step_numbers import StepNumbers
-from mrcore.storage.partfile import copy_lines
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -29,6 +28,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.job_scope import JobScope
     from mrcore.runtime.results import Clock
     from mrcore.runtime.sinks.base import Sink
+    from mrcore.runtime.sinks.single import DescriptorSink
     from mrcore.runtime.stages.csv_splits import SplitAligner
     from mrcore.runtime.stages.unpacker import Unpacker
 
@@ -59,21 +59,7 @@ class StageSteps:
         self.left = LeftParts(graph, is_resumable=execution.is_resumable)
         self.report_sink = sinks[-1] if len(sinks) > len(graph.ends) else None
         sinks = sinks[: len(graph.ends)]
-        self.deliveries = {
-            end: Delivery(graph.stages[end], sink, execution.disk) for end, sink in zip(graph.ends, sinks, strict=True)
-        }
-        for end, sink in zip(graph.ends, sinks, strict=True):
-            lines = graph.stages[end].lines
-            is_plain = lines is None or (lines.table is None and lines.text is None)
-            if not isinstance(sink, FileSink | DescriptorSink) or graph.stages[end].corpus is not None:
-                continue
-            is_plain = is_plain and not sink.compression
-            if not is_plain or self.can_copy_into(sink):
-                from mrcore.runtime.stages.single_file import single_file
-
-                self.deliveries[end].file = single_file(self, end, sink)
-            if is_plain and options.cluster is None and not execution.is_resumable:
-                self.deliveries[end].direct = sink  # a resumed run has a new file, without what finished tasks wrote
+        self.deliveries = {end: Delivery(self, end, sink) for end, sink in zip(graph.ends, sinks, strict=True)}
         survives, skips = execution.is_resumable and sizing.workers > 0, options.retries.skip_bad
         self.grant = Grant(sizing.share, survives, skips)
         self.read = set(range(len(graph.stages)))
@@ -182,8 +168,8 @@ class StageSteps:
 
         The bytes of Parquet and Arrow depend on their batches.
         """
-        is_text = target.table is None and not target.folders and target.form not in ("elements", "keyed lines")
-        return is_text and target.top is None and target.limit is None and not self.execution.has_whole_parts
+        is_whole = target.top is not None or target.limit is not None or self.execution.has_whole_parts
+        return target.kind in ("text", "columns") and not is_whole
 
     def join(
         self, stage: int, parts: Sequence[Sequence[TaskResult]], target: PartWrite,
@@ -203,35 +189,6 @@ class StageSteps:
         from mrcore.runtime.stages.joined_parts import join_parts
 
         return join_parts(self, stage, parts, target, take)
-
-    def leave_runs(self, stage: int, results: Sequence[TaskResult], partitions: int = 1) -> None:
-        """Keeps the run files that tasks wrote for the reduce tasks of later stages."""
-        self.left.put(stage, [
-            LeftPart(
-                one.output, one.bytes_out, 0, partitions, one.key_type, one.tokens, one.raw_bytes, samples=one.samples
-            )
-            for one in results if one.records_out
-        ])  # fmt: skip
-
-    def leave_text(self, stage: int, parts: Sequence[TaskResult]) -> None:
-        """Keeps the text that a native stage left for later ones: all of it, or the first lines if it has a limit."""
-        from mrcore.runtime.stages.first_parts import first_parts
-
-        disk, limit = self.execution.disk, self.graph.stages[stage].limit
-        if limit is None:
-            self.left.put(stage, [LeftPart(part.output, part.bytes_out, part.bytes_out) for part in parts])
-            return
-        path = self.execution.work.file(f"first-{stage}")
-        remove_file(path, disk)  # left by the run that this one resumes
-
-        def first_lines(part: TaskResult, count: int) -> LeftPart:
-            self.executor.fetch([part.output])
-            size = copy_lines(part.output, path, count, disk)
-            return LeftPart(path, size, size)
-
-        read, others = first_parts(parts, limit, first_lines)
-        self.left.put(stage, read)
-        self.left.drop(stage, others)
 
     def _unpacker(self, step: Step) -> AbstractContextManager[Unpacker | None]:
         """Returns what unpacks large compressed input while the step runs, if there is any."""

@@ -21,14 +21,17 @@ import os
 import threading
 import time
 
+from mrcore.engine.parts import open_part
+from mrcore.engine.spec import PartWrite
 from mrcore.errors import CorruptionError, shown
 from mrcore.formats.csv_header import head_of
 from mrcore.formats.epoch_folders import CURRENT, Current, epochs_name, epochs_of, read_current
 from mrcore.formats.inputs import OUTPUT_MERGED
-from mrcore.formats.merged_parts import merge_parts
+from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.text_encoder import TextEncoder
 from mrcore.net.thread_pool import ThreadPool
 from mrcore.storage.files import sync_file, writing
+from mrcore.storage.partfile import pieces_of_part
 from mrcore.storage.removal import list_names, remove_empty, remove_tree
 from mrcore.storage.replaced import REPLACED
 from mrcore.storage.small_files import replace_file
@@ -209,14 +212,32 @@ class EpochMerger:
             folders = [os.path.join(self._output, name) for name in names]
             parts = [os.path.join(folder, part) for folder in folders for part in sorted(list_names(folder))]
         path = os.path.join(made, b"part-00000." + self._files.ending.encode())
-        head, table, text = self._files.head, self._files.table, self._files.text
-        if text is not None:  # the files begin with the escaped names
-            head, table = head if table is None else head_of(table.form, table.columns), None
-            head = b"".join(TextEncoder(text).encode([head]))
-        is_whole = merge_parts(parts, path, head, table, self._is_over.is_set)
-        if not is_whole:
+        try:
+            self._concatenate(parts, path)
+        except _Stopped:  # so the file was removed, and nobody had to wait for a sync
             remove_empty(made)
-        return is_whole
+            return False
+        return True
+
+    def _concatenate(self, parts: Sequence[bytes], path: bytes) -> None:
+        """Writes one durable file with the rows of some parts. Text is copied as it is, even if it is compressed."""
+        head, table, text = self._files.head, self._files.table, self._files.text
+        if table is not None and table.form not in COLUMNAR:
+            head, table = head_of(table.form, table.columns), None
+        if text is not None:  # the files begin with the escaped names
+            head = b"".join(TextEncoder(text).encode([head]))
+        with open_part(path, PartWrite(head=head, table=table), sync=True, disk=None) as merged:
+            for part in parts:
+                if table is not None:
+                    merged.append_file(part, self._check_wanted)
+                    continue
+                for piece in pieces_of_part(part, len(head)):
+                    self._check_wanted(len(piece))
+                    merged.write(piece)
+
+    def _check_wanted(self, count: int) -> None:
+        if self._is_over.is_set():
+            raise _Stopped
 
     def _show(self, name: bytes) -> None:
         made = os.path.join(self._output, OUTPUT_MERGED)
@@ -232,3 +253,7 @@ class EpochMerger:
     def _put_away(self, name: bytes) -> None:
         with writing(self._output):
             put_away(self._output, name)
+
+
+class _Stopped(Exception):
+    """Ends a merge, because the stream is over."""

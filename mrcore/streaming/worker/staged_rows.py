@@ -8,24 +8,19 @@ from __future__ import annotations
 
 import contextlib
 import os
-from typing import Protocol
 
-from mrcore.engine.scan.csv_pieces import CsvPieces
+from mrcore.engine.parts import Part, RowPart, open_part
+from mrcore.engine.spec import PartWrite
 from mrcore.formats.arrow_types import is_spelled
 from mrcore.formats.csv_header import head_of
-from mrcore.formats.text_encoder import TextPart
-from mrcore.kernels.columns import LineWriter
 from mrcore.storage.epoch_records import Output
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
-    from types import TracebackType
 
     from typing_extensions import Buffer
 
-    from mrcore.formats.row_form import TableForm
-    from mrcore.formats.text_options import TextOptions
     from mrcore.kernels.columns import Columns
     from mrcore.streaming.program import Output as Files
 
@@ -40,7 +35,7 @@ class StageAhead:
     def __init__(self, folders: tuple[bytes, ...], output: Files) -> None:
         self._folders, self._output = folders, output
         self.name = ""
-        self._parts = list[_TextPart]()
+        self._parts = list[Part]()
 
     def open(self, name: str) -> None:
         """Opens files and writes their headers, unless they are open. Those of another name are removed."""
@@ -49,11 +44,10 @@ class StageAhead:
         self.close()
         for path, end in _places(self._folders, name, self._output):
             if end.table is None:  # a file of another form takes longer to write
-                self._parts.append(_text_part(path, end))
-                self._parts[-1].write(memoryview(end.head))
+                self._parts.append(_part(path, end).__enter__())
         self.name = name
 
-    def take(self, name: str) -> list[_TextPart]:
+    def take(self, name: str) -> list[Part]:
         """Returns the open files of this name, which belong to the caller. All others are removed."""
         if name != self.name:
             self.close()
@@ -64,7 +58,7 @@ class StageAhead:
         """Removes files that nobody has taken."""
         for part in self._parts:
             with contextlib.suppress(OSError):  # somebody has removed it, or there is another one in its folder
-                part.remove()
+                part.discard()
                 os.rmdir(os.path.dirname(part.path))
         self._parts, self.name = [], ""
 
@@ -83,20 +77,15 @@ def stage_rows(
         ahead: may have opened the files.
     """
     with contextlib.ExitStack() as opened:
-        parts, total = list[_Part](), 0
+        parts, total = list[Part](), 0
         for count, text in rows:
             if count and not parts:
                 there = {part.path: part for part in ahead.take(name)} if ahead is not None else {}
                 for path, end in _places(folders, name, output):
-                    parts.append(there.get(path) or _part(path, end))
-                    opened.enter_context(parts[-1])
-                    if path not in there:
-                        parts[-1].write(memoryview(end.head))
+                    parts.append(opened.push(there[path]) if path in there else opened.enter_context(_part(path, end)))
             total += count
             for part in parts:
                 part.write(memoryview(text))
-        for part in parts:
-            part.finish()
     return tuple([
         Output(f"{name}.{end.ending}", total, part.size, part.check, number)
         for number, (end, part) in enumerate(zip((output, *output.others), parts, strict=False), first)
@@ -109,71 +98,26 @@ def _places(folders: tuple[bytes, ...], name: str, output: Files) -> list[tuple[
     return [(os.path.join(folder, f"{name}.{end.ending}".encode()), end) for folder, end in ends]
 
 
-class _Part(Protocol):
-    """A file that is being written; a context manager."""
-
-    @property
-    def size(self) -> int: ...
-
-    @property
-    def check(self) -> str: ...
-
-    def write(self, data: memoryview) -> None: ...
-
-    def finish(self) -> None: ...
-
-    def __enter__(self) -> object: ...
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None
-    ) -> None: ...
-
-
-def _text_part(path: bytes, output: Files) -> _TextPart:
+def _part(path: bytes, output: Files) -> Part:
     os.makedirs(os.path.dirname(path), exist_ok=True)
-    return _TextPart(path, output.text, sync=False)
+    target = PartWrite(head=output.head, table=output.table, text=output.text)
+    if output.table is not None and output.table.form in ("jsonl", "tabs"):
+        return _ConvertedPart(path, target, sync=False, disk=None)
+    return open_part(path, target, sync=False, disk=None)
 
 
-def _part(path: bytes, output: Files) -> _Part:
-    if output.table is None:
-        return _text_part(path, output)
-    os.makedirs(os.path.dirname(path), exist_ok=True)
-    if output.table.form in ("jsonl", "tabs"):
-        return _LinesPart(path, output.table, output.text)
-    from mrcore.engine.rows.parquet_part import ParquetPart
-
-    return ParquetPart(path, output.table, sync=False, disk=None)
-
-
-class _TextPart(TextPart):
-    """The text as it is."""
-
-    def finish(self) -> None:
-        """Does nothing."""
-
-
-class _LinesPart(_TextPart):
+class _ConvertedPart(RowPart):
     """JSON lines or TSV, which the rows of CSV become."""
 
-    def __init__(self, path: bytes, table: TableForm, text: TextOptions | None) -> None:
-        super().__init__(path, text, sync=False)
-        self._pieces = CsvPieces(["string" if is_spelled(column) else column.type for column in table.columns])
-        self._lines = LineWriter(table.form, [column.name for column in table.columns])
-        self._head = head_of(table.form, table.columns)
+    _file: Part
 
-    def write(self, data: bytes | memoryview) -> None:
-        for columns in self._pieces.read(data):
-            self._add(columns)
+    def _open(self) -> None:
+        table = self.target.table
+        assert table is not None
+        self._types = ["string" if is_spelled(column) else column.type for column in table.columns]
+        text = PartWrite(head=head_of(table.form, table.columns), text=self.target.text)
+        self._file = self._opened.enter_context(open_part(self.path, text, sync=False, disk=None))
+        self._file.line_format = (table.form, [column.name for column in table.columns])
 
-    def _add(self, columns: Columns) -> None:
-        if self._head:
-            super().write(self._head)
-            self._head = b""
-        for text in self._lines.write(columns):
-            super().write(text)
-
-    def finish(self) -> None:
-        for columns in self._pieces.finish():
-            self._add(columns)
-        for text in self._lines.finish():
-            super().write(text)
+    def _append(self, columns: Columns) -> None:
+        self._file.add(columns)

@@ -2,6 +2,7 @@
 
 import ast
 import base64
+import contextlib
 import os
 import pickle
 import subprocess
@@ -10,8 +11,10 @@ import sys
 import pytest
 from each import each
 
+from mrcore.engine.parts import open_part
 from mrcore.engine.python.literals import literal
 from mrcore.engine.python.python_output import PythonOutput
+from mrcore.engine.spec import PartWrite
 from mrcore.engine.udf.user_code import Enough
 from mrcore.errors import CorruptionError, SerializationError
 from mrcore.formats.typed_text import find_named, parse_line, read_typed
@@ -96,8 +99,10 @@ def test_a_lambda_has_no_name_and_travels_with_its_code():
 # ---- files -------------------------------------------------------------------------------
 
 
-def output(path, **how):
-    return PythonOutput(os.fsencode(path), **{"columns": 2, "keyed": False, "sync": False, "disk": None} | how)
+@contextlib.contextmanager
+def output(path, types=(), **target):
+    with open_part(os.fsencode(path), PartWrite(**target), sync=False, disk=None) as part:
+        yield PythonOutput(part, 2, types)
 
 
 def take(written, elements):
@@ -110,16 +115,16 @@ def test_lines_of_pairs_and_their_types(tmp_path):
         take(written, pairs)
         written.finish()
     assert written.sink.types == ("str", "int")
-    assert written.size == os.path.getsize(tmp_path / "part")
+    assert written.part.size == os.path.getsize(tmp_path / "part")
     assert list(read_typed(os.fsencode(tmp_path / "part"), written.sink.types)) == pairs
 
 
-@pytest.mark.parametrize("how", [{}, {"columns": 0, "keyed": True}, {"keyed": True}], ids=str)
+@pytest.mark.parametrize("how", [{}, {"form": "elements"}, {"form": "keyed lines"}], ids=str)
 def test_its_check_is_that_of_the_file_of_whatever_kind(tmp_path, how):
     with output(tmp_path / "part", **how) as written:
         take(written, [(1, 2), ("x" * 100_000, None)])
         written.finish()
-    assert (written.size, written.check) == file_check(os.fsencode(tmp_path / "part"))
+    assert (written.part.size, written.part.check) == file_check(os.fsencode(tmp_path / "part"))
 
 
 def test_types_that_are_given_hold_from_the_first_value(tmp_path):
@@ -130,14 +135,14 @@ def test_types_that_are_given_hold_from_the_first_value(tmp_path):
 
 
 def test_enough_is_raised_at_the_limit_and_what_was_taken_stays(tmp_path):
-    with output(tmp_path / "part", columns=0, keyed=True, limit=3) as written:
+    with output(tmp_path / "part", form="elements", limit=3) as written:
         with pytest.raises(Enough):
             take(written, range(10))
         written.finish()
     assert written.sink.records == 3
 
 
-@pytest.mark.parametrize("how", [{}, {"columns": 0, "keyed": True}, {"keyed": True}], ids=str)
+@pytest.mark.parametrize("how", [{}, {"form": "elements"}, {"form": "keyed lines"}], ids=str)
 def test_a_failure_leaves_no_file(tmp_path, how):
     with pytest.raises(RuntimeError), output(tmp_path / "part", **how) as written:
         take(written, [(1, 2)])

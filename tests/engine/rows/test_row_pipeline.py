@@ -4,11 +4,11 @@ import pytest
 
 from mrcore.engine.environment import TaskEnv
 from mrcore.engine.expr.expressions import Call, Col, Lit
+from mrcore.engine.parts import open_part
 from mrcore.engine.row_spec import Lookup, Select, Where, columns_after, prune
-from mrcore.engine.rows.column_part import ColumnPart
 from mrcore.engine.rows.row_pipeline import RowPipeline, tables_of
 from mrcore.engine.scan.row_reader import RowReader
-from mrcore.engine.spec import RowSource, Span
+from mrcore.engine.spec import PartWrite, RowSource, Span
 from mrcore.errors import BudgetError, CorruptionError
 from mrcore.formats.row_form import Column, ColumnFiles, Csv
 from mrcore.storage.table_file import map_table, write_table
@@ -24,9 +24,8 @@ STEPS = (
 
 
 def left(path, text):
-    with ColumnPart(bytes(path), NAMES, sync=False, disk=None) as part:
+    with open_part(bytes(path), PartWrite(columns=NAMES), sync=False, disk=None) as part:
         part.write(text)
-        part.finish()
     return RowSource((Span(path.name.encode(), 0, part.size, part.size, raw=True),), ColumnFiles(), NAMES)
 
 

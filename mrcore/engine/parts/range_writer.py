@@ -1,4 +1,4 @@
-"""Opens the destination of a task's text: a file of its own, or a range of the job's single output file."""
+"""Writes a task's text directly into its range of the job's single output file."""
 
 from __future__ import annotations
 
@@ -6,29 +6,15 @@ import mmap
 import os
 
 from mrcore.errors import CorruptionError, OutputExistsError, shown
-from mrcore.formats.text_encoder import TextPart
 from mrcore.kernels.process import allocate, start_writeback
 from mrcore.storage.files import WRITEBACK_BYTES, open_apart, writing
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.spec import FileRange, PartWrite
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.engine.spec import FileRange
 
 _WINDOW_BYTES = 4 << 20
 _MADV_POPULATE_WRITE = 23  # of linux/mman.h, since Linux 5.14
-
-
-def open_part(path: bytes, target: PartWrite, *, sync: bool, disk: DiskBudget | None) -> TextPart | RangeWriter:
-    """Returns the writer for a target, a context manager. The caller writes the target's head.
-
-    Args:
-        path: of the attempt's own file.
-        disk: the budget of intermediate files; a part of the job's result does not count against it.
-    """
-    if target.into is not None:
-        return RangeWriter(target.into)
-    return TextPart(path, target.text, sync=sync, disk=None if target.is_result else disk)
 
 
 class RangeWriter:

@@ -1,0 +1,71 @@
+"""Writes a part as a column file (:mod:`mrcore.storage.column_file`), in which a task leaves rows for later stages."""
+
+from __future__ import annotations
+
+from mrcore.engine.parts import RowPart
+from mrcore.kernels.columns import Columns, LineWriter
+from mrcore.storage.column_file import ColumnWriter, read_batches
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from mrcore.engine.parts import Progress
+
+
+class ColumnPart(RowPart):
+    """A column file. Its payload is the size of the rows as CSV where that is known, else that of their values."""
+
+    _file: ColumnWriter
+
+    def _open(self) -> None:
+        assert self.target.columns is not None
+        schema = [(column.name, column.type) for column in self.target.columns]
+        self._names = [name for name, _ in schema]
+        self._types = [kind for _, kind in schema]
+        self._text_bytes = 0
+        self._formatter = LineWriter() if self.target.measures_text else None
+        writer = ColumnWriter(self.path, schema, self.target.partition_by, sync=self._sync, disk=self._disk)
+        self._file = self._opened.enter_context(writer)
+
+    def write(self, data: bytes | memoryview) -> None:
+        """Appends rows of CSV."""
+        self._text_bytes += len(data)
+        super().write(data)
+
+    def add(self, columns: Columns) -> None:
+        """Appends a batch of rows."""
+        super().add(columns)
+        if self._formatter is not None:
+            self._text_bytes += sum(map(len, self._formatter.write(columns))) + sum(map(len, self._formatter.finish()))
+
+    def append_file(self, path: bytes, progress: Progress, start: int = 0, stop: int = 0) -> None:
+        """Appends the rows of a whole column file."""
+        for batch in self._batches_of(path):
+            self._append(batch)
+            progress(0)
+
+    def append_first(self, path: bytes, count: int) -> None:
+        """Appends the first rows of a column file."""
+        for batch in self._batches_of(path):
+            batch.keep(list(range(min(batch.rows, count))))
+            self._append(batch)
+            count -= batch.rows
+            if not count:
+                break
+
+    def _batches_of(self, path: bytes) -> Iterator[Columns]:
+        batch = Columns(self._types)
+        return (batch for _ in read_batches(path, self._names, batch))
+
+    def _append(self, columns: Columns) -> None:
+        self._file.add(columns)
+
+    def _finish(self) -> None:
+        super()._finish()
+        self._file.finish()
+        self.rows = self._file.rows
+        self.raw_bytes = self._file.raw_bytes
+        self.payload = self._text_bytes or self.raw_bytes
+        if self.target.partition_by:
+            self.sizes = tuple(self._file.sizes)

@@ -1,0 +1,58 @@
+"""Writes a part in a format of :mod:`mrcore.formats.registry` that pyarrow encodes, such as Parquet or Arrow."""
+
+from __future__ import annotations
+
+from mrcore.engine.parts import RowPart
+from mrcore.errors import InputError, shown
+from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.registry import FORMATS
+from mrcore.formats.table_writer import FixedBatches, cell_type
+from mrcore.kernels.arrow import buffers_of
+from mrcore.storage.mapped import open_input
+from mrcore.storage.partfile import PartWriter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.parts import Progress
+    from mrcore.kernels.columns import Columns
+
+
+class TablePart(RowPart):
+    """A file of the format and the columns that ``target.table`` names."""
+
+    def _open(self) -> None:
+        table = self.target.table
+        assert table is not None
+        self._format = FORMATS[table.form]
+        self._types = [cell_type(column) for column in table.columns]
+        self._file = file = self._opened.enter_context(PartWriter(self.path, sync=self._sync, disk=self._disk))
+        self._writer = self._format.create(file.write, table.columns)
+        self._opened.push(self._abandon_on_error)
+        if self.target.rebatches:
+            self._writer.fixed = FixedBatches()
+
+    def append_file(self, path: bytes, progress: Progress, start: int = 0, stop: int = 0) -> None:
+        """Appends the rows of a whole file of this format. pyarrow does that alone, so other threads are not held up.
+
+        Raises:
+            InputError: the file cannot be read, or is damaged.
+        """
+        with open_input(path) as fd:
+            try:
+                for batch in self._format.open(fd, path).all_batches():
+                    self._writer.add_batch(batch)
+                    progress(0)
+            except (import_pyarrow().ArrowException, OSError) as error:
+                reason = str(error).partition("\n")[0]
+                raise InputError(f"a part file is damaged: {shown(path)}: {reason}") from error
+
+    def _append(self, columns: Columns) -> None:
+        self._writer.add(columns.rows, [buffers_of(columns, index) for index in range(len(self._types))])
+
+    def _finish(self) -> None:
+        super()._finish()
+        self._writer.close()
+
+    def _abandon_on_error(self, kind: type[BaseException] | None, *error: object) -> None:
+        if kind is not None:
+            self._writer.abandon()

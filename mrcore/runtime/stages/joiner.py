@@ -1,0 +1,249 @@
+"""The one way to end a stage: :class:`PartJoiner` makes its output of the parts that its tasks have written.
+
+What happens depends on what the stage emits and on the kind of its parts, and never on the code that wrote them:
+
+==========================  ===========================================  =========================================
+parts                       of an end (:mod:`.delivery`)                 for later stages (:mod:`.left_parts`)
+==========================  ===========================================  =========================================
+run files of a shuffle                                                   kept
+of a number                 added up
+of a top                    the best lines of all                        the best lines of all, in one file
+to be merged by key         merged (:mod:`.merged_parts`)                merged into one file
+of a limit                  delivered until the caller has enough        kept up to the limit; the last one is cut
+all others                  delivered in order, with one type a column   kept
+==========================  ===========================================  =========================================
+
+Before that, several tasks may have written the pieces of one part; see :mod:`.joined_parts`.
+"""
+
+from __future__ import annotations
+
+import itertools
+
+from mrcore.engine.parts import open_part
+from mrcore.engine.spec import PartWrite, ShuffleWrite
+from mrcore.plan.physical.stages import Elements, Number, Top
+from mrcore.runtime.stages.left_parts import LeftPart, left_part, remove_file
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.engine.parts import Part
+    from mrcore.engine.spec import Target, TaskResult
+    from mrcore.runtime.stages.delivery import Delivery
+    from mrcore.runtime.stages.merged_parts import PartMerger
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+
+class PartJoiner:
+    """Takes the parts of one stage. The runner may give each to :meth:`take`, and must give all to :meth:`finish`.
+
+    Args:
+        index: of the stage.
+        target: that of a task that writes a whole part.
+    """
+
+    def __init__(self, steps: StageSteps, index: int, target: Target) -> None:
+        self._steps = steps
+        self._index = index
+        self._stage = steps.graph.stages[index]
+        self._target = target
+        self._kind = target.kind if isinstance(target, PartWrite) else ""
+        self._delivery = steps.deliveries.get(index)
+        self._delivers_early = self._kind != "run" and not isinstance(self._stage.emit, Top | Number)
+        self._delivered = 0  # parts that take() has passed on
+
+    def take(self, part: TaskResult) -> None:
+        """Takes the next part while tasks still run, and delivers it if that needs none of the later ones."""
+        if part.types:  # functions have chosen them, and another part may disagree
+            self._delivers_early = False
+        if self._delivery is not None and self._delivers_early:
+            self._delivery.take(part)
+            self._delivered += 1
+
+    def finish(self, parts: Sequence[TaskResult]) -> int:
+        """Takes all parts in their order, and makes the stage's output; returns how many parts that has.
+
+        Raises:
+            UserCodeError: the parts have lines of different types.
+        """
+        emit = self._stage.emit
+        if isinstance(self._target, ShuffleWrite):
+            self._leave_runs(parts, self._target.partitions)
+            return len(parts)
+        by_key = self._must_merge(parts)
+        if isinstance(emit, Number):
+            self._add_up(parts, by_key=by_key)
+            return 1
+        if isinstance(emit, Top):
+            self._join_top(parts, emit.limit)
+            return 1
+        if by_key and (merged := self._merger().merge_in_tasks(parts)) is not None:
+            self._target, parts = merged
+            self._kind = self._target.kind
+            by_key = False
+        if self._delivery is not None:
+            self._deliver(self._delivery, parts[self._delivered :], by_key=by_key)
+        elif by_key:
+            self._leave_merged(parts)
+        elif self._stage.limit is not None:
+            self._leave_first(parts, self._stage.limit)
+        else:
+            self._steps.left.put(self._index, [self._left(part) for part in parts])
+        return len(parts)
+
+    def _must_merge(self, parts: Sequence[TaskResult]) -> bool:
+        """Whether the output is wanted in key order, and is in run files of several partitions."""
+        if self._kind != "run" or self._stage.exchange is None or not self._stage.ordered:
+            return False
+        # The key ranges of one partition are in order already.
+        return len({part.task if part.keys is None else part.keys.partition for part in parts}) > 1
+
+    def _merger(self) -> PartMerger:
+        from mrcore.runtime.stages.merged_parts import PartMerger
+
+        return PartMerger(self._steps, self._index)
+
+    def _add_up(self, parts: Sequence[TaskResult], *, by_key: bool) -> None:
+        """Delivers the sum of the parts' elements, or the number of keys if the tasks have only counted them."""
+        assert self._delivery is not None
+        if self._kind == "run":
+            self._delivery.take_number(sum(self._merger().elements(parts, by_key=by_key)))
+        else:
+            self._delivery.take_number(sum(part.records_out for part in parts))
+
+    def _join_top(self, parts: Sequence[TaskResult], count: int) -> None:
+        paths = [part.output for part in parts]
+        if self._delivery is not None:
+            self._delivery.take_lines(_best_lines(paths, count))
+            return
+        self._steps.executor.fetch(paths)
+        limit, lines = self._stage.limit, self._stage.lines
+        text = b"".join(_best_lines(paths, count if limit is None else min(count, limit)))
+        self._steps.executor.remove(paths)
+        columns = lines.columns if lines is not None and lines.format == "rows" else None
+        with self._open_part(PartWrite(columns=columns, measures_text=True)) as best:
+            if columns is None:
+                best.write(text)
+            else:
+                from mrcore.engine.text.key_rows import write_rows
+
+                write_rows(best, [text])
+        self._steps.left.put(self._index, [_left_of(best)])
+
+    # ---- for an end ---------------------------------------------------------------------------
+
+    def _deliver(self, delivery: Delivery, parts: Sequence[TaskResult], *, by_key: bool) -> None:
+        if self._kind == "run" and isinstance(self._stage.emit, Elements):
+            delivery.take_elements(self._merger().elements(parts, by_key=by_key))
+        elif by_key:
+            self._merger().deliver_lines(parts, delivery)
+        elif any(part.types for part in parts):
+            self._deliver_typed(delivery, parts)
+        else:
+            for part in parts:
+                delivery.take(part)
+
+    def _deliver_typed(self, delivery: Delivery, parts: Sequence[TaskResult]) -> None:
+        """Delivers lines whose columns each task has given types. In one file, all must have the same."""
+        from mrcore.engine.python.column_types import Retyped, differ, merged_types
+
+        types = merged_types([part.types for part in parts])
+        for part in parts:
+            if delivery.is_ordered and differ(part.types, types):
+                delivery.write(Retyped(part.output, part.types, types), part.records_out)
+                remove_file(part.output, self._steps.execution.disk)
+            else:
+                delivery.take(part)
+        if delivery.is_ordered:
+            delivery.types = [types]
+
+    # ---- for later stages ---------------------------------------------------------------------
+
+    def _leave_runs(self, runs: Sequence[TaskResult], partitions: int) -> None:
+        self._steps.left.put(self._index, [
+            LeftPart(
+                run.output, run.bytes_out, 0, partitions, run.key_type, run.tokens, run.raw_bytes, samples=run.samples
+            )
+            for run in runs if run.records_out
+        ])  # fmt: skip
+
+    def _leave_merged(self, parts: Sequence[TaskResult]) -> None:
+        """Keeps one file in key order, and also the parts if a reader needs no order."""
+        left, limit, columns = self._steps.left, self._stage.limit, self._stage.left_columns
+        paths = [part.output for part in parts]
+        self._steps.executor.fetch(paths)
+        if columns is not None:
+            with self._open_part(PartWrite(columns=columns)) as rows:
+                self._merger().write_lines(parts, rows)
+            left.put(self._index, [_left_of(rows)])
+            left.drop(self._index, paths)
+            return
+        merged = self._merger().write_merged(parts, self._new_path(), limit)
+        left.put(self._index, [self._left(part) for part in parts] if limit is None else [merged], merged)
+        if limit is not None or left.readers_in_order(self._index) == self._steps.graph.readers[self._index]:
+            left.drop(self._index, paths)  # nobody reads them
+
+    def _leave_first(self, parts: Sequence[TaskResult], limit: int) -> None:
+        """Keeps the parts that hold the first elements. That is at least one, even if no element is wanted."""
+        kept: list[LeftPart] = []
+        unread: list[bytes] = []
+        for part in parts:
+            is_needed = limit > 0 or not kept
+            if is_needed and part.records_out <= limit:
+                kept.append(left_part(part)._replace(payload=part.raw_bytes or part.payload or part.bytes_out))
+            else:
+                unread.append(part.output)
+                if is_needed:
+                    kept.append(self._shortened(part, limit))
+            limit -= part.records_out
+        self._steps.left.put(self._index, kept)
+        self._steps.left.drop(self._index, unread)
+
+    def _shortened(self, part: TaskResult, count: int) -> LeftPart:
+        self._steps.executor.fetch([part.output])
+        if self._kind == "run":
+            return self._merger().write_first(part, self._new_path(), count)
+        with self._open_part(PartWrite(columns=self._stage.left_columns)) as first:
+            first.append_first(part.output, count)
+        return _left_of(first)
+
+    def _left(self, part: TaskResult) -> LeftPart:
+        """Returns a part with the payload by which its readers choose their partitions, and so their part files."""
+        assert isinstance(self._target, PartWrite)
+        payload = part.payload
+        if self._kind == "text":
+            payload = part.bytes_out
+        elif len(self._steps.graph.readers[self._index]) > 1 and not self._target.measures_text:
+            payload = part.raw_bytes or payload
+        return left_part(part)._replace(payload=payload)
+
+    def _open_part(self, target: PartWrite) -> Part:
+        return open_part(self._new_path(), target, sync=False, disk=self._steps.execution.disk)
+
+    def _new_path(self) -> bytes:
+        """Returns the path of the only file that the driver writes for the stage."""
+        path = self._steps.execution.work.file(f"merged-{self._index}")
+        remove_file(path, self._steps.execution.disk)  # left by the run that this one resumes
+        return path
+
+
+def _left_of(part: Part) -> LeftPart:
+    return LeftPart(part.path, part.size, part.payload, raw_bytes=part.raw_bytes, rows=part.rows)
+
+
+def _best_lines(paths: Sequence[bytes], count: int) -> list[bytes]:
+    """Returns the ``key TAB count LF`` lines with the largest counts. Each file has its best lines in this order."""
+    import heapq
+
+    best: list[tuple[int, bytes]] = []
+    for path in paths:
+        with open(path, "rb") as file:
+            best = list(itertools.islice(heapq.merge(best, map(_ranked, file)), count))
+    return [b"%s\t%d\n" % (key, -rank) for rank, key in best]
+
+
+def _ranked(line: bytes) -> tuple[int, bytes]:
+    key, _, count = line.rpartition(b"\t")
+    return -int(count), key
