@@ -6,8 +6,7 @@ import random
 
 import pytest
 
-from mrcore.kernels.accumulate import AccumulatorTable
-from mrcore.kernels.adder import FloatAdder
+from mrcore.kernels.adder import AccumulatorTable, FloatAdder
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.codec import TAG_INT, KeyCodec, ValueCodec
 from mrcore.kernels.pairs import PairWriter
@@ -24,8 +23,9 @@ def test_adder(benchmark, report, distinct: int, adds: bool) -> None:
     pairs = [(draw.randrange(distinct), draw.random()) for _ in range(PAIRS)]
 
     def run() -> None:
-        drain = PairWriter(None, KeyCodec(), ValueCodec(None, None), SortBuffer(32 << 20, kind="values", tag=TAG_INT))
-        adder = FloatAdder(drain, AccumulatorTable("mean_float64"), 32 << 20)
+        buffer = SortBuffer(32 << 20, kind="values", tag=TAG_INT)
+        drain = PairWriter(None, KeyCodec(), ValueCodec(None, None), buffer, fold="mean")
+        adder = FloatAdder(drain, AccumulatorTable(), 32 << 20)
         Chain([], adder if adds else drain).push_all(pairs, "pairs")
         adder.finish()
         found[:] = [drain.pairs, drain.added]

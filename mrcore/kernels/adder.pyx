@@ -10,12 +10,12 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from cpython.float cimport PyFloat_AS_DOUBLE
 from cpython.object cimport PyObject
 from cpython.tuple cimport PyTuple_GET_ITEM, PyTuple_GET_SIZE
-from libc.string cimport memcpy
+from libc.string cimport memcpy, memset
 
 from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint8_t, uint64_t
-from mrcore.kernels.accumulate cimport AccumulatorTable
+from mrcore.kernels._c cimport int64_t, mr_accumulate_slot, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.chain cimport Sink
+from mrcore.kernels.fold cimport put_floats, put_mean_state
 from mrcore.kernels.pairs cimport PairWriter
 from mrcore.kernels.memory cimport Pages, Scratch
 
@@ -24,9 +24,65 @@ cdef enum:
     TEXT = 64 << 10  # most bytes of their keys
     KEY_MAX = 4096   # longer keys do not wait
 
+cdef enum:
+    START_BITS = 12        # 64 KiB of slots
+    ARENA_CHUNK = 1 << 18  # size of the first chunk, which holds any entry; each further one doubles, up to
+    ARENA_CHUNK_MAX = 64 << 20
+
 cdef int64_t TRIAL_PAIRS = 1 << 16
 cdef double TRIAL_DISTINCT_MAX = 0.75, DISTINCT_MAX = 0.5  # keys per pair: after the trial, and when the table is full
 cdef int64_t BYPASS_PAIRS = 1 << 20, BYPASS_PAIRS_MAX = 1 << 24  # pairs past the table: at first, and at most
+
+
+@cython.final
+cdef class AccumulatorTable:
+    """The memory of a :class:`FloatAdder`'s table (``csrc/mr_accumulate.h``), which is reused from task to task.
+
+    Cost: 16 bytes per slot, of which at most two thirds are filled. Each key takes 32 bytes, and its own bytes rounded
+    up to a multiple of 8; and 272 bytes more if its values are too far apart for a sum of 128 bits.
+    """
+
+    cdef _c.mr_accumulate_table table
+    cdef Pages slots
+    cdef list arena  # Pages, in the order in which they were filled
+
+    def __cinit__(self):
+        self.slots = Pages(sizeof(mr_accumulate_slot) << START_BITS)
+        self.arena = []
+        self.table.slots = <mr_accumulate_slot *>self.slots.address
+        self.table.bits = START_BITS
+
+    @property
+    def memory_bytes(self):
+        """Bytes of memory that the table has mapped."""
+        return self.slots.size + sum((<Pages>pages).size for pages in self.arena)
+
+    cdef int grow(self) except -1:
+        """Gives the table what it has asked for: another chunk of the arena, or twice as many slots."""
+        cdef Pages pages
+        if self.table.want_bytes:
+            pages = Pages(min(ARENA_CHUNK << min(len(self.arena), 16), <size_t>ARENA_CHUNK_MAX))
+            self.arena.append(pages)
+            self.allocate_from(pages)
+        else:
+            pages = Pages(sizeof(mr_accumulate_slot) << (self.table.bits + 1))
+            with nogil:
+                _c.mr_accumulate_rehash(&self.table, <mr_accumulate_slot *>pages.address, self.table.bits + 1)
+            self.slots = pages
+        return 0
+
+    cdef int clear(self) except -1:
+        """Removes all keys, but keeps the slots and the newest chunk of the arena."""
+        memset(self.table.slots, 0, sizeof(mr_accumulate_slot) << self.table.bits)
+        self.table.used = 0
+        if self.arena:
+            del self.arena[:-1]
+            self.allocate_from(self.arena[0])
+        return 0
+
+    cdef void allocate_from(self, Pages chunk) noexcept:
+        self.table.arena = <uint8_t *>chunk.address
+        self.table.arena_room = chunk.size
 
 
 @cython.final
@@ -34,9 +90,9 @@ cdef class FloatAdder(Sink):
     """Adds up the floats of each key, and gives the sums or means to a writer, together with all other pairs.
 
     Args:
-        writer: takes the pairs whose value is not a float, and each key's state. A fold of sums or means must follow
-            it.
-        table: of the kind ``"sum_float64"`` or ``"mean_float64"``.
+        writer: takes the pairs whose value is not a float, and each key's state. Its fold must be ``"sum"`` or
+            ``"mean"``.
+        table: an empty one; it is empty again after :meth:`finish`.
         room: bytes that the table may have. When it is full, its keys go to the writer. If there were more than half
             as many keys as pairs, the next pairs go directly to the writer.
     """
@@ -47,17 +103,17 @@ cdef class FloatAdder(Sink):
     cdef Py_UCS4 plain  # the letter of the keys' type if their bytes need no encoding by the writer; otherwise 0
     cdef int64_t added, bypass, bypass_next
     cdef Pages pages
-    cdef Scratch sum  # for the table's encode()
+    cdef Scratch terms  # of a sum, while the state of a mean is written
     cdef uint8_t *text
     cdef const uint8_t *keys[BATCH]
-    cdef size_t[BATCH] sizes
+    cdef uint32_t[BATCH] sizes
     cdef double[BATCH] values
 
     def __init__(self, PairWriter writer not None, AccumulatorTable table not None, size_t room):
-        if table.table.kind not in (_c.MR_SUM_FLOAT64, _c.MR_MEAN_FLOAT64):
-            raise ValueError(f"a table of {table.kind}, not of float sums")
+        if writer.fold not in ("sum", "mean"):
+            raise ValueError(f"the fold of the writer must be sum or mean, got {writer.fold}")
         self.writer, self.table, self.room, self.bypass_next = writer, table, room, BYPASS_PAIRS
-        self.pages, self.sum = Pages(TEXT), Scratch()
+        self.pages, self.terms = Pages(TEXT), Scratch()
         self.text = <uint8_t *>self.pages.address
 
     cdef int take(self, object element) except -1:
@@ -105,8 +161,7 @@ cdef class FloatAdder(Sink):
         cdef size_t next = 0, n = self.waiting
         self.waiting = self.used = 0
         self.added += n
-        while _c.mr_accumulate_table_add(&self.table.table, self.keys, self.sizes, <const uint64_t *>self.values, 0, n,
-                                         &next) == _c.MR_NEED_ROOM:
+        while _c.mr_accumulate_add(&self.table.table, self.keys, self.sizes, self.values, n, &next) == _c.MR_NEED_ROOM:
             if self.table.table.used and self.table.memory_bytes * 2 > self.room:  # growing may double its size
                 self.flush_table()
             else:
@@ -118,8 +173,9 @@ cdef class FloatAdder(Sink):
 
     cdef int flush_table(self) except -1:
         """Gives the table's keys and states to the writer."""
-        cdef size_t i, words = _c.mr_accumulate_words(self.table.table.kind)
-        cdef uint64_t *entry
+        cdef size_t i
+        cdef mr_accumulate_slot slot
+        cdef bint is_mean = self.writer.fold == "mean"
         cdef Scratch key = self.writer.key, value = self.writer.value
         if self.table.table.used > DISTINCT_MAX * self.added:
             self.bypass, self.bypass_next = self.bypass_next, min(2 * self.bypass_next, BYPASS_PAIRS_MAX)
@@ -127,13 +183,17 @@ cdef class FloatAdder(Sink):
             self.bypass_next = BYPASS_PAIRS
         self.added = 0
         for i in range(<size_t>1 << self.table.table.bits):
-            entry = self.table.table.slots[i].entry
-            if entry != NULL:
-                key.used = value.used = 0
-                key.put(<const uint8_t *>(entry + 1 + words), entry[0])
-                key.reserve(_c.MR_RADIX_ADD_SLACK)
-                self.table.encode(entry + 1, self.sum, value)
-                self.writer.add(key.bytes, key.used, self.writer.value.bytes, self.writer.value.used)
+            slot = self.table.table.slots[i]
+            if slot.entry == NULL:
+                continue
+            key.used = value.used = self.terms.used = 0
+            key.put(slot.entry.key, slot.key_size)
+            key.reserve(_c.MR_RADIX_ADD_SLACK)
+            if is_mean:
+                put_mean_state(slot.entry.count, put_floats(&slot.entry.sum, self.terms), self.terms, value)
+            else:
+                put_floats(&slot.entry.sum, value)
+            self.writer.add(key.bytes, key.used, value.bytes, value.used)
         self.table.clear()
         return 0
 

@@ -1,13 +1,15 @@
 """Floats of users' pairs through a table into the sort buffer, against the fold of each key's values."""
+import itertools
+import math
 import random
+import struct
 from typing import Any
 
 import pytest
 import reference
 from each import each
 
-from mrcore.kernels.accumulate import AccumulatorTable
-from mrcore.kernels.adder import FloatAdder
+from mrcore.kernels.adder import AccumulatorTable, FloatAdder
 from mrcore.kernels.chain import Chain, YieldError
 from mrcore.kernels.codec import TAG_INT, KeyCodec, ValueCodec, decode_key, encode_values
 from mrcore.kernels.fold import Folder
@@ -15,12 +17,14 @@ from mrcore.kernels.groups import read_groups
 from mrcore.kernels.pairs import PairWriter
 from mrcore.kernels.radix import SortBuffer
 
+SLOTS_FILLED = 4096 * 66 // 100  # keys that the first slots of a table take
+
 
 def added(kind: str, pairs: list[Any], room: int = 1 << 20) -> tuple[dict[Any, float], int]:
     """The result of each key, and how many values reached the buffer."""
     buffer, keys, codec = SortBuffer(16 << 20, kind="values", tag=TAG_INT), KeyCodec(), ValueCodec(None, None)
     writer = PairWriter(None, keys, codec, buffer, fold=kind)  # its buffer is never full
-    adder = FloatAdder(writer, AccumulatorTable(f"{kind}_float64"), room)
+    adder = FloatAdder(writer, AccumulatorTable(), room)
     chain = Chain([], adder)
     for pair in pairs:
         chain.push(pair)
@@ -44,6 +48,41 @@ def test_keys_of_any_type_get_the_fold_of_their_values(kind: str, make: Any, cou
     assert added(kind, pairs)[0] == {key: reference.fold(kind, values) for key, values in groups.items()}
 
 
+@each("kind", ["sum", "mean"])
+@each("count", [63, 64, 65, SLOTS_FILLED, SLOTS_FILLED + 1, 9000])
+def test_keys_survive_the_growth_of_slots_and_arena(kind: str, count: int) -> None:
+    sums = {b"\0" * (at % 40) + b"%d" % (at // 40): float(at) for at in range(count)}
+    results, records = added(kind, [*sums.items()] * 2, room=8 << 20)
+    assert results == {key: value * (2 if kind == "sum" else 1) for key, value in sums.items()}
+    assert records == count
+
+
+def test_sums_of_doubles_with_any_bits_are_exact() -> None:
+    draw = random.Random(1997)
+    groups = {}
+    for count in [*range(1, 40), 300]:
+        values = [value / 512 for value in struct.unpack(f"<{count}d", draw.randbytes(8 * count))]
+        values = [1.0, *filter(math.isfinite, values)]
+        groups[count] = values
+        groups[-count] = [*values, 1e-300, *[-value for value in values]]  # borrows through every word
+    pairs = [(key, value) for key, values in groups.items() for value in values]
+    assert added("sum", pairs)[0] == {key: math.fsum(values) for key, values in groups.items()}
+
+
+@each("exponent", [-1074, -1023, -1022, -1000, -64, -1, 0, 10, 63, 64, 128, 900])
+def test_sums_round_half_to_even(exponent: int) -> None:
+    ulp = 2.0 ** (exponent - 52)
+    terms = itertools.product([2.0**exponent], [0.0, ulp, 2 * ulp], [0.0, ulp / 4, ulp / 2], [0.0, 5e-324, -5e-324])
+    groups = [[sign * value for value in values] for values in terms for sign in (1, -1)]
+    pairs = [(key, value) for key, values in enumerate(groups) for value in values]
+    assert added("sum", pairs)[0] == dict(enumerate(map(math.fsum, groups)))
+
+
+@each("values", [[math.nan], [-math.inf], [math.inf, 1.0, math.inf], [math.inf, math.nan], [math.inf, -math.inf]])
+def test_infinities_and_nans_are_added_as_python_adds_them(values: list[float]) -> None:
+    assert repr(added("sum", [("k", value) for value in values])[0]["k"]) == repr(sum(values))
+
+
 def test_a_table_that_combines_too_little_is_left_out() -> None:
     pairs = [(at, 0.5) for at in range(70_000)]
     assert added("sum", pairs) == (dict(pairs), 70_000)
@@ -55,6 +94,6 @@ def test_what_is_refused() -> None:
     for pairs in ([(1, 0.5), ("a", 0.5)], [(1, 0.5), (1 << 63, 0.5)], [(1, 0.5), (1, "a")], [0.5], [(1, 0.5, 2)]):
         with pytest.raises(YieldError):
             added("sum", pairs)
-    with pytest.raises(ValueError, match="a table of sum_int64"):
+    with pytest.raises(ValueError, match="must be sum or mean, got None"):
         buffer = SortBuffer(16 << 20, kind="values", tag=TAG_INT)
-        FloatAdder(PairWriter(None, KeyCodec(), ValueCodec(None, None), buffer), AccumulatorTable("sum_int64"), 0)
+        FloatAdder(PairWriter(None, KeyCodec(), ValueCodec(None, None), buffer), AccumulatorTable(), 0)

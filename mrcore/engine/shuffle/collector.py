@@ -21,8 +21,7 @@ from mrcore.engine.udf.pickling import dumps, loads
 from mrcore.engine.udf.program import Shuffle
 from mrcore.engine.udf.user_code import UserErrors, leave_if_forked, shown_value
 from mrcore.errors import UserCodeError
-from mrcore.kernels.accumulate import AccumulatorTable
-from mrcore.kernels.adder import FloatAdder
+from mrcore.kernels.adder import AccumulatorTable, FloatAdder
 from mrcore.kernels.chain import YieldError, elements_of_group
 from mrcore.kernels.codec import TAG_INT, KeyCodec, ValueCodec, decode_key
 from mrcore.kernels.fold import Folder, fold_blocks
@@ -57,7 +56,7 @@ class StoreScheme(NamedTuple):
     splitters: tuple[bytes, ...] | None
     memory: int
     table: bool
-    floats: str | None = None  # the kind of mrcore.kernels.accumulate that adds up floats; None: no table of floats
+    floats: bool = False  # whether a table adds up floats
 
 
 class PairStore:
@@ -71,7 +70,7 @@ class PairStore:
         left = scheme.memory - table_bytes - self.floats_bytes - (scheme.memory >> 4)
         self.buffer_bytes = min(max(BUFFER_BYTES, least), left)
         self.table = CountTable("lines", False, table_bytes) if scheme.table else None
-        self.floats = AccumulatorTable(scheme.floats) if scheme.floats else None
+        self.floats = AccumulatorTable() if scheme.floats else None
         splitters = None if scheme.splitters is None else list(scheme.splitters)
         self.buffer = SortBuffer(self.buffer_bytes, scheme.partitions, splitters, kind="values", tag=TAG_INT)
         self.has_ranges = False  # whether the buffer's key ranges were chosen
@@ -90,9 +89,7 @@ def scheme_of(program: Program, partitions: int, memory: int) -> StoreScheme:
     assert isinstance(shuffle, Shuffle)
     aggregate = shuffle.aggregate
     native = None if aggregate is None else aggregate.native
-    floats = None
-    if native in ("sum", "mean") and memory >= FLOATS_MEMORY and not (aggregate and aggregate.ones):
-        floats = f"{native}_float64"
+    floats = native in ("sum", "mean") and memory >= FLOATS_MEMORY and not (aggregate and aggregate.ones)
     splitters = None
     if shuffle.place is not None:
         splitters = tuple(p.to_bytes(PREFIX_BYTES, "big") for p in range(1, partitions))
