@@ -110,20 +110,56 @@ static int64_t end_after(const mr_windows *windows, int64_t time)
     return time + windows->every - remainder_of(time - windows->offset - windows->size, windows->every);
 }
 
+/* Returns the time behind which a window must end to take a row: that of the row, unless the row is late. */
+static int64_t passed_time(const mr_windows *windows, int64_t time, int64_t watermark)
+{
+    return watermark >= time + windows->grace ? watermark + 1 - windows->grace : time;
+}
+
+/* Does what mr_windows_run() does if a row has at most one result, so that a batch is done in one call. Most rows are in
+ * the windows of the row before, and need no division. */
+static inline size_t run_one_per_row(const mr_windows windows, int together, const uint64_t *times,
+                                     const uint64_t *watermarks, size_t rows, mr_windows_at *at, uint32_t *taken,
+                                     uint64_t *starts, uint64_t *ends)
+{
+    size_t found = 0;
+    /* The last window of a row, and the first one that takes it. The initial values fit no row. */
+    int64_t last_start = MR_TIME_LAST + 1;
+    int64_t first_end = MR_TIME_FIRST;
+    for (size_t row = at->row; row < rows; row++) {
+        const int64_t time = (int64_t)times[row];
+        const int64_t passed = passed_time(&windows, time, (int64_t)watermarks[row]);
+        if ((uint64_t)(time - last_start) >= (uint64_t)windows.every)
+            last_start = time - remainder_of(time - windows.offset, windows.every);
+        if (together && (uint64_t)(first_end - 1 - passed) >= (uint64_t)windows.every)
+            first_end = end_after(&windows, passed);
+        const int64_t last_end = last_start + windows.size;
+        taken[found] = (uint32_t)row;
+        starts[found] = (uint64_t)(together ? first_end : mr_windows_start(last_start));
+        ends[found] = (uint64_t)(together ? last_end : mr_windows_end(last_end));
+        found += passed < last_end; /* the next row overwrites one that is late for all of its windows */
+    }
+    at->late += rows - at->row - found;
+    at->row = rows;
+    return found;
+}
+
 size_t mr_windows_run(const mr_windows *windows, const uint64_t *times, const uint64_t *watermarks, size_t rows,
                       mr_windows_at *at, uint32_t *taken, uint64_t *starts, uint64_t *ends)
 {
+    if (windows->together)
+        return run_one_per_row(*windows, 1, times, watermarks, rows, at, taken, starts, ends);
+    if (windows->size == windows->every)
+        return run_one_per_row(*windows, 0, times, watermarks, rows, at, taken, starts, ends);
     size_t found = 0;
     int64_t start = MR_TIME_LAST + 1; /* of the last window of the row before */
     for (; at->row < rows; at->row++, at->inside = 0) {
         if (!at->inside) {
-            int64_t time = (int64_t)times[at->row], watermark = (int64_t)watermarks[at->row], passed = time;
+            int64_t time = (int64_t)times[at->row];
             if (time < start || time - start >= windows->every)
                 start = time - remainder_of(time - windows->offset, windows->every);
             at->last = start + windows->size;
-            if (watermark != MR_TIME_NONE && watermark + 1 - windows->grace > time)
-                passed = watermark + 1 - windows->grace;
-            at->end = passed == time && windows->size == windows->every ? at->last : end_after(windows, passed);
+            at->end = end_after(windows, passed_time(windows, time, (int64_t)watermarks[at->row]));
             at->late += at->end > at->last;
             at->inside = 1;
         }
@@ -131,12 +167,6 @@ size_t mr_windows_run(const mr_windows *windows, const uint64_t *times, const ui
             if (found == MR_BATCH)
                 return found;
             taken[found] = (uint32_t)at->row;
-            if (windows->together) {
-                starts[found] = (uint64_t)at->end;
-                ends[found] = (uint64_t)at->last;
-                at->end = at->last;
-                continue;
-            }
             starts[found] = (uint64_t)mr_windows_start(at->end - windows->size);
             ends[found] = (uint64_t)mr_windows_end(at->end);
         }

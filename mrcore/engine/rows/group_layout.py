@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from mrcore.engine.aggregates.value_aggregates import fraction_of
-from mrcore.engine.row_spec import BOUNDS, NUMBER, WITHIN
+from mrcore.engine.row_spec import BOUNDS, NUMBER, WITHIN, Windows
 from mrcore.kernels.grouping import TOP_MAX
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.row_spec import Grouping, RowAggregate
+    from mrcore.engine.row_spec import Grouping, RowAggregate, RowStep
 
 
 class Result(NamedTuple):
@@ -50,9 +50,30 @@ def has_series(aggregates: tuple[RowAggregate, ...]) -> bool:
     return any(one.definition.native.series or _is_long(one) for one in aggregates)
 
 
-def is_distributed(grouping: Grouping) -> bool:
-    """Whether a batch job shuffles the groups in buckets. Windows and sessions take sorted runs, as in streams."""
-    return not grouping.is_of_pieces and not any(name in BOUNDS for name in grouping.by)
+def is_distributed(grouping: Grouping, overlap: tuple[int, int]) -> bool:
+    """Whether a batch job shuffles the groups in buckets. Otherwise they take sorted runs, as in streams.
+
+    Sessions are found while sorted runs are merged. Overlapping windows give each key many states, and a sorted run
+    stores the key only once for all of them.
+
+    Args:
+        overlap: the result of :func:`overlap_of`.
+    """
+    return not grouping.is_of_pieces and overlap == (0, 0)
+
+
+def overlap_of(steps: tuple[RowStep, ...], grouping: Grouping) -> tuple[int, int]:
+    """Returns size and distance of windows that overlap, if rows can be grouped before these get their groups.
+
+    That takes as long as for one window. Values of a series are records of their own, so they need their windows first.
+    So do the first and the last value if rows have no numbers, because groups are put together in the order of time.
+    """
+    last = steps[-1] if steps else None
+    if not isinstance(last, Windows) or last.every == last.size or last.zone or grouping.by[:2] != BOUNDS:
+        return 0, 0
+    layout = layout_of(grouping)
+    is_ordered = any(kind in ("first", "last") and by == column for kind, _, column, by, _ in layout.states)
+    return (0, 0) if layout.series or is_ordered else (last.size, last.every)
 
 
 def _is_long(aggregate: RowAggregate) -> bool:

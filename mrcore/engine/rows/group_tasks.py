@@ -9,15 +9,15 @@ import msgspec
 
 from mrcore.engine.expr.failing_rows import SoundRows
 from mrcore.engine.least_memory import MERGE_LEAST
-from mrcore.engine.row_spec import BOUNDS, Windows, columns_used
+from mrcore.engine.row_spec import columns_used
 from mrcore.engine.rows.column_part import ColumnPart
 from mrcore.engine.rows.group_distributor import GroupDistributor
-from mrcore.engine.rows.group_layout import is_distributed, layout_of
+from mrcore.engine.rows.group_layout import is_distributed, layout_of, overlap_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import Doubt, held_by_reader, reader_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
-from mrcore.engine.shuffle.reduce_input import open_merge
+from mrcore.engine.shuffle.reduce_input import kind_of_runs, open_merge
 from mrcore.engine.spec import NO_DOCUMENT, GroupRows, NumberOnly, PartWrite, RowSource, ShuffleWrite, TaskResult
 from mrcore.errors import BudgetError, MrcoreError, shown
 from mrcore.findings import now_reading
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.row_spec import Grouping, RowStep
+    from mrcore.engine.row_spec import Grouping
     from mrcore.engine.rows.parquet_part import ParquetPart
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
@@ -106,35 +106,20 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 def take_grouper(env: TaskEnv, scheme: GroupScheme) -> GroupDistributor | Grouper:
     """Returns what groups the rows of a task, to be given back to ``env``."""
-    return env.take(GroupDistributor, scheme) if is_distributed(scheme.grouping) else env.take(Grouper, scheme)
+    if is_distributed(scheme.grouping, scheme.windows):
+        return env.take(GroupDistributor, scheme)
+    return env.take(Grouper, scheme)
 
 
 def open_runs(spec: TaskSpec, env: TaskEnv, scheme: GroupScheme) -> RunWriter:
     """Opens the output of a task that groups rows."""
     target = spec.target
     assert isinstance(target, ShuffleWrite)
+    kind = "buckets" if is_distributed(scheme.grouping, scheme.windows) else "states"
     return RunWriter(
-        env.output, scheme.partitions, kind=_kind_of(scheme.grouping), sync=spec.sync, disk=env.disk,
-        samples=target.samples, seed=spec.task, compress=target.compress,
+        env.output, scheme.partitions, kind=kind, sync=spec.sync, disk=env.disk, samples=target.samples,
+        seed=spec.task, compress=target.compress,
     )  # fmt: skip
-
-
-def _kind_of(grouping: Grouping) -> str:
-    return "buckets" if is_distributed(grouping) else "states"
-
-
-def overlap_of(steps: tuple[RowStep, ...], grouping: Grouping) -> tuple[int, int]:
-    """Returns size and distance of windows that overlap, if rows can be grouped before these get their groups.
-
-    That takes as long as for one window. Values of a series are records of their own, so they need their windows first.
-    So do the first and the last value if rows have no numbers, because groups are put together in the order of time.
-    """
-    last = steps[-1] if steps else None
-    if not isinstance(last, Windows) or last.every == last.size or last.zone or grouping.by[:2] != BOUNDS:
-        return 0, 0
-    layout = layout_of(grouping)
-    is_ordered = any(kind in ("first", "last") and by == column for kind, _, column, by, _ in layout.states)
-    return (0, 0) if layout.series or is_ordered else (last.size, last.every)
 
 
 def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -151,7 +136,7 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     if layout.has_lists:  # a list is held several times while it grows and is written
         memory //= 2
     keys = [grouping.columns[grouping.index_of(name)].type for name in grouping.by]
-    kind = _kind_of(grouping)
+    kind = kind_of_runs(spec, env) or "states"
     with contextlib.ExitStack() as stack:
         selection = None
         if layout.selected and kind == "buckets":

@@ -14,6 +14,7 @@ from mrcore.engine.least_memory import GROUPS_SHARE
 from mrcore.engine.python.program_input import open_input
 from mrcore.engine.python.python_reduce import write_rows
 from mrcore.engine.row_spec import Select, columns_after
+from mrcore.engine.rows.group_layout import overlap_of
 from mrcore.engine.rows.group_tasks import open_runs, run_group_map, take_grouper
 from mrcore.engine.rows.grouper import GroupScheme
 from mrcore.engine.rows.row_pipeline import RowPipeline
@@ -63,9 +64,10 @@ def _group(
     assert made.merging is not None
     rows, writing = made.merging
     taken = Select(tuple([(column.name, Col(column.name)) for column in groups.columns]))
-    pipeline = RowPipeline(writing.columns, (*writing.steps, taken, *groups.steps))
+    windows = overlap_of(groups.steps, groups.grouping)  # as in a map task, so that all runs are of one kind
+    pipeline = RowPipeline(writing.columns, (*writing.steps, taken, *groups.steps), together=windows != (0, 0))
     memory = spec.memory // GROUPS_SHARE
-    groups_of = take_grouper(env, GroupScheme(groups.grouping, target.partitions, target.splitters, memory))
+    groups_of = take_grouper(env, GroupScheme(groups.grouping, target.partitions, target.splitters, memory, windows))
     with open_input(spec, env, spec.memory - memory, made) as records, open_runs(spec, env, groups_of.scheme) as run:
         groups_of.begin(run, spec.task)
         read, merged = records.rows(rows), records.merging

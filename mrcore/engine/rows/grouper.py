@@ -1,6 +1,7 @@
 """Groups rows within a budget: a group table in front of a sort buffer, whose sorted runs hold states of aggregates.
 
-It serves streams, windows and sessions; :mod:`mrcore.engine.rows.group_distributor` serves other batch jobs.
+It serves streams, sessions and overlapping windows; :mod:`mrcore.engine.rows.group_distributor` serves other batch
+jobs.
 
 When the table is full, its groups go to the sort buffer, and when that is full, it is written as a sorted run. The
 merge folds the states of equal keys, so the budget decides only how a group's states are spread over runs.

@@ -7,6 +7,7 @@ import contextlib
 from mrcore import resources
 from mrcore.engine.shuffle.merging import Limits, Merging
 from mrcore.engine.spec import RunSource
+from mrcore.storage.runfile import RunReader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -31,7 +32,26 @@ def open_merge(spec: TaskSpec, env: TaskEnv, memory: int, kind: str, states: Sta
     limits = Limits(memory, max(2, resources.descriptors() - len(resources.open_files()) - DESCRIPTORS_KEPT))
     with Merging([], limits, env.output, kind=kind, disk=env.disk, states=states) as merging:
         for partition in range(source.whole) or (spec.partition,):
-            before = [env.run_file(name, partition) for name in source.names]
-            behind = [env.run_file(name, partition) for name in source.behind]
-            merging.add((*before, *env.runs, *behind), partition, source.keys)
+            merging.add(_run_files(source, env, partition), partition, source.keys)
         yield merging
+
+
+def kind_of_runs(spec: TaskSpec, env: TaskEnv) -> str | None:
+    """Returns the kind of a task's run files, which is the same for all of them; None if there is no file.
+
+    Raises:
+        CorruptionError, InputError: the first file is damaged, or missing.
+    """
+    source = spec.source
+    assert isinstance(source, RunSource)
+    paths = _run_files(source, env, 0 if source.whole else spec.partition)
+    if not paths:
+        return None
+    with RunReader(paths[0]) as reader:
+        return reader.kind
+
+
+def _run_files(source: RunSource, env: TaskEnv, partition: int) -> tuple[bytes, ...]:
+    before = [env.run_file(name, partition) for name in source.names]
+    behind = [env.run_file(name, partition) for name in source.behind]
+    return (*before, *env.runs, *behind)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from mrcore.config import show_size
 from mrcore.plan.nodes import Counting, Postings
 from mrcore.plan.physical.native_rows import columns_read
-from mrcore.plan.physical.stages import Number, Objects, Runs, Shuffled, Text, Top
+from mrcore.plan.physical.stages import LeftRows, Number, Objects, Rows, Runs, Shuffled, Text, Top
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
         if stage.corpus is not None:
             lines += stage.corpus.explain()
         elif stage.is_native:
-            lines += _show_native(stage, index, sizing)
+            lines += _show_native(graph, index, sizing)
     here = f"{sizing.workers or 'none: in this process'}"
     there = f"those of the cluster; the tasks above assume {sizing.slots}"
     lines.append(f"workers    {there if is_elsewhere else here}")
@@ -93,13 +93,15 @@ def _show_made(stage: Stage) -> str:
     return ", with the files they are in" if isinstance(stage.fold.aggregate, Postings) else ", counted"
 
 
-def _show_native(stage: Stage, index: int, sizing: Sizing) -> list[str]:
+def _show_native(graph: StageGraph, index: int, sizing: Sizing) -> list[str]:
+    stage = graph.stages[index]
     if stage.is_sketched:
         return []
     assert stage.exchange is not None
     partitions = sizing.partitions[index]
     how = "by key range" if stage.exchange.by == "range" else "by key hash"
-    runs = "buckets" if _has_group_buckets(stage) else "sorted runs"
+    has_buckets = _has_group_buckets(graph, stage)
+    runs = "buckets" if has_buckets else "sorted runs"
     shuffle = [f"shuffle    {partitions:,} partition{'s' * (partitions != 1)} {how}: {runs} on disk"]
     if isinstance(stage.emit, Runs):
         return shuffle
@@ -107,15 +109,26 @@ def _show_native(stage: Stage, index: int, sizing: Sizing) -> list[str]:
     tasks = _tasks(partitions)
     if stage.grouping is not None and sizing.slots > partitions:  # large partitions are divided into key ranges
         tasks = f"{partitions:,} to {_tasks(partitions * -(-sizing.slots // partitions))}"
-    return [*([] if is_shuffled else shuffle), f"reduce     {tasks}: {_show_reduce(stage)}"]
+    work = "sort buckets, fold states" if has_buckets else _show_reduce(stage)
+    return [*([] if is_shuffled else shuffle), f"reduce     {tasks}: {work}"]
 
 
-def _has_group_buckets(stage: Stage) -> bool:
+def _has_group_buckets(graph: StageGraph, stage: Stage) -> bool:
     if stage.grouping is None:
         return False
-    from mrcore.engine.rows.group_layout import is_distributed
+    from mrcore.engine.rows.group_layout import is_distributed, overlap_of
 
-    return is_distributed(stage.grouping)
+    read = stage.sources[0].read
+    if isinstance(read, Shuffled):  # the reduce tasks of an earlier stage write the runs
+        writer = graph.stages[read.stage]
+        if writer.grouping is not None:  # which find sessions
+            return False
+        assert writer.lines is not None and writer.lines.grouped is not None
+        steps = writer.lines.grouped.steps
+    else:
+        assert isinstance(read, Rows | LeftRows)
+        steps = read.steps
+    return is_distributed(stage.grouping, overlap_of(steps, stage.grouping))
 
 
 def _show_keys(keys: KeyExtraction) -> str:
@@ -139,8 +152,6 @@ def _show_reduce(stage: Stage) -> str:
     if stage.line_order is not None:
         keys = " ".join([f"-k{key}" for key in stage.line_order.keys]) or "whole lines"
         return f"sort by {keys}{', drop duplicates' * stage.line_order.unique}"
-    if _has_group_buckets(stage):
-        return "sort buckets, fold states"
     if stage.grouping is not None:
         return "merge, find sessions" if stage.grouping.is_of_pieces else "merge, fold states"
     if isinstance(aggregate, Postings):

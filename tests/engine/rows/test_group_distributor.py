@@ -65,8 +65,39 @@ def test_the_same_bytes_as_through_sorted_runs(tmp_path, monkeypatch, bypassed, 
     found = parts_of(groups, tmp_path / "buckets", "9MiB" if name in ("common prefix", "few") else None)
     assert any(bypassed) == (name != "few")
     assert bypassed[-1] == (name not in ("few", "distinct, then few"))
-    monkeypatch.setattr(group_tasks, "is_distributed", lambda grouping: False)
+    monkeypatch.setattr(group_tasks, "is_distributed", lambda grouping, overlap: False)
     assert found == parts_of(groups, tmp_path / "sorted")
+
+
+WINDOWS = {  # and whether they take buckets
+    "tumbling": (mr.Tumbling("20s"), True),
+    "sliding, with series": (mr.Sliding("30s", "20s"), True),
+    "sliding": (mr.Sliding("30s", "20s"), False),
+}
+
+
+@pytest.mark.parametrize("name", WINDOWS)
+@pytest.mark.parametrize("keys", ["distinct", "few"])
+def test_windows_have_the_bytes_of_sorted_runs(tmp_path, monkeypatch, bypassed, name, keys):
+    windows, has_buckets = WINDOWS[name]
+    rows = rows_of(tmp_path / "x.csv", KEYS[keys], 3000).where(mr.col("i").abs() < 1000)
+    aggregates = every_aggregate() if has_buckets else {"n": mr.count(), "sum": mr.sum("f")}
+    groups = rows.with_time("i", unit="s", disorder="500s").window(windows).group_by("key").agg(**aggregates)
+    parts = parts_of(groups, tmp_path / "first")
+    assert bool(bypassed) == has_buckets == ("sort buckets" in groups.explain())
+    assert any(bypassed) == (has_buckets and keys == "distinct")
+    monkeypatch.setattr(group_tasks, "is_distributed", lambda grouping, overlap: False)
+    assert parts == parts_of(groups, tmp_path / "sorted")
+
+
+@pytest.mark.parametrize("windows", [mr.Tumbling("20s"), mr.Sliding("30s", "20s")], ids=repr)
+def test_windows_of_the_rows_of_an_earlier_stage(tmp_path, windows):
+    rows = rows_of(tmp_path / "x.csv", KEYS["few"], 500).where(mr.col("i").abs() < 1000)
+    direct, behind_sort = [
+        source.with_time("i", unit="s").window(windows).group_by("key").agg(n=mr.count(), sum=mr.sum("part"))
+        for source in (rows, rows.sort_by("s"))
+    ]
+    assert behind_sort.collect(mr.Inline()) == direct.collect(mr.Inline())
 
 
 def test_keys_that_come_in_a_long_cycle_return_to_the_table(tmp_path, bypassed):
@@ -130,5 +161,5 @@ def test_the_table_is_emptied_while_keys_ascend(tmp_path, monkeypatch, bypassed,
     groups = rows.group_by("key").agg(**every_aggregate())
     found = parts_of(groups, tmp_path / "buckets")
     assert sum(emptied) in times and not any(bypassed)
-    monkeypatch.setattr(group_tasks, "is_distributed", lambda grouping: False)
+    monkeypatch.setattr(group_tasks, "is_distributed", lambda grouping, overlap: False)
     assert found == parts_of(groups, tmp_path / "sorted")
