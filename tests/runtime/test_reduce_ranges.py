@@ -202,6 +202,20 @@ def test_tasks_merge_the_lines_of_an_ordered_result(run, job, monkeypatch):
     assert partitions > 1 and run(job, SLOTS, single=True)[0] == wanted
 
 
+def test_tasks_merge_sorted_rows_with_lists_for_one_table(tmp_path, monkeypatch):
+    monkeypatch.setattr("mrcore.plan.physical.partitions.FEW_BYTES", 1)
+    for name in ("RANGE_BYTES_MIN", "SHUFFLE_BYTES_MIN"):
+        monkeypatch.setattr(reduce_ranges, name, 2000)
+    (tmp_path / "in.csv").write_text("k,v\n" + "".join(f"{number % 2000},{number}\n" for number in range(6000)))
+    lists = mr.read_csv(tmp_path / "in.csv").group_by("k").agg(values=mr.Collect("v")).sort_by("k")
+    monkeypatch.setattr(sizing, "_local_slots", lambda *arguments, **options: 1)
+    lists.write_parquet(tmp_path / "one.parquet", executor=mr.Inline())
+    monkeypatch.setattr(sizing, "_local_slots", lambda *arguments, **options: SLOTS)
+    monkeypatch.setattr(PartMerger, "_merging", None)
+    lists.write_parquet(tmp_path / "many.parquet", executor=mr.Inline())
+    assert (tmp_path / "many.parquet").read_bytes() == (tmp_path / "one.parquet").read_bytes()
+
+
 def test_parquet_parts_of_groups_do_not_depend_on_the_splits(tmp_path):
     pytest.importorskip("pyarrow")
     (tmp_path / "in.csv").write_text("k,s\n" + "".join(f"{at * 7919 % 60_000},{at:030}\n" for at in range(90_000)))
