@@ -20,6 +20,17 @@ SPLIT_PACKAGES = {
     "mrcore.plan": ("mrcore.plan.functions", "mrcore.plan.physical", "mrcore.streaming.planner"),
     "mrcore.streaming": ("mrcore.streaming.operators", "mrcore.streaming.state", "mrcore.streaming.worker"),
     "mrcore.streaming.sources": ("mrcore.connectors.files", "mrcore.connectors.listen"),
+    "mrcore.cli": (
+        "mrcore.cli.arguments",
+        "mrcore.cli.cluster",
+        "mrcore.cli.jobs",
+        "mrcore.cli.printing",
+        "mrcore.cli.rows",
+        "mrcore.cli.service",
+        "mrcore.cli.streams",
+        "mrcore.cli.text",
+        "mrcore.cli.tools",
+    ),
 }
 """Packages, and the packages to which their modules have moved under the same names."""
 RENAMED_MODULES: dict[str, str] = {

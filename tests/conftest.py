@@ -141,7 +141,8 @@ class Done(NamedTuple):
 
 
 def _without_closing_line(err: bytes) -> bytes:
-    """On a busy machine any job may be long, and end with a line; ``tests/cli/test_foreground.py`` is about that."""
+    """On a busy machine any job may be long, and end with a line; ``tests/cli/jobs/test_foreground.py`` is about that.
+    """
     return re.sub(rb"^mrcore: .*: [0-9,]+ records?, [0-9,]+ bytes, in [0-9 .mins]+\n", b"", err, flags=re.MULTILINE)
 
 

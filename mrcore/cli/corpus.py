@@ -5,12 +5,19 @@ from __future__ import annotations
 import argparse
 import os
 
-from mrcore.cli.input_options import add_columnar, columnar_form_of
-from mrcore.cli.options import add_compression, add_execution, add_verb, check_streams, options_of, settle_output
-from mrcore.cli.output import check_open, write_out
-from mrcore.cli.output_options import add_output_compression, add_raw_control_chars
+from mrcore.cli.arguments.input_options import add_columnar, columnar_form_of
+from mrcore.cli.arguments.options import (
+    add_compression,
+    add_execution,
+    add_verb,
+    check_streams,
+    options_of,
+    settle_output,
+)
+from mrcore.cli.arguments.output_options import add_output_compression, add_raw_control_chars
 from mrcore.cli.overview import COMMANDS
 from mrcore.cli.parser import Commands, Parser
+from mrcore.cli.printing.output import check_open, write_out
 from mrcore.errors import UsageError, shown
 from mrcore.notes import note
 
@@ -197,7 +204,7 @@ def _files_of(arguments: argparse.Namespace, paths: Sequence[str], form: str | N
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs one of the verbs and returns the exit status."""
-    from mrcore.cli.graph_run import perform, refuse_terminal, report, sink_of
+    from mrcore.cli.jobs.graph_run import perform, refuse_terminal, report, sink_of
     from mrcore.corpus import sources, steps
     from mrcore.corpus.planning import curated, ended
     from mrcore.formats.arrow_library import NumPy
@@ -243,7 +250,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _print_rows(result: JobResult) -> None:
-    from mrcore.cli.tables import table
+    from mrcore.cli.printing.tables import table
 
     def cell(value: object, is_key: bool) -> str:
         return (

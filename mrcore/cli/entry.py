@@ -39,7 +39,7 @@ def leave(requests: Requests, status: object) -> NoReturn:
         sys.stderr.flush()
     except (AttributeError, OSError, ValueError):  # unlike Python, we do not count unwritable notes as a failure
         sys.stderr = None
-    if "mrcore.cli.run" not in sys.modules:  # else the job's modules may have registered functions for the end
+    if "mrcore.cli.jobs.run" not in sys.modules:  # else the job's modules may have registered functions for the end
         _leave_at_once(requests.status)
     sys.exit(requests.status)
 

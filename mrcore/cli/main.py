@@ -11,7 +11,7 @@ import errno
 import os
 import sys
 
-from mrcore.cli.output import write_note, write_out
+from mrcore.cli.printing.output import write_note, write_out
 from mrcore.cli.stop_requests import Requests, Stopped
 from mrcore.errors import BudgetError, DiskFullError, JobDetached, MrcoreError, UserCodeError, shown
 
@@ -56,7 +56,7 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
         closed: the standard descriptors that were closed when the process began.
     """
     if has_urls := any(":/" in word for word in arguments.command):
-        from mrcore.cli.store_urls import check_urls
+        from mrcore.cli.arguments.store_urls import check_urls
 
         check_urls(arguments.parser, arguments)
     for text in getattr(arguments, "store", None) or ():
@@ -67,7 +67,7 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
         _get_ready(arguments)
         _skip_reports(arguments)
         if has_urls:
-            from mrcore.cli.store_urls import start_workers
+            from mrcore.cli.arguments.store_urls import start_workers
 
             start_workers(arguments)
     status: int = arguments.run(arguments, closed)
@@ -102,7 +102,7 @@ def _get_ready(arguments: argparse.Namespace) -> None:
     if arguments.requests.is_installed and "paths" in arguments and "job_arguments" not in arguments:
         _load_msgspec()
     if getattr(arguments, "executor", "") == "cluster":
-        from mrcore.cli.options import place_of
+        from mrcore.cli.arguments.options import place_of
         from mrcore.distributed.driver.input_finder import look_through
 
         look_through(place_of(arguments))  # input may be on the disks of its workers

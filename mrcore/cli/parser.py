@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import functools
 
-from mrcore.cli.output import write_out
+from mrcore.cli.printing.output import write_out
 from mrcore.errors import UsageError, did_you_mean
 
 TYPE_CHECKING = False

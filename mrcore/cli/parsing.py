@@ -7,9 +7,9 @@ import importlib
 import re
 import sys
 
-from mrcore.cli.output import write_out
 from mrcore.cli.overview import ABOUT, COMMANDS, overview
 from mrcore.cli.parser import Parser, Unstated, below, parser_of, print_help
+from mrcore.cli.printing.output import write_out
 from mrcore.errors import did_you_mean
 from mrcore.version import __version__
 
@@ -17,9 +17,22 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-_VERBS = {verb: verb for verbs in COMMANDS.values() for verb in verbs} | {"top": "wordcount", "help": "help_verb"}
-_VERBS |= dict.fromkeys(COMMANDS["corpora"], "corpus")
-"""The module of each verb."""
+_PACKAGES = {
+    "text": "text",
+    "tables": "rows",
+    "jobs": "jobs",
+    "streams and views": "streams",
+    "cluster": "cluster",
+    "service": "service",
+    "tools": "tools",
+}
+"""The package for each subject of the help page. The verbs for corpora share one module instead."""
+_VERBS = {
+    verb: f"{_PACKAGES[subject]}.{verb}" if subject in _PACKAGES else "corpus"
+    for subject, verbs in COMMANDS.items()
+    for verb in verbs
+} | {"top": "text.wordcount", "help": "tools.help_verb"}
+"""The module of each verb, relative to this package."""
 _NEED_ALL = ("completion", "help")  # verbs that tell of all others
 
 

@@ -74,7 +74,7 @@ class ServedJob:
         """Sets the job's variables, and warns of libraries that have another version here than at the submitter."""
         import msgspec
 
-        from mrcore.cli.output import write_note
+        from mrcore.cli.printing.output import write_note
         from mrcore.engine.spec import Library
         from mrcore.engine.udf.libraries import LIBRARIES_FILE, LIBRARIES_MAX, differences, warning
         from mrcore.service.job_variables import load_variables
@@ -89,7 +89,7 @@ class ServedJob:
 
     def _check_inputs(self, arguments: argparse.Namespace) -> None:
         """Refuses files that a link in a folder or a pattern has brought in from outside the roots."""
-        from mrcore.cli.input_options import input_paths
+        from mrcore.cli.arguments.input_options import input_paths
         from mrcore.errors import InputError
         from mrcore.formats.inputs import find_inputs
         from mrcore.formats.paths import like

@@ -12,7 +12,7 @@ import pytest
 from mrcore.bench.corpus import Corpus
 from mrcore.bench.peer import peer_command
 from mrcore.bench.report import Setting
-from mrcore.cli.bench_jobs import jobs_of
+from mrcore.cli.jobs.bench_jobs import jobs_of
 from mrcore.cli.parsing import parse
 from mrcore.errors import UsageError
 from mrcore.formats.paths import copied_paths

@@ -11,7 +11,7 @@ import time
 import pytest
 
 import mrcore.cli.entry as entry_module
-from mrcore.cli.service import serve
+from mrcore.cli.daemon import serve
 from mrcore.cli.stop_requests import Requests, Stopped
 
 

@@ -96,7 +96,7 @@ def test_a_traceback_of_ours_shows_only_when_asked_for(shell):
 ])  # fmt: skip
 def test_a_defect_is_called_one_and_points_to_v_and_few_descriptors_are_none(shell, error, said):
     script = (
-        "import mrcore.cli.graph_run as g, mrcore.cli.main as m, sys\n"
+        "import mrcore.cli.jobs.graph_run as g, mrcore.cli.main as m, sys\n"
         f"def broken(*a): raise {error}\n"
         "g.text_of = broken\n"
         "sys.exit(m.main(['wordcount', 'x']))"

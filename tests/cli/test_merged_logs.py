@@ -2,8 +2,8 @@
 
 import itertools
 
-from mrcore.cli.service import log_line, write_line
-from mrcore.cli.stamp_text import stamp_text
+from mrcore.cli.daemon import log_line, write_line
+from mrcore.cli.printing.stamp_text import stamp_text
 from mrcore.net.process_clock import ProcessClock
 from mrcore.wire.stamped_frames import StampedFrames
 from tests.simulation.planted import planted

@@ -83,7 +83,7 @@ def test_nearest():
 
 
 def test_names_of_a_job_file(tmp_path, monkeypatch):
-    from mrcore.cli.run import load_job
+    from mrcore.cli.jobs.run import load_job
 
     def load(name, source):
         (tmp_path / f"{name}.py").write_text(source)

@@ -12,7 +12,7 @@ import pytest
 
 import mrcore as mr
 from mrcore.bench.report import read_report
-from mrcore.cli.inspect import journal_lines, run_lines
+from mrcore.cli.tools.inspect import journal_lines, run_lines
 from mrcore.formats.typed_text import read_typed
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.lookup import Lookup

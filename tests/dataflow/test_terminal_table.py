@@ -9,7 +9,7 @@ import termios
 import pytest
 
 import mrcore as mr
-from mrcore.cli.jobs_list import Listed, print_jobs
+from mrcore.cli.jobs.jobs_list import Listed, print_jobs
 from mrcore.dataflow.terminal_table import fit_table
 from mrcore.runtime.progress.status_line import cells_of
 

@@ -15,8 +15,8 @@ import pytest
 
 import mrcore as mr
 from mrcore import resources
-from mrcore.cli.doctor_folder import check_folder
 from mrcore.cli.main import main
+from mrcore.cli.tools.doctor_folder import check_folder
 from mrcore.errors import OutputExistsError, UsageError
 from mrcore.net.unix_socket import connect, listen
 from mrcore.service import database

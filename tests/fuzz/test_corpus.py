@@ -9,7 +9,7 @@ import pytest
 from descriptors import none_left_open
 from each import each
 
-from mrcore.cli.inspect import check_segment, read_records
+from mrcore.cli.tools.inspect import check_segment, read_records
 from mrcore.errors import CorruptionError
 from mrcore.storage.runfile import RunReader
 

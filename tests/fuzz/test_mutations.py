@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 import reference
 
-from mrcore.cli.inspect import check_segment, read_records
+from mrcore.cli.tools.inspect import check_segment, read_records
 from mrcore.errors import CorruptionError, MrcoreError
 from mrcore.kernels.merge import Merge, decode
 from mrcore.kernels.postings import PostingsText, pack

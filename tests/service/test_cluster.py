@@ -7,7 +7,7 @@ import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from mrcore.cli.cluster_members import json_of_view
+from mrcore.cli.cluster.cluster_members import json_of_view
 from mrcore.resources import processes_with
 from mrcore.service.cluster_messages import ClusterCoordinator, ClusterLog, Ring, RingSeat
 from mrcore.service.cluster_reading import _with_shares, cluster_of

@@ -18,7 +18,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from mrcore.cli.submitted_verbs import grammar
+from mrcore.cli.service.submitted_verbs import grammar
 from mrcore.net.certificates import own_certificate
 from mrcore.service.app import OPERATIONS
 from mrcore.service.command_line import CommandLines

@@ -6,7 +6,7 @@ import os
 import pytest
 import reference
 
-from mrcore.cli.inspect import check_segment, read_records, run_lines
+from mrcore.cli.tools.inspect import check_segment, read_records, run_lines
 from mrcore.errors import CorruptionError
 from mrcore.kernels.codec import encode_values
 from mrcore.kernels.groups import read_groups

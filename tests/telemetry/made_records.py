@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from mrcore.cli.stamp_text import stamp_text
+from mrcore.cli.printing.stamp_text import stamp_text
 from mrcore.storage.history_reader import Event
 from mrcore.telemetry.trace_files import trace_file
 

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 import mrcore as mr
-from mrcore.cli import coordinator
+from mrcore.cli.cluster import coordinator
 from mrcore.cli.main import main
 from mrcore.distributed.coordinator.cluster_metrics import ClusterMetrics
 from mrcore.distributed.coordinator.metrics_port import MetricsPort

@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 from task_specs import LINES, WORDS, run_spec
 
-from mrcore.cli.inspect import run_lines
+from mrcore.cli.tools.inspect import run_lines
 from mrcore.engine.shuffle import bucket_sorting
 from mrcore.engine.spec import (
     Buckets,

@@ -16,7 +16,7 @@ from types import SimpleNamespace
 import pytest
 
 import mrcore as mr
-from mrcore.cli.stamp_text import stamp_text
+from mrcore.cli.printing.stamp_text import stamp_text
 from mrcore.errors import UsageError, UserCodeError
 from mrcore.runtime.trace import export
 from mrcore.runtime.trace.collector import Collector

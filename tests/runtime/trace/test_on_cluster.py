@@ -3,7 +3,7 @@
 import pytest
 
 import mrcore as mr
-from mrcore.cli.stamp_text import stamp_text
+from mrcore.cli.printing.stamp_text import stamp_text
 from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.distributed.worker.attempt_times import AttemptTimes
 from mrcore.ids import AttemptId, FailureClass, LossReason

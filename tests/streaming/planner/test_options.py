@@ -3,7 +3,7 @@
 import pytest
 
 import mrcore as mr
-from mrcore.cli.submitted_verbs import grammar
+from mrcore.cli.service.submitted_verbs import grammar
 from mrcore.dataflow.streams import StreamOptions, stream_of
 from mrcore.streaming.planner.stream_options import OPTIONS, StreamSettings, as_flags
 

@@ -1,0 +1,288 @@
+"""The options that all verbs for text share: what to read, where to write, and how to run."""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from mrcore.cli.arguments.input_options import add_all_files, add_columnar, add_hive_partitioning, add_store
+from mrcore.cli.arguments.output_options import add_output_format
+from mrcore.cli.parser import Commands, Parser, Unstated, add_command
+from mrcore.errors import InputError, UsageError
+from mrcore.formats.registry import FORMATS
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.spec import KeyExtraction
+    from mrcore.plan.options import ClusterPlace, EnginePlace, Options
+
+INPUT_HELP = """\
+PATH is a file, a directory (read recursively), a quoted glob pattern, the URL of any of these, or - for standard input.
+On a cluster, HOST:PATH is a file on a worker and cluster:NAME is a dataset. Text need not be valid UTF-8.
+
+In a SIZE, K, M, G, KiB, MiB and GiB are powers of 1024; KB, MB and GB are powers of 1000.
+"""
+
+
+def add_verb(
+    verbs: Commands, usage: str, summary: str, examples: str, notes: str = "", *, about: str, takes_bytes: bool = True
+) -> Parser:
+    """Adds a command that reads input files, and returns its parser. The arguments are those of ``add_command``."""
+    inputs = INPUT_HELP if takes_bytes else INPUT_HELP.replace("need not be", "must be")
+    parser = add_command(verbs, usage, summary, examples, f"{notes}\n{inputs}", about=about, is_grouped=True)
+    for subject in ("output", "input", "CSV", "execution"):  # fixes their order
+        parser.group(subject)
+    return parser
+
+
+def add_keys(parser: Parser) -> argparse._ActionsContainer:
+    """Adds the paths and the options that define a word. Returns the group of common options."""
+    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input files (default: standard input)")
+    parser.set_defaults(null=[], type=[], schema=None)
+    what = parser.common
+    what.add_argument(
+        "--tokenizer", default="whitespace", metavar="TOKENIZER",
+        help="whitespace (default); ascii: runs of [A-Za-z0-9_]; unicode: runs of letters, marks and numbers; "
+        "regex:PATTERN: the results of Python's re.findall on each line",
+    )
+    what.add_argument("--lower", action="store_true", help="lowercase A-Z, or all letters with the unicode tokenizer")
+    what.add_argument(
+        "--stop-words", metavar="FILE", help="drop the words in this file, or 'english', after --lower is applied"
+    )
+    what.add_argument("--field", metavar="COLUMN", help="read the text from this column of a table, such as user.name")
+    add_form(parser)
+    return what
+
+
+def add_form(parser: Parser) -> None:
+    """Adds the options that describe the input format."""
+    group = parser.group("input")
+    group.add_argument("--format", choices=tuple(FORMATS), help="table format (default: by file name, else by content)")
+    group.add_argument(
+        "--errors", choices=("strict", "replace", "ignore"), default="strict",
+        help="in text and CSV, replace bytes that are not UTF-8 with U+FFFD, or ignore them (default: text keeps them)",
+    )  # fmt: skip
+    group.add_argument(
+        "--duplicates", choices=("error", "last"), default="error",
+        help="on a duplicate key in a JSON object, fail (default) or keep the last value",
+    )
+    add_hive_partitioning(group)
+    csv = parser.group("CSV")
+    csv.add_argument("--delimiter", metavar="CHAR", help="field delimiter, or 'tab' (detected: , ; TAB | ^ \\x01)")
+    csv.add_argument("--quote", metavar="CHAR", help="quote character (default: \"; '' for none)")
+    csv.add_argument("--escape", metavar="CHAR", help="escapes a quote in a quoted field (detected: \\; '' for none)")
+    csv.add_argument("--comment", metavar="CHAR", help="starts a comment line (detected: #; '' for none)")
+    switch = argparse.BooleanOptionalAction
+    csv.add_argument("--lazy-quotes", action=switch, help='treat stray quotes as text, as in 5" disk (detected)')
+    csv.add_argument("--skip-spaces", action=switch, help="ignore spaces after delimiters (detected)")
+    csv.add_argument("--decimal", metavar="CHAR", help="decimal separator (detected: . ,)")
+    csv.add_argument("--thousands", metavar="CHAR", help="thousands separator, as in 1,234")
+    csv.add_argument("--encoding", default="utf-8", metavar="NAME", help="such as cp1252 or utf-16 (default: utf-8)")
+    csv.add_argument("--header", metavar="NAMES", help="column names a,b,c for files without a header line")
+    csv.add_argument("--no-header", action="store_true", help="no header line; columns are c1, c2, ... (detected)")
+    csv.add_argument("--has-header", action="store_true", help="the first line is a header, even if it has numbers")
+    csv.add_argument("--skip-lines", type=int, metavar="N", help="lines to skip before the header (detected)")
+    csv.add_argument("--drop-empty-rows", action="store_true", help="skip rows that contain only delimiters")
+    csv.add_argument("--no-detect", action="store_true", help="disable dialect detection and assume RFC 4180")
+    csv.add_argument("--fill", action="store_true", help="read missing trailing fields as null")
+    add_columnar(parser.group("Parquet and Arrow"))
+
+
+def add_selection(what: argparse._ActionsContainer) -> None:
+    """Adds the options that select which counts to keep."""
+    what.add_argument(
+        "--min-count", type=int, default=1, metavar="N", help="omit results that occur fewer than N times"
+    )
+    what.add_argument("--top", type=int, metavar="K", help="keep the K most frequent, sorted by count, then word")
+
+
+def add_common(parser: Parser, *, parts: bool = True) -> None:
+    """Adds the options that say where the result goes and how the job runs.
+
+    Args:
+        parts: without them, the result is a number or a short list.
+    """
+    common, where = parser.common, parser.group("output")
+    what = "a file such as out.csv.gz, a directory, a URL or cluster:NAME" if parts else "output file"
+    common.add_argument("-o", "--output", metavar="PATH", help=f"{what} (default: standard output)")
+    common.add_argument("--overwrite", action="store_true", help="replace existing output")
+    if parts:
+        common.add_argument("--resume", action="store_true", help="resume the job in -o DIR; do nothing if it is done")
+        where.add_argument("--single", action="store_true", help="write -o as one file, sorted as a whole")
+    common.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores; 0: none)")
+    common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    add_output_format(where)
+    where.add_argument("-R", "--reducers", type=int, metavar="N", help="part files to write (default: one per 256 MiB)")
+    add_compression(parser.group("input"))
+    add_execution(parser)
+
+
+def add_execution(parser: Parser, *, may_skip: bool = True) -> None:
+    """Adds the options that say how and where a job runs. Without ``may_skip``, the job has no malformed records."""
+    how = parser.group("execution")
+    how.add_argument("--split", metavar="SIZE|file", help="input bytes per map task, or one task per file")
+    how.add_argument("--tmp", metavar="DIR", help="for intermediate files without -o DIR (default: $TMPDIR or /tmp)")
+    how.add_argument("--tmp-limit", metavar="SIZE", help="disk budget for intermediate files")
+    how.add_argument("--dry-run", action="store_true", help="print the plan without running it")
+    how.add_argument("--json", action="store_true", help="print a job report as JSON")
+    how.add_argument(
+        "--progress", choices=("auto", "on", "off"), default="auto",
+        help="show a progress line (default: on a terminal)",
+    )
+    how.add_argument("-q", "--quiet", action="store_true", help="show no progress")
+    how.add_argument("-v", "--verbose", action="store_true", help="print statistics, and internal tracebacks on errors")
+    faults = parser.group("fault tolerance")
+    faults.add_argument("--max-attempts", type=int, default=4, metavar="N", help="attempts per task (default: 4)")
+    if may_skip:
+        faults.add_argument(
+            "--skip-bad", type=number_or_text, default=0, metavar="N",
+            help="skip up to N malformed or failing records; a count or a percentage",
+        )
+        faults.add_argument(
+            "--skipped", metavar="FILE", help="list of skipped records (default: _skipped.jsonl in -o DIR)"
+        )
+    faults.add_argument(
+        "--speculation", choices=("auto", "off"), default="auto",
+        help="speculative execution of slow tasks (default: auto)",
+    )
+    faults.add_argument(
+        "--task-timeout", type=float, default=0, metavar="SECONDS",
+        help="stop an attempt that reads nothing for this long",
+    )
+    far = parser.group("cluster")
+    far.add_argument(
+        "--executor", choices=("local", "cluster", "dask", "ray"), default=Unstated("local"),
+        help="where to run the job (default: local, or cluster with --coordinator)",
+    )
+    far.add_argument(
+        "--coordinator", metavar="HOST[:PORT]",
+        help="run on this cluster (--executor cluster alone uses $MRCORE_COORDINATOR), or address of Dask or Ray",
+    )
+    far.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
+    far.add_argument("--detach", action="store_true", help="submit one step and exit; --resume starts the next")
+    far.add_argument("--replicas", type=int, metavar="N", help="copies of each intermediate file (default: 1)")
+    far.add_argument("--hedge", choices=("on", "off"), help="also fetch slow files from a replica (default: on)")
+    far.add_argument("--verify-tasks", type=int, metavar="N", help="extra workers that verify each task (default: 0)")
+
+
+def add_compression(group: argparse._ArgumentGroup) -> None:
+    """Adds the options that say which files of folders to read, and whether to decompress them."""
+    add_all_files(group)
+    add_store(group)
+    group.add_argument(
+        "--compression", choices=("auto", "none"), default="auto",
+        help="auto (default): decompress, decode UTF-16 and reject binary formats; none: read the raw bytes",
+    )  # fmt: skip
+
+
+def keys_of(arguments: argparse.Namespace) -> KeyExtraction:
+    """Returns what the arguments of :func:`add_keys` say."""
+    from mrcore.plan.key_checks import word_keys
+
+    stop_words = None
+    if arguments.stop_words is not None:
+        from mrcore.plan.stop_words import read_words
+
+        stop_words = read_words(arguments.stop_words)
+    return word_keys(arguments.tokenizer, arguments.lower, stop_words, is_bytes=arguments.field is None)
+
+
+def options_of(arguments: argparse.Namespace) -> Options:
+    """Returns how to run the job, as the arguments of :func:`add_common` say."""
+    from mrcore.config import parse_size
+    from mrcore.plan.options import Options, RetryPolicy, parse_split
+
+    retries = RetryPolicy(arguments.max_attempts, 0, arguments.speculation == "auto", arguments.task_timeout)
+    return Options(
+        arguments.workers if arguments.executor == "local" else 1,
+        parse_split(arguments.split),
+        None if arguments.tmp is None else os.fsencode(arguments.tmp),
+        None if arguments.memory is None else parse_size(arguments.memory),
+        None if arguments.tmp_limit is None else parse_size(arguments.tmp_limit),
+        retries.skipping(arguments.skip_bad),
+        skipped=None if arguments.skipped is None else os.fsencode(arguments.skipped),
+        cluster=_cluster_of(arguments),
+    )
+
+
+def number_or_text(text: str) -> int | str:
+    from mrcore.skip_limit import number_or_text
+
+    return number_or_text(text)
+
+
+def _cluster_of(arguments: argparse.Namespace) -> ClusterPlace | EnginePlace | None:
+    """Returns the cluster that the arguments name; None if the job runs here."""
+    if arguments.detach and arguments.executor != "cluster":
+        raise UsageError("--detach requires --executor cluster: a local job ends with this process")
+    if arguments.executor == "local":
+        if arguments.coordinator:
+            raise UsageError("--coordinator cannot be used with --executor local: remove one of them")
+        if arguments.replicas is not None or arguments.hedge is not None:
+            name = "--hedge" if arguments.replicas is None else "--replicas"
+            raise UsageError(f"{name} requires --executor cluster: a local job has no replicas: remove it")
+        if arguments.verify_tasks is not None:
+            raise UsageError("--verify-tasks requires --executor cluster: one machine cannot check itself: remove it")
+        return None
+    if arguments.workers is not None:
+        raise UsageError("--workers does not apply to a cluster, whose workers set their own -j: remove it")
+    if arguments.executor != "cluster":
+        return _engine_of(arguments)
+    from mrcore.storage.remote_files import dataset_of
+
+    is_folder = arguments.output is not None and dataset_of(os.fsencode(arguments.output)) is None
+    if arguments.detach and (not is_folder or getattr(arguments, "single", False)):
+        raise UsageError("--detach requires an output directory for a later --resume: add -o DIR")
+    replicas = 1 if arguments.replicas is None else arguments.replicas
+    return place_of(arguments)._replace(
+        detaches=arguments.detach, replicas=replicas, hedge=arguments.hedge != "off",
+        verify_tasks=arguments.verify_tasks or 0,
+    )  # fmt: skip
+
+
+def _engine_of(arguments: argparse.Namespace) -> EnginePlace:
+    """Returns the other engine that the arguments name."""
+    from mrcore.plan.options import EnginePlace
+
+    engine, address = arguments.executor, arguments.coordinator
+    if arguments.token_file is not None:
+        raise UsageError(f"--token-file requires --executor cluster, not {engine}: remove it")
+    if arguments.verify_tasks is not None:
+        raise UsageError(f"--verify-tasks requires --executor cluster, not {engine}: remove it")
+    if engine == "dask" and not address:
+        raise UsageError("--executor dask requires the scheduler's address: add --coordinator tcp://HOST:8786")
+    return EnginePlace(engine, address or "auto")
+
+
+def place_of(arguments: argparse.Namespace) -> ClusterPlace:
+    """Returns the cluster that the arguments or the environment name.
+
+    Raises:
+        UsageError: neither does.
+    """
+    from mrcore.plan.options import ClusterPlace
+
+    coordinator = arguments.coordinator or os.environ.get("MRCORE_COORDINATOR", "")
+    if not coordinator:
+        raise UsageError("no coordinator address: add --coordinator HOST, or set MRCORE_COORDINATOR")
+    return ClusterPlace(coordinator, None if arguments.token_file is None else os.fsencode(arguments.token_file))
+
+
+def settle_output(arguments: argparse.Namespace) -> None:
+    """Makes ``-o -`` mean standard output, as ``-`` means standard input."""
+    if arguments.output == "-":
+        if getattr(arguments, "resume", False):
+            raise UsageError("--resume cannot be used with standard output: name a directory with -o")
+        arguments.output, arguments.single = None, False
+
+
+def check_streams(arguments: argparse.Namespace, closed: set[int]) -> None:
+    """Refuses outputs that make no sense, and a standard input that is closed."""
+    if getattr(arguments, "single", False) and arguments.output is None:
+        raise UsageError("--single requires an output file: add -o FILE")
+    if getattr(arguments, "resume", False) and (arguments.output is None or arguments.single):
+        raise UsageError("--resume requires an output directory: use -o DIR without --single")
+    if arguments.output == "":
+        raise UsageError("empty output path: name a directory with -o")
+    if 0 in closed and "-" in arguments.paths:
+        raise InputError("cannot read: standard input: it is closed")

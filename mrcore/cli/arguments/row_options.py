@@ -1,0 +1,132 @@
+"""The options of verbs that read rows: which files, and how they hold their columns."""
+
+from __future__ import annotations
+
+import argparse
+import functools
+
+from mrcore.cli.arguments.input_options import columnar_form_of, input_paths
+from mrcore.cli.arguments.options import add_form
+from mrcore.cli.parser import Parser
+from mrcore.errors import UsageError
+from mrcore.formats.registry import COLUMNAR
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.plan.nodes import Scan, Table
+
+
+_FOR_CSV: dict[str, tuple[object, ...]] = {
+    **dict.fromkeys(("delimiter", "header", "escape", "comment", "decimal", "thousands"), (None,)),
+    **dict.fromkeys(("lazy_quotes", "skip_spaces"), (None,)),
+    **dict.fromkeys(("fill", "no_header", "has_header", "drop_empty_rows", "no_detect"), (False,)),
+    "quote": (None, '"'), "null": ([],), "encoding": ("utf-8",), "skip_lines": (None, 0), "errors": ("strict",),
+}  # fmt: skip
+"""Options that other files do not have, and their values that say nothing."""
+_DELIMITERS = {"tab": "\t", "\\t": "\t", "\\x01": "\x01", "\\001": "\x01"}  # as they can be typed
+
+
+def add_rows(parser: Parser) -> argparse._ArgumentGroup:
+    """Adds the paths, and the options that say how the files hold rows. Returns the group of these."""
+    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="CSV, JSON Lines, Parquet or Arrow files")
+    add_form(parser)
+    form = parser.group("input")
+    form.add_argument("--null", action="append", default=[], metavar="TEXT", help="read this text as null, such as NA")
+    form.add_argument(
+        "--type", action="append", default=[], metavar="COLUMN=TYPE",
+        help="int, float, string, bool, date, timestamp, binary, 'decimal(2)', 'date(%%d/%%m/%%Y)' or "
+        "'timestamp(DMY)' (default: inferred from the first MiB of each file)",
+    )
+    form.add_argument(
+        "--schema", metavar="FILE",
+        help="all columns and types: the output of 'mrcore schema', or text such as 'id int, amount float'",
+    )
+    return form
+
+
+def add_folders(parser: Parser) -> None:
+    """Adds the option that divides the rows among folders."""
+    parser.group("output").add_argument(
+        "--partition-by", action="append", default=[], metavar="COLUMN",
+        help="write Hive partitions such as country=DE/ in -o DIR; repeatable",
+    )  # fmt: skip
+
+
+def rows_of(arguments: argparse.Namespace) -> Table:
+    """Returns the plan node that reads the rows, as the arguments of :func:`add_rows` say."""
+    from mrcore.formats.arrow_library import NumPy
+    from mrcore.formats.csv_dialect import CsvOptions
+    from mrcore.formats.table_formats import format_of
+    from mrcore.plan.tables import columnar_table, csv_table, json_table
+
+    if arguments.requests.is_installed:  # no command that gets here runs user functions
+        NumPy.is_wanted = False
+    types = {}
+    for one in arguments.type:
+        name, _, kind = one.rpartition("=")
+        if not name:
+            raise UsageError(f"--type {one}: write COLUMN=TYPE, such as amount=float")
+        types[name] = kind
+    nulls = tuple([one if isinstance(one, str) else "--" for one in arguments.null])  # old argparse drops that value
+    paths, raw = input_paths(arguments, is_table=True), arguments.compression == "none"
+    form = arguments.format or format_of(paths, raw=raw)
+    given = [option for option in csv_options_in(arguments) if (form, option) != ("jsonl", "--null")]
+    if form != "csv" and given:
+        raise UsageError(f"{given[0]} applies only to CSV, but the input is {form}: remove it")
+    if form != "jsonl" and arguments.duplicates != "error":
+        raise UsageError(f"--duplicates applies only to JSON Lines, but the input is {form}: remove it")
+    if form == "jsonl":
+        return json_table(paths, types, raw, arguments.schema, duplicates=arguments.duplicates, nulls=nulls)
+    if form in COLUMNAR:
+        from mrcore.executors.local.asking import find_columns
+
+        has_workers = getattr(arguments, "workers", 0) != 0 and arguments.executor == "local"
+        find = functools.partial(find_columns, has_workers=has_workers)
+        return columnar_table(paths, columnar_form_of(arguments, form), find, arguments.schema, types=types)
+    options = CsvOptions(
+        _header_of(arguments), _DELIMITERS.get(arguments.delimiter, arguments.delimiter), arguments.quote,
+        arguments.escape, arguments.comment, arguments.decimal, arguments.thousands, arguments.lazy_quotes,
+        arguments.skip_spaces, arguments.skip_lines, nulls, arguments.encoding, arguments.fill,
+        arguments.drop_empty_rows, not arguments.no_detect, arguments.errors,
+    )  # fmt: skip
+    return csv_table(paths, options, types, raw, arguments.schema)
+
+
+def _header_of(arguments: argparse.Namespace) -> bool | tuple[str, ...] | None:
+    """Returns what the user states of the header, as ``header=`` of :func:`mrcore.read_csv` has it."""
+    if arguments.no_header and arguments.header is not None:
+        raise UsageError("--header already implies --no-header: remove one of them")
+    if arguments.has_header and (arguments.no_header or arguments.header is not None):
+        other = "--no-header" if arguments.no_header else "--header"
+        raise UsageError(f"{other} is for files without a header: remove it or --has-header; --skip-lines 1 drops one")
+    if arguments.header is not None:
+        return tuple(arguments.header.split(","))
+    if arguments.has_header or arguments.no_header:
+        return bool(arguments.has_header)
+    return None
+
+
+def csv_options_in(arguments: argparse.Namespace) -> list[str]:
+    """Returns the options that the user has given and that only CSV has."""
+    return [f"--{name.replace('_', '-')}" for name, usual in _FOR_CSV.items() if getattr(arguments, name) not in usual]
+
+
+def column_of(arguments: argparse.Namespace) -> Scan:
+    """Returns the plan node that reads the text in the column ``--field``. Other values count as they are written."""
+    import msgspec
+
+    from mrcore.dataflow.grouped import check_column
+    from mrcore.formats.row_form import Columnar
+    from mrcore.plan.nodes import Scan
+
+    table = rows_of(arguments)
+    columns = (*table.columns, *table.inner)
+    check_column(arguments.field, {column.name: "string" for column in columns})
+    found = next(column for column in columns if column.name == arguments.field)
+    if not isinstance(table.form, Columnar):
+        found = msgspec.structs.replace(found, type="string", guessed=False)
+    elif found.type in ("int", "binary", "uuid", "uint64"):
+        found = msgspec.structs.replace(found, type="string")
+    elif found.type != "string":
+        raise UsageError(f"column {found.name} has type {found.type}, but --field needs text: convert it first")
+    return Scan(table.paths, None, table.raw, table.form, found)

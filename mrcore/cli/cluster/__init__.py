@@ -1,0 +1,1 @@
+"""The commands for clusters: ``coordinator``, ``worker``, ``cluster``, ``token`` and ``verify``."""

@@ -1,0 +1,180 @@
+"""``mrcore cluster``: shows who is in a cluster and what it does, ends jobs that nobody waits for, and keeps files."""
+
+from __future__ import annotations
+
+import argparse
+
+from mrcore.cli.cluster.datasets import add_actions
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.printing.output import write_out
+from mrcore.errors import MrcoreError, UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.wire.view_messages import SeenCoordinator, SeenLog, View
+
+ANSWER_S = 10.0
+_SHOW = """\
+Worker states: live; avoided (its tasks have failed); draining (about to stop); suspended (disconnected); absent or lost
+(gone, and its tasks run elsewhere).
+
+Driver states: here; away (crashed or interrupted, with ten minutes to return with --resume); detached (the job waits
+for it indefinitely).
+
+A clock that differs from the coordinator's by more than half a second is reported.
+"""
+_RING = """\
+The Chord ring is a distributed index of file locations, kept by workers on different hosts. It needs four hosts; with
+fewer, only the coordinator has the index.
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    notes = "The examples assume that $MRCORE_COORDINATOR is set. Otherwise, add --coordinator HOST."
+    parser = add_command(verbs, "cluster COMMAND ...", "inspect a cluster and manage its datasets", notes=notes)
+    actions = parser.add_commands()
+    show = add_command(actions, "show [options]", "list workers and jobs", "mrcore cluster show", _SHOW)
+    show.set_defaults(run=run_show)
+    summary = "print the cluster's state periodically as JSON"
+    watch = add_command(actions, "watch [options]", summary, "mrcore cluster watch --every 10s")
+    watch.set_defaults(run=run_watch)
+    watch.add_argument("--every", default="2s", metavar="TIME", help="interval (default: 2s)")
+    members = add_command(actions, "members [options]", "list the members known by gossip", "mrcore cluster members")
+    members.set_defaults(run=run_members)
+    ring = add_command(actions, "ring [options]", "show the Chord ring", "mrcore cluster ring", _RING)
+    ring.set_defaults(run=run_ring)
+    summary = "locate a dataset or a task output"
+    lookup = add_command(actions, "lookup [options] KEY", summary, "mrcore cluster lookup cluster:books")
+    lookup.set_defaults(run=run_lookup)
+    lookup.add_argument("key", metavar="KEY", help="cluster:NAME, or a task output: JOB-p0.STAGE.TASK")
+    for action in (show, members, ring, lookup):
+        action.add_argument("--json", action="store_true", help="print JSON")
+    metrics = add_command(actions, "metrics [options]", "print metrics in Prometheus format", "mrcore cluster metrics")
+    metrics.set_defaults(run=run_metrics)
+    summary = "cancel any driver's job and delete its files"
+    cancel = add_command(actions, "cancel [options] NAME", summary, "mrcore cluster cancel NAME")
+    cancel.set_defaults(run=run_cancel)
+    cancel.add_argument("name", metavar="NAME", help="a job name from 'mrcore cluster show'")
+    add_actions(actions)
+    for action in actions.choices.values():
+        action.add_argument("--coordinator", metavar="HOST[:PORT]", help="address (default: $MRCORE_COORDINATOR)")
+        action.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
+        add_verbose(action)
+
+
+def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints the workers and the jobs."""
+    from mrcore.cli.arguments.options import place_of
+    from mrcore.distributed.driver.cluster_place import cluster_at
+    from mrcore.distributed.driver.question import ask
+    from mrcore.wire.view_messages import AskView, View
+
+    view = ask(cluster_at(place_of(arguments)), AskView(), View, ANSWER_S)
+    if arguments.json:
+        from mrcore.cli.cluster.cluster_members import json_of_view
+        from mrcore.cli.printing.json_output import write_json
+
+        write_json(json_of_view(view))
+    else:
+        write_out("\n".join(_lines(view)))
+    return 0
+
+
+def run_watch(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints all that is known of a cluster, until somebody ends it."""
+    from mrcore.cli.arguments.options import place_of
+    from mrcore.cli.cluster.cluster_watch import ClusterWatch
+    from mrcore.cli.printing.output import check_open
+    from mrcore.distributed.driver.cluster_place import cluster_at
+    from mrcore.windowing.times import parse_duration
+
+    check_open()
+    ClusterWatch(cluster_at(place_of(arguments)), parse_duration(arguments.every, "--every", least=1) / 1e6).run()
+
+
+def _lines(view: View) -> list[str]:
+    from mrcore.cli.printing.tables import table
+    from mrcore.cluster.clocks.hybrid import AHEAD_MAX_MS
+    from mrcore.executors.coordinator.clock_watch import offset_text
+
+    workers = [
+        [one.name, one.host, one.state, f"{one.busy} of {one.slots}", ", ".join(one.addresses), one.build]
+        for one in view.workers
+    ]
+    jobs = [[one.name, one.driver, f"{one.done} of {one.tasks}", str(one.running)] for one in view.jobs]
+    clocks = [(f"worker {one.name}", one.clock_ahead_ms or 0) for one in view.workers]
+    clocks += [(f"the driver of {one.name}", one.clock_ahead_ms or 0) for one in view.jobs]
+    return [
+        *([] if view.log is None else [*_log_lines(view.log), ""]),
+        *(table(["worker", "host", "state", "busy", "data port", "build"], workers) if workers else ["no worker"]),
+        "",
+        *(table(["job", "driver", "tasks done", "running"], jobs) if jobs else ["no job"]),
+        *[f"job {one.name} waits: {one.waits}" for one in view.jobs if one.waits],
+        *[f"the clock of {name} is {offset_text(ms)}" for name, ms in clocks if abs(ms) > AHEAD_MAX_MS],
+        *[one.evidence for one in view.evictions],
+    ]
+
+
+def _term_of(log: SeenLog) -> str:
+    return "view" if log.has_views else "term"
+
+
+def _log_lines(log: SeenLog) -> list[str]:
+    from mrcore.cli.printing.tables import table
+
+    def state(one: SeenCoordinator) -> str:
+        if one.leads:
+            return f"leads in {_term_of(log)} {log.term}"
+        lag = f"{one.behind:,} entries behind" if one.behind else "up to date"
+        return "does not answer" if one.behind is None else lag
+
+    rows = [[one.address, state(one)] for one in log.coordinators]
+    return table(["coordinator", f"of {log.final:,} entries"], rows)
+
+
+def run_metrics(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints the metrics."""
+    from mrcore.cli.arguments.options import place_of
+    from mrcore.distributed.driver.cluster_place import cluster_at
+    from mrcore.distributed.driver.question import ask
+    from mrcore.wire.view_messages import AskView, View
+
+    view = ask(cluster_at(place_of(arguments)), AskView(wants_metrics=True), View, ANSWER_S)
+    if not view.metrics:
+        raise MrcoreError("no metrics: the coordinator runs a release before 0.9.0: upgrade it")
+    write_out(view.metrics.removesuffix("\n"))
+    return 0
+
+
+def run_members(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints all processes of a cluster."""
+    from mrcore.cli.cluster.cluster_members import show_members
+
+    return show_members(arguments)
+
+
+def run_ring(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints the ring."""
+    from mrcore.cli.cluster.cluster_members import show_ring
+
+    return show_ring(arguments)
+
+
+def run_lookup(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints who has something."""
+    from mrcore.cli.cluster.cluster_members import show_holders
+
+    return show_holders(arguments)
+
+
+def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Ends a job."""
+    from mrcore.cli.arguments.options import place_of
+    from mrcore.distributed.driver.cluster_place import cluster_at
+    from mrcore.distributed.driver.opening import end_job
+
+    if not end_job(cluster_at(place_of(arguments)), arguments.name):
+        raise UsageError(f"no job {arguments.name} is running or waiting: 'mrcore cluster show' lists them")
+    write_out(f"job {arguments.name}: cancelled")
+    return 0

@@ -1,0 +1,191 @@
+"""``mrcore coordinator``: runs the coordinator of a cluster until it is stopped."""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from mrcore.cli.daemon import serve
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.errors import DiskFullError, UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.cli.daemon import Service
+    from mrcore.distributed.coordinator.metrics_port import Measured
+    from mrcore.distributed.raft.peer_links import Group
+    from mrcore.net.tokens import TokenSource
+
+_EXAMPLES = """\
+mrcore token new
+mrcore coordinator --listen 10.0.0.1 --state /var/lib/mrcore
+mrcore coordinator --log raft --peers a,b,c --id 1 --state /var/lib/mrcore
+mrcore coordinator --log pbft --token-file coordinator-1.keys --state state/
+"""
+_NOTES = """\
+Start 'mrcore worker' on the other machines, then add --executor cluster to any job. After a stop or a crash, restart
+the coordinator with the same --state, and jobs continue.
+
+With --log raft, another coordinator takes over within about a second of the leader's failure, as long as a majority is
+up. Give each one the same --peers and token file, and its own --id. Pass the same list to --coordinator of workers and
+jobs. With --log pbft, four coordinators tolerate one Byzantine fault; create their keys with 'mrcore coordinator keys'.
+"""
+
+_KEYS = """\
+files (pass each to --token-file):
+  coordinator-N.keys  for coordinator N only
+  worker.keys         for workers
+  driver.keys         for users who run jobs
+  owner.keys          signs the list of coordinators; keep it offline
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    usage = "coordinator --state DIR [options]"
+    parser = add_command(verbs, usage, "run a cluster's coordinator", _EXAMPLES, _NOTES, is_grouped=True)
+    parser.set_defaults(run=run)
+    common, group, metrics = parser.common, parser.group("high availability"), parser.group("metrics")
+    common.add_argument("--state", metavar="DIR", help="directory for this coordinator's log (required)")
+    common.add_argument(
+        "--listen", metavar="HOST[:PORT]",
+        help="addresses for workers and drivers, separated by commas (default: 127.0.0.1:7461, or its --peers entry)",
+    )
+    common.add_argument(
+        "--advertise", metavar="HOST[:PORT]", help="address of its data port (default: --listen host, port 7460)"
+    )
+    common.add_argument("--token-file", metavar="FILE", help="the cluster's tokens; see 'mrcore help token'")
+    add_verbose(parser)
+    group.add_argument(
+        "--log", choices=("file", "raft", "pbft"), default="file",
+        help="keep the log on local disk (default), or replicate it with Raft or PBFT",
+    )
+    group.add_argument("--peers", metavar="A,B,C", help="HOST[:PORT] of all coordinators, in the same order on each")
+    group.add_argument("--id", metavar="N", type=int, help="this coordinator's position in --peers, from 1")
+    group.add_argument("--join", action="store_true", help="join an existing Raft group with a new or lost --state")
+    metrics.add_argument(
+        "--metrics", metavar="HOST[:PORT]",
+        help="serve /metrics and /healthz (default port: 7459); 'mrcore token show --metrics' prints the token",
+    )
+    metrics.add_argument("--metrics-cert", metavar="FILE", help="PEM certificate for HTTPS; required for remote access")
+    metrics.add_argument("--metrics-key", metavar="FILE", help="its private key (default: in the same file)")
+    keys = add_command(
+        parser.add_commands(), "keys --peers A,B,C --out DIR [options]", "generate the key files for --log pbft",
+        "mrcore coordinator keys --peers a,b,c,d --out keys/", _KEYS,
+    )
+    keys.set_defaults(run=run_keys)
+    keys.add_argument("--peers", metavar="A,B,C", required=True, help="HOST[:PORT] of all 4, 7 or 10 coordinators")
+    keys.add_argument("--out", metavar="DIR", required=True, help="directory for the files")
+    keys.add_argument("--replace", action="store_true", help="rotate the keys of the cluster with owner.keys in DIR")
+    add_verbose(keys)
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Runs the coordinator until a signal ends it."""
+    from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
+    from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses
+    from mrcore.net.tokens import TokenSource
+
+    if not arguments.state:
+        raise UsageError("a coordinator requires a state directory: add --state DIR")
+    group = _group_of(arguments)
+    own = group.addresses[group.me] if group is not None else None
+    addresses = (own,) if own and not arguments.listen else parse_addresses(
+        arguments.listen or "127.0.0.1", COORDINATOR_PORT
+    )
+    named = arguments.advertise
+    advertised = parse_addresses(named, COORDINATOR_PORT - 1) if named else ()
+    tokens = TokenSource(None if arguments.token_file is None else os.fsencode(arguments.token_file))
+    state = os.fsencode(arguments.state)
+
+    def start(note: Callable[[str], None]) -> Measured:
+        options = ServerOptions(
+            state, addresses, tokens, lambda text: note(_with_own_remedy(text)), has_members=True, advertised=advertised
+        )
+        if arguments.log == "pbft":
+            from mrcore.distributed.pbft.start import start_coordinator
+
+            listen, peers = [
+                parse_addresses(one, COORDINATOR_PORT) if one else () for one in (arguments.listen, arguments.peers)
+            ]
+            return start_coordinator(options._replace(addresses=listen), peers=peers, number=arguments.id)
+        if group is None:
+            return ClusterServer(options)
+        from mrcore.distributed.raft.raft_coordinator import RaftCoordinator
+
+        return RaftCoordinator(options, group)
+
+    try:
+        return serve(arguments, _with_metrics(arguments, tokens, start))
+    except DiskFullError as error:
+        raise DiskFullError(_with_own_remedy(str(error))) from error
+
+
+def _with_metrics(
+    arguments: argparse.Namespace, tokens: TokenSource, start: Callable[[Callable[[str], None]], Measured]
+) -> Callable[[Callable[[str], None]], Service]:
+    """Returns what starts a coordinator together with its port for metrics, if it is to have one.
+
+    Raises:
+        UsageError, InputError: the options do not fit together, or their files cannot be used.
+    """
+    if arguments.metrics_key and not arguments.metrics_cert:
+        raise UsageError("--metrics-key requires a certificate: add --metrics-cert FILE")
+    if not arguments.metrics:
+        if arguments.metrics_cert:
+            raise UsageError("--metrics-cert requires a metrics address: add --metrics HOST[:PORT]")
+        return start
+    from mrcore.distributed.coordinator.metrics_port import METRICS_PORT, MetricsPort, check_reach
+    from mrcore.net.addresses import parse_addresses
+    from mrcore.net.certificates import given_certificate
+
+    addresses, file = parse_addresses(arguments.metrics, METRICS_PORT), arguments.metrics_cert
+    certificate = given_certificate(os.fsencode(file), os.fsencode(arguments.metrics_key or file)) if file else None
+    check_reach(addresses, certificate)
+    return lambda note: MetricsPort(start(note), addresses, certificate, tokens, note)
+
+
+def _with_own_remedy(text: str) -> str:
+    """Returns an error with what a coordinator can do about a full disk, in the place of what a job can do."""
+    from mrcore.storage.files import ELSEWHERE
+
+    return text.replace(ELSEWHERE, "move its --state to another disk")
+
+
+def _group_of(arguments: argparse.Namespace) -> Group | None:
+    """Returns the coordinators that share a log; None: this one is alone.
+
+    Raises:
+        UsageError: the options do not fit together.
+    """
+    if arguments.log == "file":
+        if arguments.peers or arguments.id is not None or arguments.join:
+            raise UsageError("--peers, --id and --join require a replicated log: add --log raft")
+        return None
+    if arguments.log == "pbft":
+        if arguments.join:
+            raise UsageError("--join requires --log raft: a PBFT cluster's token files list its members: remove --join")
+        return None
+    from mrcore.distributed.raft.peer_links import Group
+    from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses
+
+    if not arguments.peers or arguments.id is None:
+        raise UsageError("--log raft needs --peers with all coordinators, and --id with the number of this one")
+    return Group(parse_addresses(arguments.peers, COORDINATOR_PORT), arguments.id, joins=arguments.join)
+
+
+def run_keys(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Writes the files, and says what they are for."""
+    from mrcore.cli.printing.output import write_note
+    from mrcore.distributed.pbft.key_files import make_keys
+    from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses
+
+    addresses = parse_addresses(arguments.peers, COORDINATOR_PORT)
+    members = make_keys(os.fsencode(arguments.out), addresses, replace=arguments.replace)
+    write_note(
+        f"mrcore: the keys are in {arguments.out}: give each coordinator its own coordinator-N.keys, workers "
+        f"worker.keys, and drivers driver.keys; fingerprint {members.fingerprint}"
+    )
+    return 0

@@ -1,0 +1,201 @@
+"""``mrcore cluster put``, ``ls``, ``get`` and ``rm``: files that live on the disks of workers, under a name."""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from mrcore.cli.arguments.input_options import add_all_files, add_store
+from mrcore.cli.parser import Commands, add_command
+from mrcore.cli.printing.output import write_note, write_out
+from mrcore.errors import InputError, UsageError, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.distributed.datasets.dataset_writer import PartSource
+    from mrcore.distributed.driver.driver_job import Cluster
+
+ANSWER_S = 30.0
+
+
+def add_actions(actions: Commands) -> None:
+    """Adds the subcommands."""
+    put = add_command(
+        actions, "put [options] NAME FILE ...", "store files on the workers as a dataset",
+        "mrcore cluster put books corpus/\nmrcore wordcount --executor cluster cluster:books",
+    )
+    put.set_defaults(run=run_put)
+    put.add_argument("name", metavar="NAME", help="name of the new dataset; jobs read it as cluster:NAME")
+    put.add_argument("paths", nargs="+", metavar="FILE", help="a file, a directory, a pattern or a URL")
+    put.add_argument("--replicas", type=int, default=1, metavar="N", help="hosts that store each file (default: 1)")
+    add_all_files(put)
+    add_store(put)
+    listing = add_command(actions, "ls [options] [NAME]", "list datasets, or the parts of one", "mrcore cluster ls")
+    listing.set_defaults(run=run_ls)
+    listing.add_argument("name", nargs="?", metavar="NAME", help="dataset name")
+    listing.add_argument("--json", action="store_true", help="print JSON")
+    get = add_command(actions, "get [options] NAME DIR", "download a dataset", "mrcore cluster get books copy/")
+    get.set_defaults(run=run_get)
+    get.add_argument("name", metavar="NAME", help="dataset name")
+    get.add_argument("folder", metavar="DIR", help="directory to create")
+    summary = "delete a dataset; jobs that read it fail"
+    remove = add_command(actions, "rm [options] NAME", summary, "mrcore cluster rm books")
+    remove.set_defaults(run=run_rm)
+    remove.add_argument("name", metavar="NAME", help="dataset name")
+
+
+def _name(given: str) -> str:
+    """Returns the name of a dataset that a user has given, perhaps as jobs have it: ``cluster:NAME``.
+
+    Raises:
+        UsageError: there can be none.
+    """
+    from mrcore.distributed.datasets.dataset_writer import check_name
+
+    name = given.removeprefix("cluster:").rstrip("/")
+    check_name(name)
+    return name
+
+
+def _cluster(arguments: argparse.Namespace) -> Cluster:
+    from mrcore.cli.arguments.options import place_of
+    from mrcore.distributed.driver.cluster_place import cluster_at
+
+    return cluster_at(place_of(arguments))
+
+
+def run_put(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Writes a dataset."""
+    from mrcore.distributed.datasets.dataset_writer import DatasetWriter
+
+    name, parts = _name(arguments.name), _parts(arguments.paths, all_files=arguments.all_files)
+    with DatasetWriter(_cluster(arguments), name, arguments.replicas, write_note) as writer:
+        size = writer.write(parts)
+    write_out(f"cluster:{name}: {_count(len(parts))}, {size:,} bytes")
+    return 0
+
+
+def _parts(paths: Sequence[str], *, all_files: bool) -> list[PartSource]:
+    """Returns the files that paths stand for. In a folder, they keep the names that they have there."""
+    from mrcore.distributed.datasets.dataset_writer import PartSource
+    from mrcore.formats.compressed import HEAD_BYTES, compression_of
+    from mrcore.formats.inputs import find_inputs, without_extras
+    from mrcore.formats.paths import copied_paths
+    from mrcore.storage.mapped import sample
+    from mrcore.urls import is_url
+
+    found: dict[str, PartSource] = {}
+    for given in paths if all_files else map(os.fsdecode, without_extras([*map(os.fsencode, copied_paths(paths))])):
+        named = copied_paths([given], all_files=all_files)
+        top = os.path.join(os.fsencode(named[0]), b"")
+        for one in find_inputs(named, look=True):
+            if one.is_stream:
+                raise InputError(f"a stream cannot be stored in a dataset: {given}: save it as a file first")
+            inside = one.path.startswith(top) if is_url(top) else os.path.isdir(given)
+            name = os.fsdecode(os.path.relpath(one.path, top) if inside else os.path.basename(one.path))
+            if name in found:
+                raise UsageError(f"duplicate file name {name}: pass their parent directory, or rename one")
+            if not name.isprintable():  # also with bytes that are no UTF-8
+                raise UsageError(f"file name is not printable: {shown(one.path)}: rename the file")
+            packing = one.packing
+            if is_url(one.path) and not packing:  # a listing looks only at a sample of the objects
+                packing = compression_of(one.path, sample(one.path, 0, HEAD_BYTES))
+            found[name] = PartSource(name, one.path, packing)
+    for name in found:
+        if folder := next((one for one in _folders_of(name) if one in found), None):
+            raise UsageError(f"{folder} is both a file and the directory of {name}: rename one of them")
+    if not found:
+        raise InputError(f"no files in {', '.join(paths)}: a dataset needs at least one")
+    return list(found.values())
+
+
+def _folders_of(name: str) -> list[str]:
+    """Returns all folders that a file is in, as its relative name has them."""
+    return [name[:at] for at, character in enumerate(name) if character == "/"]
+
+
+def _count(parts: int) -> str:
+    return f"{parts:,} part{'s' * (parts != 1)}"
+
+
+def run_ls(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints the datasets, or the parts of one."""
+    if arguments.name is not None:
+        return _list_parts(arguments)
+    from mrcore.distributed.driver.question import ask
+    from mrcore.wire.dataset_messages import DatasetsSeen, ListDatasets
+
+    seen = ask(_cluster(arguments), ListDatasets(), DatasetsSeen, ANSWER_S).datasets
+    if arguments.json:
+        from msgspec.structs import asdict
+
+        from mrcore.cli.printing.json_output import write_json
+
+        write_json({"datasets": list(map(asdict, seen))})
+        return 0
+    from mrcore.cli.printing.tables import table
+
+    rows = [
+        [one.name, f"{one.parts:,}", f"{one.size_bytes:,}", f"{one.least} of {one.replicas}", _time(one.written_ms)]
+        for one in seen
+    ]
+    write_out("\n".join(table(["dataset", "parts", "bytes", "copies", "written"], rows) if rows else ["no dataset"]))
+    return 0
+
+
+def _time(ms: int) -> str:
+    import time
+
+    return time.strftime("%Y-%m-%d %H:%M", time.localtime(ms / 1000))
+
+
+def _list_parts(arguments: argparse.Namespace) -> int:
+    from mrcore.distributed.driver.question import ask
+    from mrcore.wire.dataset_messages import DatasetFound, FindDataset
+
+    name = _name(arguments.name)
+    found = ask(_cluster(arguments), FindDataset(name), DatasetFound, ANSWER_S)
+    if found.error:
+        raise InputError(found.error)
+    hosts = [sorted({found.holders[at].host for at in places}) for places in found.places]
+    if arguments.json:
+        from mrcore.cli.printing.json_output import write_json
+
+        parts = [
+            {"name": part.name, "size_bytes": part.size_bytes, "xxh3": part.check.hex(), "hosts": some}
+            for part, some in zip(found.parts, hosts, strict=True)
+        ]
+        write_json({"name": name, "written_ms": found.written_ms, "parts": parts})
+        return 0
+    from mrcore.cli.printing.tables import table
+
+    rows = [
+        [part.name, f"{part.size_bytes:,}", ", ".join(some) or "unavailable"]
+        for part, some in zip(found.parts, hosts, strict=True)
+    ]
+    write_out("\n".join(table(["part", "bytes", "hosts"], rows) if rows else ["no part"]))
+    return 0
+
+
+def run_get(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Copies a dataset into a directory."""
+    from mrcore.distributed.datasets.dataset_finder import copy_dataset
+
+    size = copy_dataset(_cluster(arguments), _name(arguments.name), os.fsencode(arguments.folder))
+    write_out(f"{arguments.folder}: {size:,} bytes")
+    return 0
+
+
+def run_rm(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Removes a dataset."""
+    from mrcore.distributed.driver.question import ask
+    from mrcore.wire.dataset_messages import DatasetRemoved, RemoveDataset
+
+    name = _name(arguments.name)
+    removed = ask(_cluster(arguments), RemoveDataset(name), DatasetRemoved, ANSWER_S)
+    if removed.error:
+        raise UsageError(removed.error)
+    write_out(f"dataset {name}: removed")
+    return 0

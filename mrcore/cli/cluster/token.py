@@ -1,0 +1,109 @@
+"""``mrcore token``: makes the tokens of a cluster and of the service, and prints what others need of them."""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.printing.output import check_open, write_note, write_out
+from mrcore.cli.service.serve import add_state
+from mrcore.errors import UsageError, shown
+
+_ABOUT = """\
+Manage cluster and service tokens. A join token admits a worker. A submit token admits a driver, which can run any code
+on all workers. 'new --scope', 'list' and 'revoke' manage the tokens of 'mrcore serve'.
+"""
+_PLACES = """\
+Tokens are read from the first of --token-file, $MRCORE_TOKEN_FILE, $MRCORE_TOKEN and ~/.config/mrcore/token that is
+set. The file must be readable only by you (chmod 600).
+"""
+_NEW = f"""\
+{_PLACES}
+To rotate the tokens of a running cluster:
+  1. On the coordinator, run 'mrcore token new --replace'. The old join token
+     stays valid. Drivers need the new submit token for their next connection.
+  2. Copy the new join token to each worker ('mrcore help token show').
+     Workers and coordinator reload the file; no restart is needed.
+  3. Remove the old join token from the coordinator's file.
+
+If a token has leaked, do step 3 at once, and restart the coordinator to close open connections.
+"""
+_SHOW = """\
+mrcore token show --submit
+mrcore token show --join | ssh worker7 \\
+  'umask 077; mkdir -p ~/.config/mrcore; cat > ~/.config/mrcore/token'
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    parser = add_command(verbs, "token COMMAND ...", "manage cluster and service tokens", notes=_PLACES, about=_ABOUT)
+    actions = parser.add_commands()
+    examples = "mrcore token new\nmrcore token new --scope submitter --name ci --expires 30d"
+    new = add_command(actions, "new [options]", "create cluster tokens, or a service token", examples, _NEW)
+    new.set_defaults(run=run_new)
+    new.add_argument("--token-file", metavar="FILE", help="file to write; without it, a service token is printed")
+    new.add_argument("--replace", action="store_true", help="replace the tokens in an existing file")
+    served = new.group("service token")
+    served.add_argument(
+        "--scope", choices=("viewer", "submitter", "admin"),
+        help="viewer: reads all jobs and outputs; submitter: also runs code; admin: full access",
+    )
+    served.add_argument("--name", metavar="NAME", help="token name, recorded as the owner of its jobs")
+    served.add_argument("--expires", metavar="TIME", help="lifetime, such as 30d (default: unlimited)")
+    lists = add_command(actions, "list [options]", "list service tokens", "mrcore token list")
+    lists.set_defaults(run=run_served)
+    lists.add_argument("--json", action="store_true", help="print JSON")
+    summary = "revoke a service token; its jobs keep running"
+    revoke = add_command(actions, "revoke [options] NAME", summary, "mrcore token revoke ci")
+    revoke.set_defaults(run=run_served)
+    revoke.add_argument("name", metavar="NAME", help="a name from 'mrcore token list'")
+    for group in (served, lists, revoke):
+        add_state(group)
+    show = add_command(actions, "show [options]", "print the newest cluster tokens", _SHOW, _PLACES)
+    show.set_defaults(run=run_show)
+    kinds = show.add_mutually_exclusive_group()
+    kinds.add_argument("--join", action="store_true", help="only the join token, for workers")
+    kinds.add_argument("--submit", action="store_true", help="only the submit token, for drivers")
+    kinds.add_argument("--metrics", action="store_true", help="the read-only token for the coordinator's /metrics")
+    show.add_argument("--token-file", metavar="FILE", help="the coordinator's token file")
+    add_verbose(new, show, lists, revoke)
+
+
+def run_served(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Does something with the tokens of the service."""
+    from mrcore.cli.cluster import token_served
+
+    actions = {"new": token_served.run_new, "list": token_served.run_list, "revoke": token_served.run_revoke}
+    actions[arguments.action](arguments)
+    return 0
+
+
+def run_new(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Makes the file, and says where it is."""
+    from mrcore.net.tokens import file_to_write, make_file
+
+    if arguments.scope is not None:
+        return run_served(arguments, closed)
+    if (arguments.name, arguments.expires, arguments.state) != (None, None, None):
+        raise UsageError("--name, --expires and --state apply only to service tokens: add --scope SCOPE")
+    path = file_to_write(os.fsencode(arguments.token_file or ""))
+    make_file(path, replace=arguments.replace)
+    write_note(f"mrcore: the tokens are in {shown(path)}; 'mrcore token show --join' prints what workers need")
+    return 0
+
+
+def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints the newest token of each kind that was asked for."""
+    from mrcore.net.tokens import JOIN, SUBMIT, TokenSource
+
+    check_open()
+    source = TokenSource(os.fsencode(arguments.token_file or ""))
+    if arguments.metrics:
+        source.newest(SUBMIT)  # it says what to do if there is none
+        write_out(source.for_scrapers()[0].decode())
+        return 0
+    kinds = [JOIN] if arguments.join else [SUBMIT] if arguments.submit else [JOIN, SUBMIT]
+    write_out(*[source.newest(kind).decode() for kind in kinds])
+    return 0

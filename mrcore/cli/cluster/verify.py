@@ -1,0 +1,44 @@
+"""``mrcore verify``: checks that an output is what the coordinators of a cluster have signed. It needs no network."""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from mrcore.cli.parser import Commands, add_command, add_verbose
+
+_NOTES = """\
+Jobs on a cluster with --log pbft write a receipt with the coordinators' signatures into the output directory. The check
+needs no network. Compare the printed fingerprint with the one from 'mrcore coordinator keys', or pass --fingerprint.
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    parser = add_command(
+        verbs, "verify [options] FILE DIR", "check an output against its signed receipt",
+        "mrcore verify counts/_receipt.json counts/", _NOTES,
+    )
+    parser.set_defaults(run=run)
+    parser.add_argument("receipt", metavar="FILE", help="the receipt")
+    parser.add_argument("output", metavar="DIR", help="the output directory")
+    parser.add_argument("--fingerprint", metavar="TEXT", help="expected fingerprint of the cluster's keys")
+    add_verbose(parser)
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints who has signed the output; an error names the part that does not fit."""
+    from mrcore.cli.printing.output import write_out
+    from mrcore.distributed.pbft.receipts import check_receipt
+    from mrcore.errors import CorruptionError
+
+    found = check_receipt(os.fsencode(arguments.receipt), os.fsencode(arguments.output))
+    fingerprint = found.members.fingerprint
+    if arguments.fingerprint not in (None, fingerprint):
+        raise CorruptionError(f"signed by another cluster: {arguments.receipt}: its fingerprint is {fingerprint}")
+    size = len(found.members.coordinators)
+    write_out(
+        f"{found.parts:,} parts, {found.bytes:,} bytes: signed by {found.signed} of {size} coordinators, "
+        f"fingerprint {fingerprint}"
+    )
+    return 0

@@ -1,0 +1,113 @@
+"""``mrcore worker``: runs tasks for a cluster until it is stopped."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import signal
+import time
+
+from mrcore.cli.daemon import serve, write_line
+from mrcore.cli.parser import Commands, add_command, add_verbose
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.cli.stop_requests import Requests
+    from mrcore.distributed.worker.start import RunningWorker
+
+_NOTES = """\
+Tasks keep running during a network outage. A worker that restarts with the same --dir keeps its task outputs.
+
+On SIGTERM the worker drains: it accepts no new tasks, and exits when its tasks have finished and no job needs its
+outputs, or after --patience. A second signal or Ctrl-C stops it at once.
+"""
+PATIENCE_S = 60
+"""Systemd kills a service 90 seconds after SIGTERM, and a worker may need 20 of them to close."""
+_PATIENCE_S_MAX = 7 * 86_400
+_LOOK_S = 0.05
+_TASK_BYTES_MIN = 16 << 20
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    example = "mrcore worker --coordinator 10.0.0.1 -j 8 --memory 16G"
+    parser = add_command(verbs, "worker [options]", "run a cluster worker", example, _NOTES, is_grouped=True)
+    parser.set_defaults(run=run)
+    common, network = parser.common, parser.group("network")
+    common.add_argument(
+        "--coordinator", metavar="HOST[:PORT]", help="addresses, separated by commas (default: $MRCORE_COORDINATOR)"
+    )
+    common.add_argument("--token-file", metavar="FILE", help="file with the cluster's join token")
+    common.add_argument("-j", "--workers", type=int, metavar="N", help="concurrent tasks (default: cores)")
+    common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    common.add_argument("--dir", metavar="DIR", help="data directory (default: ~/.local/state/mrcore/worker)")
+    common.add_argument("--disk", metavar="SIZE", help="disk budget for --dir (default: no limit)")
+    common.add_argument(
+        "--patience", type=int, default=PATIENCE_S, metavar="SECONDS",
+        help=f"drain timeout after SIGTERM (default: {PATIENCE_S})",
+    )
+    add_verbose(parser)
+    network.add_argument(
+        "--data-port", type=int, metavar="PORT",
+        help="port for other workers, the only one it opens (default: $MRCORE_DATA_PORT, or the first free from 7462)",
+    )
+    network.add_argument("--advertise", metavar="HOST[:PORT]", help="address at which others reach the data port")
+    network.add_argument("--host", metavar="NAME", help="failure domain of this worker (default: the host name)")
+    network.add_argument("--plain-data", action="store_true", help="send outputs without TLS; trusted networks only")
+    network.add_argument("--pin", metavar="PIN", help="certificate pin, as printed by the coordinator")
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Runs the worker until a signal ends it."""
+    from mrcore import resources
+    from mrcore.config import parse_size
+    from mrcore.distributed.worker.start import WorkerPlan, chosen_data_port, start_worker
+    from mrcore.errors import UsageError
+    from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses
+    from mrcore.net.tls import parse_pin
+    from mrcore.net.tokens import TokenSource
+    from mrcore.plan.options import WORKERS_MAX, check_number
+
+    coordinator = arguments.coordinator or os.environ.get("MRCORE_COORDINATOR", "")
+    if not coordinator:
+        raise UsageError("no coordinator address: add --coordinator HOST, or set MRCORE_COORDINATOR")
+    slots = resources.cores() if arguments.workers is None else arguments.workers
+    check_number("workers", slots, 1, WORKERS_MAX)
+    check_number("patience", arguments.patience, 0, _PATIENCE_S_MAX)
+    memory = resources.available_memory() // 2 if arguments.memory is None else parse_size(arguments.memory)
+    if memory < _TASK_BYTES_MIN * slots:
+        least = f"it needs {_TASK_BYTES_MIN >> 20} MiB for each task"
+        how = "raise --memory, or lower -j"
+        raise UsageError(f"not enough memory for a worker: {memory:,} bytes: {least}: {how}")
+    state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
+    plan = WorkerPlan(
+        os.fsencode(arguments.dir or os.path.join(state, "mrcore", "worker")),
+        parse_addresses(coordinator, COORDINATOR_PORT),
+        TokenSource(None if arguments.token_file is None else os.fsencode(arguments.token_file)),
+        slots,
+        memory,
+        None if arguments.disk is None else parse_size(arguments.disk),
+        arguments.advertise or "",
+        parse_pin(arguments.pin) if arguments.pin else None,
+        arguments.host or "",
+        arguments.plain_data,
+        chosen_data_port(arguments.data_port),
+    )
+    return serve(
+        arguments, lambda note: start_worker(plan, note),
+        lambda worker: _drain(worker, arguments.requests, arguments.patience),
+    )  # fmt: skip
+
+
+def _drain(worker: RunningWorker, requests: Requests, patience_s: int) -> None:
+    """After SIGTERM, waits until no job needs the worker, the time is over, or another signal comes."""
+    if requests.number != signal.SIGTERM or not patience_s or not worker.is_awaited():
+        return
+    give_up = time.monotonic() + patience_s
+    worker.drain(patience_s)
+    write_line(f"draining: accepting no new tasks, and serving outputs for up to {patience_s} s")
+    while requests.count == 1 and worker.is_awaited():
+        if time.monotonic() >= give_up:
+            write_line("drain timed out: jobs must recompute the outputs that they need from this worker")
+            return
+        time.sleep(_LOOK_S)

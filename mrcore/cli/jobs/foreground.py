@@ -1,0 +1,92 @@
+"""Runs a job in the foreground, and tells its user on standard error what happens before, while and after it runs."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+import time
+
+from mrcore.cli.printing.output import write_note
+from mrcore.errors import shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+    from typing import Protocol, TypeVar
+
+    from mrcore.runtime.job_control import JobControl
+    from mrcore.runtime.sinks.base import Sink
+
+    class Ended(Protocol):
+        """The result of a job."""
+
+        @property
+        def counters(self) -> Mapping[str, int]: ...
+
+    R = TypeVar("R", bound=Ended)
+
+LONG_S = 2.0  # a job that takes longer ends with a closing line
+
+
+def attend(
+    arguments: argparse.Namespace, inputs: Sequence[bytes | str], sink: Sink | None, work: Callable[[JobControl], R], *,
+    may_log: bool = False,
+) -> R:  # fmt: skip
+    """Runs a job with its progress line, if one is wanted. After a long job, says where the output is.
+
+    Args:
+        inputs: the paths that the job reads.
+        sink: where its result goes.
+        work: runs the job.
+        may_log: whether user functions run in the job, and may print messages.
+    """
+    from mrcore.runtime.job_control import JobControl
+    from mrcore.runtime.sinks.single import DescriptorSink
+
+    reads_terminal = ("-" in inputs or b"-" in inputs) and os.isatty(0)
+    if reads_terminal and not arguments.quiet:
+        write_note("mrcore: reading standard input (end with Ctrl-D)")
+    shows = _shows_progress(arguments, reads_terminal=reads_terminal)
+    start = time.monotonic()
+    control = JobControl()
+    control.command, control.record = arguments.command, getattr(arguments, "record", None)
+    may_wait = getattr(arguments, "executor", "local") != "local" and not arguments.quiet  # and then says why
+    if not (shows or may_log or may_wait):
+        result = work(control)
+    else:
+        from mrcore.runtime.display import Display
+
+        with Display(control, sys.stderr if shows else None) as display:
+            if isinstance(sink, DescriptorSink):
+                sink.announce = display.settle
+            result = work(control)
+    seconds = time.monotonic() - start
+    if seconds > LONG_S and arguments.output is not None and not arguments.quiet:
+        write_note(closing_line(arguments.output, result.counters, seconds))
+    if (skipped := result.counters.get("records_skipped", 0)) and not arguments.quiet:
+        what = "1 record was" if skipped == 1 else f"{skipped:,} records were"
+        write_note(f"mrcore: {what} skipped: {_list_of(arguments)}")
+    return result
+
+
+def _list_of(arguments: argparse.Namespace) -> str:
+    """Returns where the user finds which records were left out."""
+    if arguments.skipped is not None:
+        return f"see {shown(arguments.skipped)}"
+    if arguments.output is None or getattr(arguments, "single", True):
+        return "rerun with --skipped FILE for a list"
+    return f"see {shown(os.path.join(arguments.output, '_skipped.jsonl'))}"
+
+
+def _shows_progress(arguments: argparse.Namespace, *, reads_terminal: bool) -> bool:
+    """Whether to show a progress line. By default there is none while the user types the input."""
+    wanted = arguments.progress
+    return not (wanted == "off" or arguments.quiet or (wanted == "auto" and (reads_terminal or not os.isatty(2))))
+
+
+def closing_line(output: str, counters: Mapping[str, int], seconds: float) -> str:
+    """Returns a line that says where the output is, and how large."""
+    took = f"{seconds:.1f} s" if seconds < 60 else f"{int(seconds) // 60} min {int(seconds) % 60:02d} s"
+    records, size = counters["records_out"], counters["bytes_out"]
+    return f"mrcore: {shown(output)}: {records:,} {'record' if records == 1 else 'records'}, {size:,} bytes, in {took}"

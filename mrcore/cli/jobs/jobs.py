@@ -1,0 +1,263 @@
+"""``mrcore jobs``: lists the jobs that ran or run, shows what one of them did and printed, and stops jobs.
+
+It reads the records of :mod:`mrcore.storage.history`. All of it works while a job runs, and after a crash. With
+``--server``, :mod:`mrcore.cli.jobs.jobs_served` asks a service instead.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import time
+
+from mrcore.cli.arguments.input_options import add_store
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.printing.output import check_open, write_note, write_out
+from mrcore.cli.printing.tables import clock, progress_text
+from mrcore.errors import UsageError, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.cli.jobs.jobs_list import Listed
+    from mrcore.storage.history_reader import JobSummary, StoredJob
+
+_STATES = ("queued", "running", "succeeded", "failed", "cancelled", "interrupted", "crashed", "detached")
+LATEST, LISTED = 20, 200  # jobs in a plain list on a terminal; and otherwise
+WAIT_S = 5.0
+POLL_S = 0.05
+
+_HISTORY = """\
+The history is in $XDG_STATE_HOME/mrcore/jobs (default: ~/.local/state/mrcore/jobs) and keeps up to 200 jobs and
+512 MiB. Jobs without worker processes (-j 0) are not recorded. Jobs of 'mrcore serve' are recorded when they start, and
+kept as long as the service specifies. With --server or $MRCORE_SERVER, the commands query a service instead.
+"""
+_LIST = """\
+States: queued (at a service), running, succeeded, failed, cancelled, interrupted, crashed (its process died), and
+detached (running on a cluster without its driver).
+"""
+_LOGS = """\
+Standard output gets what tasks printed or logged with ctx.log, and standard error a heading for each attempt. Worker
+output outside tasks is included unless --task or --failed is given.
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    actions = add_command(verbs, "jobs COMMAND ...", "list, inspect and cancel jobs", notes=_HISTORY).add_commands()
+    lists = add_command(
+        actions, "list [options]", "list the latest jobs, newest last",
+        "mrcore jobs list\nmrcore jobs list --state failed", f"{_LIST}\n{_HISTORY}",
+    )
+    lists.set_defaults(run=run_list)
+    lists.add_argument(
+        "--limit", type=int, metavar="N",
+        help=f"list the newest N jobs (default: {LISTED}; {LATEST} in a table on a terminal, without a filter)",
+    )
+    lists.add_argument("--state", choices=_STATES, metavar="STATE", help="only jobs in this state")
+    lists.add_argument("--search", metavar="WORDS", help="only jobs whose ID, name or paths contain all these words")
+    show = add_command(actions, "show [options] JOB", "show a job's tasks and counters", "mrcore jobs show last")
+    show.set_defaults(run=run_show)
+    for action in (lists, show):
+        action.add_argument("--json", action="store_true", help="print JSON")
+    examples = "mrcore jobs logs last --failed\nmrcore jobs logs last --task map/0"
+    logs = add_command(actions, "logs [options] JOB", "print the logs of a job's tasks", examples, _LOGS)
+    logs.set_defaults(run=run_logs)
+    logs.add_argument("--task", metavar="PHASE/N", help="only this task: map/3, or by step, stage and task: p0.0.3")
+    logs.add_argument("--failed", action="store_true", help="only attempts that failed or were lost")
+    status = "The exit status is 1 if the job is still running after --wait."
+    cancel = add_command(actions, "cancel [options] JOB", "cancel a job", "mrcore jobs cancel last", status)
+    cancel.set_defaults(run=run_cancel)
+    cancel.add_argument("--wait", type=float, default=WAIT_S, metavar="SECONDS", help="time to wait (default: 5)")
+    cancel.add_argument("--keep", action="store_true", help="service only: keep finished work for 'mrcore jobs resume'")
+    watch = add_command(
+        actions, "watch [options] JOB", "show a job's progress, and exit with its status", "mrcore jobs watch last"
+    )
+    watch.set_defaults(run=run_watch)
+    output = add_command(actions, "output [options] JOB", "print a job's output", "mrcore jobs output last")
+    output.set_defaults(run=run_output)
+    output.add_argument("-o", "--output", metavar="DIR", help="service only: download the files to this directory")
+    add_store(output)
+    resume = add_command(actions, "resume [options] JOB", "resume a job on a service", "mrcore jobs resume last")
+    resume.set_defaults(run=_run_served)
+    for action in (show, logs, cancel, watch, output, resume):
+        action.add_argument("job", metavar="JOB", help="a job ID, a prefix of it or of its last part, or 'last'")
+    for action in (lists, show, logs, cancel, watch, output, resume):
+        action.set_defaults(run=_here_or_served(action.get_default("run")))
+        action.add_argument("--server", metavar="URL", help="query this service (default: $MRCORE_SERVER)")
+        action.add_argument("--token-file", metavar="FILE", help="file with a service token")
+        add_verbose(action)
+
+
+def _here_or_served(here: Callable[[argparse.Namespace, set[int]], int]) -> Callable[..., int]:
+    def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+        if not 0 <= getattr(arguments, "wait", 0) < 1e9:  # this also refuses NaN
+            raise UsageError(f"wait out of range: {arguments.wait}: write 0 or more seconds")
+        if getattr(arguments, "limit", 1) is None:
+            is_plain = os.isatty(1) and not (arguments.state or arguments.search or arguments.json)
+            arguments.limit = LATEST if is_plain else LISTED
+        if getattr(arguments, "limit", 1) < 1:
+            raise UsageError(f"--limit {arguments.limit}: write 1 or more")
+        needs_service = arguments.token_file or getattr(arguments, "keep", False) or getattr(arguments, "output", None)
+        is_served = arguments.server or os.environ.get("MRCORE_SERVER") or needs_service
+        return (_run_served if is_served or _may_wait(getattr(arguments, "job", "")) else here)(arguments, closed)
+
+    return run
+
+
+def _may_wait(identity: str) -> bool:
+    """Whether this is a whole ID without a record, and the user runs a service, in whose queue the job may be."""
+    from mrcore.storage.history_files import ID
+    from mrcore.storage.history_reader import job_by_id
+
+    if not ID.fullmatch(identity) or job_by_id(identity) is not None:
+        return False
+    from mrcore.service.state_folder import local_service
+
+    return local_service() is not None
+
+
+def _run_served(arguments: argparse.Namespace, closed: set[int]) -> int:
+    from mrcore.cli.jobs import jobs_served
+
+    check_open()
+    return jobs_served.run(arguments)
+
+
+def run_watch(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Shows how far a job is until it ends."""
+    from mrcore.cli.jobs.jobs_local import watch
+    from mrcore.storage.history_reader import find_job
+
+    watch(find_job(arguments.job))
+    return 0
+
+
+def run_output(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints the output of a job."""
+    from mrcore.cli.jobs.jobs_local import print_output
+    from mrcore.storage.history_reader import find_job
+
+    print_output(find_job(arguments.job))
+    return 0
+
+
+def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints the list of jobs."""
+    from mrcore.storage.history_files import jobs_folder
+    from mrcore.storage.history_reader import list_jobs
+
+    check_open()
+    words = (arguments.search or "").casefold().split()
+    jobs = [
+        job
+        for job in list_jobs(None if words or arguments.state else arguments.limit)
+        if arguments.state in (None, job.state)
+        if all(word in f"{job.id} {job.what} {job.output}".casefold() for word in words)
+    ][-arguments.limit :]
+    if arguments.json:
+        from dataclasses import asdict
+
+        from mrcore.cli.printing.json_output import write_json
+
+        write_json([asdict(job) for job in jobs])
+    elif jobs:
+        from mrcore.cli.jobs.jobs_list import print_jobs
+
+        if len(jobs) == arguments.limit == LATEST and os.isatty(1):
+            write_note(f"mrcore: the latest {LATEST} jobs: --limit N lists more")
+        print_jobs(["ID", "STATE", "ELAPSED", "WHAT"], [_listed(job) for job in jobs])
+    elif words or arguments.state:
+        write_note("mrcore: no such job")
+    else:
+        write_note(f"mrcore: no jobs are recorded in {shown(jobs_folder())}")
+    return 0
+
+
+def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints what is known of a job."""
+    from mrcore.cli.jobs.jobs_show import describe, show_lines
+    from mrcore.storage.history_reader import find_job
+
+    check_open()
+    about = describe(find_job(arguments.job))
+    if arguments.json:
+        from mrcore.cli.printing.json_output import write_json
+
+        write_json(about)
+    else:
+        write_out(*show_lines(about))
+    return 0
+
+
+def run_logs(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints what tasks printed."""
+    from mrcore.cli.jobs.jobs_logs import print_logs
+    from mrcore.storage.history_reader import find_job
+
+    check_open()
+    print_logs(find_job(arguments.job), arguments.task, failed=arguments.failed)
+    return 0
+
+
+def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Asks a job to end and waits for it. Returns 1 if it still runs."""
+    from mrcore.storage.history import DETACHED
+    from mrcore.storage.history_reader import RUNNING, find_job
+
+    job = find_job(arguments.job)
+    if (state := job.state) == DETACHED:
+        return _cancel_detached(job)
+    if state != RUNNING:
+        raise UsageError(f"not running: job {job.id}: it {_ENDED[state]}, there is nothing to cancel")
+    job.request_cancel()
+    deadline = time.monotonic() + arguments.wait
+    while (state := job.state) == RUNNING and time.monotonic() < deadline:
+        time.sleep(POLL_S)
+    if state == RUNNING:
+        write_note(f"mrcore: job {job.id} is still running after {arguments.wait:g} s; cancellation is pending")
+        return 1
+    write_out(f"job {job.id}: {state}")
+    return 0
+
+
+def _cancel_detached(job: StoredJob) -> int:
+    """Ends a job that was left to a cluster."""
+    from mrcore.distributed.driver.cluster_place import cluster_at
+    from mrcore.distributed.driver.opening import end_job
+    from mrcore.plan.options import ClusterPlace
+
+    status = job.status()
+    token = status.get("token_file")
+    place = ClusterPlace(
+        str(status.get("coordinator")), os.fsencode(token) if isinstance(token, str) else None,
+        str(status.get("pin", "")),
+    )  # fmt: skip
+    if not end_job(cluster_at(place), str(status.get("cluster_job"))):
+        raise UsageError(f"not running: job {job.id}: the cluster no longer has it")
+    job.request_cancel()
+    write_out(f"job {job.id}: {job.state}")
+    return 0
+
+
+_ENDED = {
+    "succeeded": "succeeded", "failed": "failed", "cancelled": "was cancelled", "interrupted": "was interrupted",
+    "crashed": "crashed",
+}  # fmt: skip
+
+
+def _listed(job: JobSummary) -> Listed:
+    from mrcore.cli.jobs.jobs_list import Listed
+    from mrcore.storage.history_reader import job_by_id, text_of
+
+    about = record.about if (record := job_by_id(job.id)) else {}
+    paths, words = (
+        list(map(text_of, found)) if isinstance(found := about.get(key), list) else [] for key in ("paths", "argv")
+    )
+    what = f"{text_of(about.get('verb'))} {text_of(about.get('name'))}".strip() or "?"
+    if words[:1] == ["mrcore"] and words[1:2] in (["aggregate"], ["convert"], ["distinct"], ["join"]):
+        what = words[1]  # the record calls a job of several stages "run"
+    progress = f" {progress_text(job.tasks)}" if job.state == "running" and job.tasks else ""
+    files = count if type(count := about.get("inputs")) is int else 0
+    return Listed((job.id, job.state + progress, clock(job.elapsed_s), what), paths, job.output, files)

@@ -1,0 +1,69 @@
+"""``mrcore jobs watch`` and ``mrcore jobs output`` for the jobs of this machine, without a service."""
+
+from __future__ import annotations
+
+import os
+import time
+
+from mrcore.cli.arguments.store_urls import object_at, pieces_of
+from mrcore.cli.jobs.jobs_served import show_states
+from mrcore.cli.printing.output import write_out, write_pieces
+from mrcore.client.handle import error_of
+from mrcore.errors import InputError, UsageError, shown
+from mrcore.service.job_reading import detail_of, job_of, output_of
+from mrcore.storage.history_reader import RUNNING, StoredJob
+from mrcore.storage.history_served import RESULT
+from mrcore.storage.manifest import BYTES_MAX, parse_parts, read_parts
+from mrcore.storage.partfile import pieces_of_part
+from mrcore.urls import is_url
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from mrcore.service.messages import Job
+
+LOOK_S = 0.2
+
+
+def watch(record: StoredJob) -> None:
+    """Shows how far a job is until it ends, and raises its error."""
+
+    def states() -> Iterator[Job]:
+        while (job := job_of(StoredJob(record.id, record.folder))).state == RUNNING:
+            yield job
+            time.sleep(LOOK_S)
+
+    show_states(states(), shows=True)
+    if (job := detail_of(record)).state != "succeeded":
+        raise error_of(job)
+    write_out(f"job {job.id}: succeeded")
+
+
+def print_output(record: StoredJob) -> None:
+    """Prints the parts of a job's output, one after the other."""
+    if (state := record.state) != "succeeded":
+        raise UsageError(f"no output: job {record.id} is {state}: only a successful job has output")
+    named = output_of(record)
+    path = os.path.join(record.folder, RESULT.encode()) if named is None else os.fsencode(named)
+    if named is None and not os.path.exists(path):
+        raise UsageError(f"no output was kept: job {record.id} wrote to standard output: run it again with -o")
+    if is_url(path):
+        _print_objects(path)
+        return
+    parts = read_parts(os.path.join(path, b"_manifest.json"))
+    if parts is None and not os.path.isfile(path):
+        raise InputError(f"the output is gone: {shown(path)}: run the job again")
+    for file in [path] if parts is None else [os.path.join(path, part.file.encode()) for part in parts]:
+        write_pieces(pieces_of_part(file))
+
+
+def _print_objects(url: bytes) -> None:
+    from mrcore.storage.stores.access import read_small
+
+    manifest = object_at(os.path.join(url, b"_manifest.json"))
+    parts = None if manifest is None else parse_parts(read_small(manifest, BYTES_MAX))
+    for file in [url] if parts is None else [os.path.join(url, part.file.encode()) for part in parts]:
+        if (found := object_at(file)) is None:
+            raise InputError(f"the output is gone: {shown(file)}: add the job's --store, or run the job again")
+        write_pieces(pieces_of(found))

@@ -1,0 +1,151 @@
+"""``mrcore jobs --server``: the same actions for the jobs of a service."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import sys
+
+import msgspec
+
+from mrcore.cli.printing.output import write_note, write_out, write_pieces
+from mrcore.cli.printing.tables import clock, progress_text, table
+from mrcore.client.client import Client
+from mrcore.client.handle import ServedHandle, error_of, progress_of
+from mrcore.errors import UsageError, shown
+from mrcore.service.messages import LIVE
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from mrcore.service.messages import Job, JobDetail
+
+
+def client_of(arguments: argparse.Namespace) -> Client:
+    """Returns the service that the arguments name."""
+    return Client(arguments.server, token_file=arguments.token_file)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Does an action of ``mrcore jobs``; returns the exit status."""
+    client = client_of(arguments)
+    if arguments.action == "list":
+        _list(client, arguments)
+        return 0
+    handle = client.job(arguments.job)
+    match arguments.action:
+        case "show":
+            job = handle.detail()
+            if arguments.json:
+                write_pieces([msgspec.json.encode(job), b"\n"])
+            else:
+                write_out(*_lines(job))
+        case "watch":
+            watch(handle, shows=True, always=True)
+            write_out(f"job {handle.id}: succeeded")
+        case "logs":
+            write_pieces(handle.logs(arguments.task, failed=arguments.failed))
+        case "output" if arguments.output is not None:
+            handle.download(arguments.output)
+        case "output":
+            print_output(handle)
+        case "resume":
+            write_out(handle.resume().id)
+        case _:
+            return _cancel(handle, arguments)
+    return 0
+
+
+def watch(handle: ServedHandle, *, shows: bool, always: bool) -> None:
+    """Waits for the end of a job, and raises its error.
+
+    Args:
+        shows: show how far it is on a terminal.
+        always: also if standard error is none.
+    """
+    try:
+        show_states(handle.states(), shows=shows and (always or os.isatty(2)))
+    except KeyboardInterrupt as interrupt:
+        interrupt.add_note(f": job {handle.id} is still running: cancel it with 'mrcore jobs cancel'")
+        raise
+    if (job := handle.detail()).state != "succeeded":
+        raise error_of(job)
+
+
+def show_states(states: Iterable[Job], *, shows: bool) -> None:
+    """Shows how far a job is: in one line of a terminal, else in a line for each tenth of a phase."""
+    from mrcore.runtime import display
+    from mrcore.runtime.progress.status_line import StatusLine
+
+    last = None
+    with contextlib.closing(StatusLine(sys.stderr)) as line:
+        for job in states:
+            now = progress_of(job)
+            text = f"queued: {job.pending_reason}" if job.state == "queued" else display.progress_text(now)
+            mark = job.pending_reason, now.number, int(10 * now.share)
+            if shows and job.state in LIVE and os.isatty(2):
+                line.show(f"mrcore: {shown(text)}")
+            elif shows and job.state in LIVE and mark != last:
+                write_note(f"mrcore: {shown(text)}")
+            last = mark
+
+
+def print_output(handle: ServedHandle) -> None:
+    """Prints the parts of a job's output, one after the other."""
+    for part in handle.parts():
+        write_pieces(handle.read_part(part))
+
+
+def _list(client: Client, arguments: argparse.Namespace) -> None:
+    jobs = list(client.jobs(state=arguments.state, search=arguments.search, limit=arguments.limit))[::-1]
+    if arguments.json:
+        write_pieces([msgspec.json.encode(jobs), b"\n"])
+    elif jobs:
+        from mrcore.cli.jobs.jobs_list import Listed, print_jobs
+
+        rows = [
+            Listed((job.id, _state(job), clock(job.seconds), job.owner or "-", job.name), job.inputs, job.output or "")
+            for job in jobs
+        ]
+        print_jobs(["ID", "STATE", "ELAPSED", "OWNER", "WHAT"], rows)
+    else:
+        write_note(f"mrcore: no such job at {client.url}")
+
+
+def _state(job: Job) -> str:
+    return f"{job.state} {_phases(job)}".strip() if job.state == "running" else job.state
+
+
+def _phases(job: Job) -> str:
+    return progress_text({one.name: (int(one.percent), 100) for one in job.phases})
+
+
+def _what(job: Job) -> str:
+    return shown(" ".join([job.name, *job.inputs, *(["-o", job.output] if job.output else [])]))
+
+
+def _lines(job: JobDetail) -> list[str]:
+    facts = {
+        "error": job.error, "waits": job.pending_reason, "what": _what(job), "owner": job.owner,
+        "submitted": job.submitted, "progress": _phases(job), "resumes": job.resumes, "command": " ".join(job.command),
+    }  # fmt: skip
+    lines = [f"job {job.id}: {job.state}, {clock(job.seconds)}"]
+    lines += [f"  {name:<12}  {shown(value)}" for name, value in facts.items() if value]
+    if job.counters:
+        lines += ["", *table(("counter", "value"), [(shown(name), f"{n:,}") for name, n in job.counters.items()])]
+    return lines + (["", *map(shown, job.traceback.splitlines())] if job.traceback else [])
+
+
+def _cancel(handle: ServedHandle, arguments: argparse.Namespace) -> int:
+    if (state := handle.status) not in (*LIVE, "detached"):
+        raise UsageError(f"not running: job {handle.id}: it is {state}, there is nothing to cancel")
+    handle.cancel(keep=arguments.keep)
+    for _ in handle.states(arguments.wait):
+        pass
+    if (state := handle.status) in LIVE:
+        write_note(f"mrcore: job {handle.id} is still running after {arguments.wait:g} s; cancellation is pending")
+        return 1
+    write_out(f"job {handle.id}: {state}")
+    return 0

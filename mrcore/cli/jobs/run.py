@@ -1,0 +1,289 @@
+"""``mrcore run``: runs a job of the user's own, from a Python file."""
+
+from __future__ import annotations
+
+import argparse
+import atexit
+import contextlib
+import os
+import sys
+
+from mrcore.cli.arguments.input_options import input_paths
+from mrcore.cli.arguments.options import add_common, add_verb, check_streams, options_of, settle_output
+from mrcore.cli.parser import Commands
+from mrcore.cli.printing.output import check_open
+from mrcore.errors import InputError, UsageError, did_you_mean, shown
+from mrcore.tuples import NamedTuple
+from mrcore.urls import is_url
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from types import ModuleType
+    from typing import Any, TypeVar
+
+    from mrcore.cli.stop_requests import Requests
+    from mrcore.plan.nodes import Node
+    from mrcore.plan.options import TaskResources
+
+    R = TypeVar("R")
+
+_EXAMPLES = """\
+mrcore run count.py -o counts/ corpus/
+mrcore run jobs.py:Grep corpus/ -- 'err(or)?'
+"""
+_NOTES = """\
+NAME is a subclass of mrcore.MapReduce, or a function that takes the input paths and returns a dataset. It is optional
+if the file has one such class. Arguments after -- are passed as strings to the class, or to the function after the
+paths. The job can import modules from its own directory.
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    parser = add_verb(
+        verbs, "run [options] JOB.py[:NAME] [PATH ...] [-- ARG ...]", "run a batch job written in Python", _EXAMPLES,
+        _NOTES, about="Run a MapReduce class or a pipeline function, and print 'key TAB value' lines, sorted by key.",
+    )
+    parser.set_defaults(run=run, job_arguments=[])
+    parser.add_argument("job", metavar="JOB.py[:NAME]", help="Python file, and the class or function in it")
+    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input files (default: standard input)")
+    code = parser.group("job")
+    code.add_argument("--env", action="append", metavar="NAME", help="pass this environment variable to all workers")
+    code.add_argument("--file", action="append", metavar="FILE", help="send a file along, for mrcore.data_file(NAME)")
+    code.add_argument("--verify", action="store_true", help="check on the data that combiners are associative")
+    code.add_argument("--combiner", choices=("on", "off"), default="on", help="off: shuffle all values uncombined")
+    add_common(parser)
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Runs the verb and returns the exit status."""
+    settle_output(arguments)
+    check_streams(arguments, closed)
+    if arguments.requests.is_installed:
+        own_process(arguments)
+    _start_workers(arguments)
+    from mrcore.cli.jobs.graph_run import graph_for, perform, report, sink_of
+    from mrcore.plan.reader_flags import naming_arguments
+    from mrcore.storage.attachments import attachments_of, variables_set
+
+    if arguments.json and arguments.output is None:
+        raise UsageError("--json requires an output path: add -o PATH")
+    if arguments.output is None or arguments.json or arguments.dry_run:
+        check_open()
+    attachments = attachments_of(arguments.env, arguments.file)
+    with prints_are_notes() as stdout, naming_arguments():
+        with variables_set({} if attachments is None else attachments.variables()):
+            job = load_job(arguments)
+        sink = sink_of(arguments, stdout)
+        options = options_of(arguments)._replace(task=job.resources, attachments=attachments)
+        graph = graph_for(job.plan, arguments, sink, job.name)
+        result = None if arguments.dry_run else perform(graph, options, arguments, sink, may_log=True)
+    with naming_arguments():
+        report(graph, options, arguments, result)
+    return 0
+
+
+def _start_workers(arguments: argparse.Namespace) -> None:
+    """Starts workers if the job will surely need some, so that they load while this process loads the job."""
+    if arguments.dry_run or arguments.executor != "local":
+        return
+    output = arguments.output if arguments.resume else None
+    if output and (is_url(output) or os.path.lexists(os.path.join(output, "_SUCCESS"))):
+        return  # the job may be done already
+    from mrcore.executors.local.early import start_for_functions
+
+    start_for_functions(arguments.paths, arguments.workers)
+
+
+def own_process(arguments: argparse.Namespace) -> None:
+    """Prepares this process for the job's code: its subprocesses inherit nothing of ours, and end with this process.
+
+    If standard input is a terminal and not the job's input, it stays, for a debugger.
+    """
+    import signal
+
+    from mrcore.executors.forked import SignalsGivenBack
+    from mrcore.executors.process_tree import adopt_all
+    from mrcore.storage import standard_input
+    from mrcore.storage.files import reading
+
+    requests: Requests = arguments.requests
+    SignalsGivenBack(requests.is_handler, (signal.SIGALRM,))
+    with contextlib.suppress(OSError):  # some systems do not have this
+        requests.at_end += [_end_workers, adopt_all()]
+        for end_something in requests.at_end[::-1]:  # after the functions that the job's own modules register
+            atexit.register(end_something)
+    if not os.isatty(0) or "-" in arguments.paths:
+        with reading(b"standard input"):
+            standard_input.put_aside()
+
+
+def _end_workers() -> None:
+    pool = sys.modules.get("mrcore.executors.local.pool")
+    if pool is not None:
+        pool.close_worker_pool()
+
+
+@contextlib.contextmanager
+def prints_are_notes() -> Iterator[int]:
+    """Sends what users' functions and their programs print to standard error. Yields a descriptor for the result."""
+    stdout = os.dup(1)
+    try:
+        os.dup2(2, 1)
+        try:
+            with contextlib.redirect_stdout(sys.stderr):
+                yield stdout
+        finally:
+            os.dup2(stdout, 1)
+    finally:
+        os.close(stdout)
+
+
+def _job_and_name(arguments: argparse.Namespace) -> tuple[str, str]:
+    path, _, name = arguments.job.rpartition(":") if not os.path.exists(arguments.job) else (arguments.job, "", "")
+    return (path, name) if path else (name, "")
+
+
+class LoadedJob(NamedTuple):
+    """What was loaded from a job's file."""
+
+    plan: Node
+    name: str
+    resources: TaskResources
+
+
+def load_job(arguments: argparse.Namespace) -> LoadedJob:
+    """Returns the plan of a job in a file.
+
+    Raises:
+        InputError, UsageError, UserCodeError: as of :func:`make_job`.
+    """
+    from mrcore.dataflow.mapreduce import MapReduce
+    from mrcore.plan.nodes import Verify
+    from mrcore.plan.properties import element_type
+    from mrcore.plan.rewrite.raw_texts import all_files, raw
+
+    def is_default(value: object) -> bool:
+        return isinstance(value, type) and issubclass(value, MapReduce)
+
+    paths = input_paths(arguments, is_table=False)
+    job = make_job(arguments, is_default, lambda made, name: _job_of(made, name, paths))
+    if (kind := element_type(job.plan)) in ("bytes", "str"):
+        raise UsageError(
+            f"{job.name} produces {kind}, but 'mrcore run' writes pairs: return a dataset of pairs (key, value)"
+        )
+    plan = raw(job.plan) if arguments.compression == "none" else job.plan
+    plan = all_files(plan) if getattr(arguments, "all_files", False) else plan
+    if arguments.combiner == "off":  # then there is nothing to verify
+        from mrcore.plan.physical.without_combiners import without_combiners
+
+        return job._replace(plan=without_combiners(plan))
+    return job._replace(plan=Verify(plan) if arguments.verify else plan)
+
+
+def _job_of(made: object, name: str, inputs: tuple[str | bytes, ...]) -> LoadedJob:
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.mapreduce import MapReduce, plan_of, resources_of
+    from mrcore.plan.options import TaskResources
+
+    if isinstance(made, MapReduce):
+        return LoadedJob(plan_of(made, inputs), type(made).__name__, resources_of(made))
+    if isinstance(made, Dataset):
+        return LoadedJob(made.plan, name, TaskResources())
+    raise UsageError(f"{name} returned {type(made).__name__}: return a dataset that has not been run")
+
+
+def make_job(
+    arguments: argparse.Namespace, is_default: Callable[[object], bool], take: Callable[[object, str], R]
+) -> R:
+    """Loads the file of a job, and calls what the user names in it.
+
+    Args:
+        is_default: chooses among the values of the file if the user names none.
+        take: gets what was made, and its name. Its errors count as those of the file.
+
+    Returns:
+        What ``take`` returns.
+
+    Raises:
+        InputError: the file does not exist.
+        UsageError: the file has no such job, or the job does not take these arguments.
+        UserCodeError: the file, or the job's constructor, raises an error.
+    """
+    from mrcore.engine.udf.user_code import UserCode
+    from mrcore.storage import standard_input
+
+    path, name = _job_and_name(arguments)
+    if standard_input.is_named(os.fsencode(path)):  # a here-document, which own_process() has put aside
+        path = f"/dev/fd/{standard_input.descriptor()}"
+    if not os.path.exists(path) or os.path.isdir(path):
+        raise InputError(f"cannot read: {shown(path)}: no such file: name a Python file with a job in it")
+    with UserCode(lambda: f"while {shown(path)} was loaded"):
+        module = _load(path, arguments.job_arguments)
+    found = _find(module, name, path, is_default)
+    is_job = not name or name in _names(module) or (isinstance(found, type) and is_default(found))
+    if getattr(arguments, "is_distrusted", False) and not is_job:
+        raise UsageError(f"{name} is not a job: {shown(path)} has {', '.join(_names(module)) or 'none'}: name one")
+    name = getattr(found, "__name__", name)
+    with UserCode(lambda: f"while {name} of {shown(path)} was made"):
+        try:
+            is_class = isinstance(found, type)
+            made = found(*arguments.job_arguments) if is_class else found([*arguments.paths], *arguments.job_arguments)
+        except TypeError as error:
+            if error.__traceback__ is not None and error.__traceback__.tb_next is None:  # the call itself failed
+                raise UsageError(f"{name} does not take these arguments: {error}: check what follows --") from error
+            raise
+        return take(made, name)
+
+
+def _load(path: str, arguments: list[str]) -> ModuleType:
+    """Returns the module of the job's file. The bytes of the file are read here, and never again."""
+    from mrcore.engine.udf.beside import shadowing
+    from mrcore.engine.udf.job_file import JobFile, load_job_file, module_name
+    from mrcore.engine.udf.module_files import module_finder
+    from mrcore.storage.source_file import is_stream, read_source
+
+    has_name = not path.startswith("/dev/fd/") and not is_stream(os.fsencode(path))
+    if has_name and not path.endswith(".py"):
+        raise UsageError(f"not a Python file: {shown(path)}: name one that ends in .py")
+    full = os.path.abspath(path)  # tracebacks recognise users' files by the full path, wherever the job runs
+    source = read_source(os.fsencode(path))
+    module_finder()
+    folder = os.path.dirname(os.path.realpath(full)) if has_name else os.getcwd()  # as Python does for a linked script
+    names = shadowing(folder, sys.path)
+    sys.path.append(folder)  # at the end, so that libraries and mrcore find their own modules first
+    return load_job_file(JobFile(module_name(full), full, source, (path, *arguments), folder, names), note=True)
+
+
+def _find(module: ModuleType, name: str, path: str, is_default: Callable[[object], bool]) -> Callable[..., Any]:
+    if name:
+        found = getattr(module, name, None)
+        if not callable(found):
+            there = _names(module)
+            known = f"it has {', '.join(there)}" if there else "it has no class or function of its own"
+            raise UsageError(f"no class or function {name!r}: {shown(path)}: {known}{did_you_mean(name, there)}")
+        named: Callable[..., Any] = found
+        return named
+    values: list[Any] = [value for value in vars(module).values() if is_default(value)]
+    jobs: list[Callable[..., Any]] = [value for value in values if value.__module__ == module.__name__]
+    if len(jobs) != 1:
+        some = ", ".join(_names(module)) if not jobs else ", ".join(job.__name__ for job in jobs)
+        if not some:
+            raise UsageError(f"no job: {shown(path)} has no class or function: write one, as 'mrcore help run' says")
+        raise UsageError(f"ambiguous job: {shown(path)} has {some}: write {shown(path)}:NAME")
+    return jobs[0]
+
+
+def _names(module: ModuleType) -> list[str]:
+    """Returns the names that a job may have: MapReduce classes and functions that the file itself defines."""
+    from types import FunctionType
+
+    from mrcore.dataflow.mapreduce import MapReduce
+
+    return [
+        name
+        for name, value in vars(module).items()
+        if isinstance(value, FunctionType) or (isinstance(value, type) and issubclass(value, MapReduce))
+        if value.__module__ == module.__name__ and not name.startswith("_")
+    ]

@@ -1,0 +1,111 @@
+"""``mrcore trace``: writes a job's time line, its spans or its log, from its record."""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from mrcore.cli.arguments.input_options import add_store
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.printing.output import check_open, write_pieces
+from mrcore.cli.printing.stamp_text import stamp_text
+from mrcore.errors import OutputExistsError, UsageError, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+FORMATS = ("chrome", "perfetto", "otlp", "log")
+_FORMATS = """\
+formats:
+  chrome    JSON for https://ui.perfetto.dev (no upload) or chrome://tracing
+  perfetto  the same timeline in Perfetto's smaller binary format
+  otlp      OpenTelemetry spans as JSON, as sent to a collector
+  log       timestamped lines that can be merged with the cluster's logs
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    examples = "mrcore trace last -o trace.json\nmrcore trace last --format log"
+    parser = add_command(verbs, "trace [options] JOB", "export a job's timeline, spans or log", examples, _FORMATS)
+    parser.set_defaults(run=run)
+    parser.add_argument("job", metavar="JOB", help="a job ID from 'mrcore jobs list', a prefix of one, or 'last'")
+    parser.add_argument("--format", choices=FORMATS, help="see below (default: chrome)")
+    parser.add_argument("-o", "--output", metavar="PATH", help="output file or URL (default: standard output)")
+    parser.add_argument("--otlp", metavar="FILE", help="short for --format otlp -o FILE")
+    parser.add_argument("--overwrite", action="store_true", help="replace an existing file")
+    add_store(parser)
+    add_verbose(parser)
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Writes the trace."""
+    from mrcore.storage.history_reader import find_job
+    from mrcore.telemetry.trace_files import trace_file
+    from mrcore.urls import is_url
+
+    form, output = arguments.format or FORMATS[0], arguments.output
+    if arguments.otlp is not None:
+        if output is not None or arguments.format not in (None, "otlp"):
+            raise UsageError("--otlp sets both the format and the file: remove --format and -o")
+        form, output = "otlp", arguments.otlp
+    if output is not None and is_url(output):
+        _write_object(os.fsencode(output), trace_file(find_job(arguments.job), form, stamp_text), arguments.overwrite)
+        return 0
+    if output is not None:
+        _check_target(os.fsencode(output), overwrite=arguments.overwrite)
+    elif form == "perfetto" and os.isatty(1):
+        raise UsageError("a Perfetto trace is binary, and standard output is a terminal: name a file with -o")
+    else:
+        check_open()
+    pieces = trace_file(find_job(arguments.job), form, stamp_text)
+    if output is None:
+        write_pieces(pieces)
+    else:
+        _write_file(os.fsencode(output), pieces)
+    return 0
+
+
+def _check_target(path: bytes, *, overwrite: bool) -> None:
+    from mrcore.storage.output_guard import check_output
+
+    if not path:
+        raise UsageError("empty output path: name a file with -o")
+    check_output(path)
+    if not os.path.lexists(path):
+        return
+    if not overwrite:
+        raise OutputExistsError(f"output exists: {shown(path)}: name another file, or replace it with --overwrite")
+    if not os.path.isfile(path):  # a rename would replace a device
+        raise OutputExistsError(f"output is not a regular file: {shown(path)}: write to it with > instead")
+
+
+def _write_object(url: bytes, pieces: Iterable[bytes], overwrite: bool) -> None:
+    from mrcore.formats.compression import compressed
+    from mrcore.runtime.sinks.names import compression_of, single_sink
+    from mrcore.runtime.sinks.spelling import COMMAND
+
+    sink = single_sink(url, overwrite=overwrite, spelling=COMMAND)
+    try:
+        sink.create()
+        sink.write(compressed(pieces, compression_of(url)), 0)
+        sink.commit({})
+    finally:
+        sink.abandon()
+
+
+def _write_file(path: bytes, pieces: Iterable[bytes]) -> None:
+    from mrcore.formats.compression import compressed
+    from mrcore.runtime.sinks.names import compression_of
+    from mrcore.storage.files import publish
+    from mrcore.storage.partfile import PartWriter
+
+    pieces = compressed(pieces, compression_of(path))
+    path = os.path.realpath(path)  # links to files are followed
+    folder, name = os.path.split(path)
+    hidden = os.path.join(folder, b".%s.%d.mrcore" % (name[:200], os.getpid()))
+    with PartWriter(hidden, sync=False) as part:
+        for piece in pieces:
+            part.write(piece)
+    publish(hidden, path)

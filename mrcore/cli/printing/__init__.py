@@ -1,0 +1,1 @@
+"""What commands print: results and notes, tables, JSON, colours and timestamps."""

@@ -1,0 +1,1 @@
+"""The commands for tables: ``head``, ``schema``, ``aggregate``, ``join`` and ``convert``."""

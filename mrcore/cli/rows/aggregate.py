@@ -1,0 +1,192 @@
+"""``mrcore aggregate``: groups rows, and prints a row of aggregates for each group."""
+
+from __future__ import annotations
+
+import argparse
+
+from mrcore.cli.arguments.options import add_common, add_verb
+from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
+from mrcore.cli.parser import Commands
+from mrcore.errors import UsageError, did_you_mean
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+    from mrcore.plan.nodes import Node
+
+_EXAMPLES = """\
+mrcore aggregate --by country --agg count,sum:amount sales.csv
+mrcore aggregate --by country,year --agg best=max:amount -o out/ sales/
+mrcore aggregate --where 'year > 2024' --by country --agg count --top 3 sales/
+mrcore aggregate --by page --agg median:ms,p95=quantile:ms:0.95 visits.csv
+"""
+_RESULTS = """\
+aggregates (write NAME=AGGREGATE to name the result column):
+  count, count:COLUMN          number of rows; number of non-null values
+  sum:COLUMN, mean:COLUMN      computed exactly, then rounded once
+  var:COLUMN, std:COLUMN       sample variance and standard deviation
+  corr:COLUMN:COLUMN           correlation
+  min, max, first, last        as in max:COLUMN
+  median:COLUMN                middle value, or mean of the two middle values
+  quantile:COLUMN:0.95         discrete quantile
+  quantile_cont:COLUMN:0.95    quantile with linear interpolation
+  quantile_nearest:COLUMN:0.95 the nearest value, as in Polars
+  approx_quantile:COLUMN:0.95  estimated quantile
+  distinct:COLUMN              number of distinct values
+  approx_distinct:COLUMN       estimated number of distinct values
+  top:COLUMN:20                the 20 largest values, as a JSON list
+  collect:COLUMN               all values, in input order
+
+conditions (--where), as in SQL:
+  amount > 9 and (country = 'DE' or not paid)    also == != <> < <= >=
+  country in ('DE', 'FR'), year between 2020 and 2025, note is not null
+  name like 'A%', "unit price" * 2 > 9, day >= '2026-01-31'
+  functions: abs length lower upper date year month day hour minute
+"""
+_NO_NUMBERS = ("string", "bool", "date", "timestamp", "binary")
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    parser = add_verb(
+        verbs, "aggregate --agg AGGREGATE [options] [PATH ...]", "group rows and compute aggregates", _EXAMPLES,
+        _RESULTS,
+        about="Group rows and print one CSV row of aggregates per group, by default sorted by the --by columns. "
+        "Without --by, all rows form one group. Aggregates of a column ignore nulls.",
+    )
+    parser.set_defaults(run=run)
+    what = parser.common
+    what.add_argument("--by", action="append", default=[], metavar="COLUMN", help="columns to group by, such as a,b")
+    what.add_argument(
+        "--agg", action="append", default=[], metavar="AGGREGATE", help="such as count,sum:amount; repeatable"
+    )
+    what.add_argument(
+        "--where", action="append", default=[], metavar="CONDITION", help="use only rows that meet it; repeatable"
+    )
+    what.add_argument(
+        "--sort", action="append", default=[], metavar="COLUMN[:desc]",
+        help="sort by these result columns, such as count:desc,country",
+    )
+    what.add_argument(
+        "--top", type=int, metavar="K",
+        help="keep the K groups with the largest --sort aggregate (default: the first); with :asc, the smallest",
+    )
+    add_rows(parser)
+    add_folders(parser)
+    add_common(parser)
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Runs the verb and returns the exit status."""
+    from mrcore.cli.jobs.graph_run import run_native
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.plan.properties import fields_of
+
+    if not arguments.agg:
+        raise UsageError("aggregate requires --agg: write --agg count,sum:COLUMN")
+    if arguments.top is not None and arguments.top < 1:
+        raise UsageError(f"invalid --top {arguments.top}: write 1 or more")
+    found = [_result_of(one.strip()) for given in arguments.agg for one in given.split(",")]
+    results = dict(found)
+    if len(results) < len(found):
+        names = [name for name, _ in found]
+        twice = next(name for name in names if names.count(name) > 1)
+        raise UsageError(f"duplicate result name {twice!r}: rename one, as in NAME=sum:COLUMN")
+    rows = Dataset[object](rows_of(arguments))
+    columns = [column.name for column in fields_of(rows.plan) or ()]
+    by = _split(arguments.by, columns)
+    if twice := next((name for name in by if by.count(name) > 1), ""):
+        raise UsageError(f"--by has the column {twice!r} twice: name it once")
+    for text in arguments.where:
+        from mrcore.cli.rows.condition import parse_condition
+
+        rows = rows.where(parse_condition(text, columns, rows.where))
+    try:
+        groups = rows.group_by(*by).agg(**results) if by else rows.agg(**results)
+    except UsageError:
+        _check_numbers(rows.plan, results)
+        raise
+    if order := _order_of(arguments, by, list(results)):
+        lists = [one.name for one in fields_of(groups.plan) or () if one.type == "json" and one.name in results]
+        if name := next((name for name in order if name in lists), ""):
+            raise UsageError(f"cannot sort by {name!r}, which is a list: name another column with --sort")
+        groups = groups.sort_by(*order, descending=list(order.values()))
+        arguments.reducers = 1 if arguments.reducers is None else arguments.reducers  # each file is sorted on its own
+    if arguments.top is not None:
+        groups = groups.limit(arguments.top)
+    return run_native(groups.plan, arguments, closed)
+
+
+def _split(given: list[str], columns: list[str]) -> list[str]:
+    """Returns the names in the values of an option, which commas separate unless a whole value names a column."""
+    parts = [part for text in given for part in ([text] if text in columns else text.split(","))]
+    return [part if part in columns else part.strip() for part in parts]
+
+
+def _order_of(arguments: argparse.Namespace, by: list[str], results: list[str]) -> dict[str, bool]:
+    """Returns the sort key of the result: whether each column descends."""
+    columns, order = [*by, *results], dict[str, bool]()
+    has_top = arguments.top is not None
+    for text in _split(arguments.sort, columns) or results[:has_top]:
+        name, direction = text, ""
+        if text not in columns:
+            stem, _, last = text.replace(":", " ").rpartition(" ")
+            if last.lower() in ("asc", "desc"):
+                name, direction = text[: len(stem)].strip(), last.lower()
+            elif text.startswith("-"):
+                name, direction = text[1:], "desc"
+        if name not in columns and name.replace(":", "_") in results:  # as --agg has it
+            name = name.replace(":", "_")
+        if name not in columns:
+            known = f"write one of {', '.join(columns)}, with :desc for descending order"
+            raise UsageError(f"--sort: the result has no column {name!r}{did_you_mean(name, columns, known)}")
+        order.setdefault(name, direction == "desc" if direction else has_top and name in results)
+    return order
+
+
+def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
+    """Refuses an aggregate of numbers over a column of another type, in the words of the command line."""
+    import shlex
+
+    from mrcore.engine.aggregates.registry import AGGREGATES, identify
+    from mrcore.plan.properties import schema_of
+    from mrcore.plan.text_numbers import NO_COLUMNS, why_text
+
+    schema = schema_of(rows) or NO_COLUMNS
+    for aggregate in results.values():
+        function, second = identify(aggregate) or ("count", "")
+        definition = AGGREGATES[function]
+        names = [aggregate.column, *[second] * definition.takes_two_columns] if definition.takes == "numbers" else []
+        for column in [schema[name] for name in names if name in schema]:
+            if column.type in _NO_NUMBERS and not (column.numbers or column.unseen):
+                remedy = "choose another column, or an aggregate such as count, distinct, min or max"
+                if column.type == "string" and not column.arrow:
+                    remedy += f"; --type {shlex.quote(f'{column.name}=float')} reads it as numbers"
+                why = why_text(column)
+                what = f"{function} needs a numeric column, but {column.name!r} has type {column.type}"
+                raise UsageError(f"{what}: {why or remedy}") from None
+
+
+def _result_of(text: str) -> tuple[str, Any]:
+    """Returns the name and the aggregate of ``[NAME=]FUNCTION[:COLUMN[:ARGUMENT]]``."""
+    from mrcore.engine.aggregates.registry import AGGREGATES
+
+    name, _, what = text.rpartition("=")
+    function, _, column = what.partition(":")
+    if function not in AGGREGATES:
+        near = did_you_mean(function, AGGREGATES, f"there are {', '.join(AGGREGATES)}")
+        raise UsageError(f"no aggregate {function!r}{near}")
+    name, definition = name or what.replace(":", "_"), AGGREGATES[function]
+    if (wanted := definition.argument) is None:
+        if not column and function != "count":
+            raise UsageError(f"{function} needs a column: write {function}:COLUMN")
+        return name, definition.build(column or None)
+    column, _, argument = column.rpartition(":")
+    try:
+        wanted.parse(argument)
+    except ValueError:
+        column = ""
+    if not column:
+        raise UsageError(f"{function} needs a column and {wanted.what}: write {function}:COLUMN:{wanted.example}")
+    return name, definition.build(column, argument)

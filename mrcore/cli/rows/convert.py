@@ -1,0 +1,45 @@
+"""``mrcore convert``: writes the rows of files in another format."""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from mrcore.cli.arguments.options import add_common, add_verb
+from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
+from mrcore.cli.parser import Commands
+from mrcore.errors import InputError, shown
+
+_EXAMPLES = """\
+mrcore convert -o sales.parquet sales.csv
+mrcore convert events.jsonl.gz > events.csv
+mrcore convert --to parquet -o by-country/ --partition-by country sales.csv
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    about = "Convert rows to CSV, TSV, JSON Lines, Parquet or Arrow, in input order. Each CSV file gets a header line."
+    parser = add_verb(verbs, "convert [options] [PATH ...]", "convert between file formats", _EXAMPLES, about=about)
+    parser.set_defaults(run=run)
+    add_rows(parser)
+    add_folders(parser)
+    add_common(parser)
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Runs the verb and returns the exit status."""
+    import shlex
+
+    from mrcore.cli.jobs.graph_run import run_native
+
+    *inputs, last = arguments.paths
+    if inputs and arguments.output is None and _is_new_name(last) and not _is_new_name(inputs[0]):
+        command = shlex.join(["mrcore", "convert", "-o", last, *inputs[:3]]) + " ..." * (len(inputs) > 3)
+        raise InputError(f"no such input: {shown(last)}: name the output with -o, as in: {command}")
+    return run_native(rows_of(arguments), arguments, closed)
+
+
+def _is_new_name(path: str) -> bool:
+    """Whether nothing has this path, and it is not standard input, a pattern, a URL or a file of another host."""
+    return path != "-" and not any(sign in path for sign in "*?[{:") and not os.path.lexists(path)

@@ -1,0 +1,78 @@
+"""``mrcore schema``: prints the columns of files and their types."""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from mrcore.cli.arguments.options import add_compression, add_verb, check_streams
+from mrcore.cli.arguments.row_options import add_rows, rows_of
+from mrcore.cli.parser import Commands
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.plan.nodes import Table
+
+_EXAMPLES = """\
+mrcore schema events.jsonl.gz
+mrcore schema --json sales/
+"""
+_NOTES = """\
+A column of type json may hold any value. Nested fields are named by path, such as user.name. A last line shows the CSV
+dialect if it is not the default. To disable type inference, save the output, edit it, and pass it to --schema.
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    about = "Print each column's name and type. For CSV and JSON, types are inferred from the first MiB of each file."
+    parser = add_verb(verbs, "schema [options] [PATH ...]", "print columns and types", _EXAMPLES, _NOTES, about=about)
+    parser.set_defaults(run=run, output=None)
+    add_compression(add_rows(parser))
+    parser.common.add_argument("--json", action="store_true", help="print JSON")
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Runs the verb and returns the exit status."""
+    import msgspec
+
+    from mrcore.cli.printing.json_output import write_json
+    from mrcore.cli.printing.output import write_out
+    from mrcore.cli.printing.tables import table
+    from mrcore.dataflow.grouped import types_of
+    from mrcore.errors import shown
+    from mrcore.formats.csv_dialect import describe, show_dialect
+    from mrcore.formats.csv_separators import options_of, show_separators
+    from mrcore.formats.row_form import Csv
+    from mrcore.formats.schema import show_schema
+    from mrcore.formats.time_formats import joined_type
+    from mrcore.storage import standard_input
+
+    check_streams(arguments, closed)
+    rows = rows_of(arguments)
+    types = types_of((*rows.columns, *rows.inner))
+    types |= {one.name: "json" for one in (*rows.columns, *rows.inner) if one.type == "json"}  # which fits all values
+    dialect: dict[str, object] = {**describe(rows.form)} if isinstance(rows.form, Csv) else {}
+    separators = _separators_of(rows)
+    formats = dict(getattr(rows.form, "formats", ()))
+    types = {name: joined_type(kind, formats.get(name, "")) for name, kind in types.items()}
+    if arguments.json:
+        columns = [msgspec.structs.replace(one, type=types[one.name]) for one in (*rows.columns, *rows.inner)]
+        if separators:
+            by_column = {name: options_of(pair) for name, pair in separators.items()}
+            # Readers of this JSON find the separators of the first such column where those of a whole file stand.
+            dialect |= {**next(iter(by_column.values())), "separators": by_column}
+        write_json({"columns": show_schema(columns), **({"dialect": dialect} if dialect else {})})
+    else:
+        write_out(*table(("column", "type"), [(shown(name), kind) for name, kind in types.items()]))
+        if dialect or separators:
+            write_out(f"# dialect: {', '.join(filter(None, [show_dialect(dialect), show_separators(separators)]))}")
+    if any(path == "-" or standard_input.is_named(os.fsencode(path)) for path in arguments.paths):
+        standard_input.consume()
+    return 0
+
+
+def _separators_of(rows: Table) -> dict[str, str]:
+    """Returns the separators that were detected in columns of numbers."""
+    numbers = {column.name for column in rows.columns if column.type != "string" or column.numbers}
+    return {name: pair for name, pair in getattr(rows.form, "separators", ()) if name in numbers}

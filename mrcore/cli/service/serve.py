@@ -1,0 +1,223 @@
+"""``mrcore serve``: runs the job service."""
+
+from __future__ import annotations
+
+import argparse
+import itertools
+import os
+import sys
+
+from mrcore.cli.arguments.input_options import add_store
+from mrcore.cli.daemon import serve
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.printing.output import write_out
+from mrcore.errors import InputError, MrcoreError, UsageError, reason, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import socket
+    from collections.abc import Callable, Iterable
+
+    from mrcore.net.addresses import Address, Endpoint
+    from mrcore.service.server import HttpService
+    from mrcore.service.settings import Settings
+
+_NOTES = """\
+The service prints a link that signs in one browser. Jobs keep running when it stops, and it finds them on restart.
+
+Unless --no-bundles is given, anyone who may submit a job can run any code as the service's user. Create tokens with
+'mrcore token new --scope SCOPE'.
+
+Jobs reach the URLs under an --allow with the credentials in the service's environment, and with its --store settings.
+"""
+_EXAMPLES = """\
+mrcore serve --allow /data --allow s3://logs/2026
+mrcore serve --allow /data --coordinator 10.0.0.1 --token-file cluster.token
+mrcore serve --allow /data --listen 0.0.0.0 --host jobs.example.org \\
+  --tls-cert cert.pem --tls-key key.pem
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    summary = "run the job service: an HTTP API and a dashboard"
+    parser = add_command(verbs, "serve [options]", summary, _EXAMPLES, _NOTES, is_grouped=True)
+    parser.set_defaults(run=run)
+    common, where, what, much = parser.common, parser.group("network"), parser.group("job"), parser.group("limit")
+    common.add_argument(
+        "--allow", action="append", default=[], metavar="DIR|URL", help="jobs may read and write here (default: .)"
+    )
+    add_store(what)
+    common.add_argument("--listen", default="127.0.0.1", metavar="HOST[:PORT]", help="default: 127.0.0.1:7463")
+    common.add_argument(
+        "--views", action="append", default=[], metavar="DIR",
+        help="serve this view or directory of views; it need not exist yet",
+    )
+    add_state(common)
+    add_verbose(parser)
+    where.add_argument("--tls-cert", metavar="FILE", help="serve HTTPS with this certificate")
+    where.add_argument("--tls-key", metavar="FILE", help="its private key")
+    where.add_argument("--host", action="append", default=[], metavar="NAME", help="accept requests for this host name")
+    where.add_argument(
+        "--behind-proxy", action="append", default=[], metavar="NAME[:PORT]",
+        help="a reverse proxy that terminates TLS",
+    )
+    what.add_argument("--jobs-dir", metavar="DIR", help="directory of job files that submissions may name")
+    what.add_argument("--no-bundles", action="store_true", help="reject code uploaded by submitters")
+    what.add_argument("--coordinator", metavar="HOST[:PORT]", help="run jobs on this cluster")
+    what.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
+    much.add_argument("--running", type=int, default=2, metavar="N", help="concurrent jobs (default: 2)")
+    much.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    much.add_argument("--queued", type=int, default=10_000, metavar="N", help="queued jobs (default: 10000)")
+    much.add_argument("--streams", type=int, default=8, metavar="N", help="concurrent streams (default: 8)")
+    much.add_argument(
+        "--max-restarts", type=int, default=5, metavar="N", help="consecutive restarts of a stream (default: 5)"
+    )
+    much.add_argument("--rate", type=float, default=500, metavar="N", help="writes per second per token (default: 500)")
+    much.add_argument("--keep-jobs", type=int, default=100_000, metavar="N", help="jobs in history (default: 100000)")
+    much.add_argument("--keep-for", default="90d", metavar="TIME", help="retention of finished jobs (default: 90d)")
+
+
+def add_state(group: argparse._ActionsContainer) -> None:
+    """Adds the option that says where the service keeps its state."""
+    group.add_argument("--state", metavar="DIR", help="overrides $XDG_STATE_HOME (default: ~/.local/state)")
+
+
+def use_state(arguments: argparse.Namespace) -> None:
+    """Does what that option says, for this process and those that it starts."""
+    if arguments.state is not None:
+        os.environ["XDG_STATE_HOME"] = os.path.abspath(arguments.state)
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Runs the service until a signal ends it."""
+    from mrcore.net.addresses import parse_addresses, resolve
+    from mrcore.service.settings import PORT
+
+    try:
+        from mrcore.service.server import HttpService, ListenOptions
+    except ModuleNotFoundError as error:
+        if (error.name or "").startswith("mrcore"):
+            raise
+        from mrcore.extras import install_advice
+
+        raise UsageError(f"the service needs {error.name}: {install_advice('service')}") from error
+    use_state(arguments)
+    address, *more = parse_addresses(arguments.listen, PORT)
+    if more or (arguments.tls_cert is None) != (arguments.tls_key is None):
+        raise UsageError("give one --listen address, and both or neither of --tls-cert and --tls-key")
+    endpoint, settings = resolve(address)[0], _settings(arguments, address)
+    if not endpoint.is_loopback and not settings.is_secure:
+        remedy = "add --tls-cert FILE --tls-key FILE, or --behind-proxy NAME if a proxy speaks HTTPS"
+        raise UsageError(f"tokens would cross the network in the clear: {address}: {remedy}")
+    if arguments.no_bundles:
+        _check_border(settings, arguments)
+    scheme = "http" if arguments.tls_cert is None else "https"
+    listen_options = ListenOptions(
+        lambda: _listen(scheme, address, endpoint, arguments.host), arguments.tls_cert, arguments.tls_key
+    )
+
+    def start(note: Callable[[str], None]) -> HttpService:
+        from mrcore.client.links import public_url
+
+        service = HttpService(settings, listen_options, note)
+        note(f"listens at {service.url}; jobs may use {', '.join(map(shown, settings.roots))}")
+        note(f"the admin's token is in {shown(service.folder)}/token")
+        proxied = f"https://{settings.proxies[0]}" if settings.proxies else ""
+        write_out(f"{public_url(service.url, proxied)}login?code={service.code}")  # a secret, so not in the log
+        return service
+
+    return serve(arguments, start)
+
+
+def _listen(scheme: str, address: Address, endpoint: Endpoint, names: list[str]) -> tuple[socket.socket, str]:
+    from mrcore.net.addresses import Address, listen_at
+
+    try:
+        listening = listen_at(endpoint)
+    except OSError as error:
+        raise MrcoreError(f"cannot listen: {endpoint}: {reason(error)}: name another port with --listen") from error
+    is_everywhere = address.host in ("0.0.0.0", "::")
+    host = names[0] if names and scheme == "https" else "localhost" if is_everywhere else address.host
+    return listening, f"{scheme}://{Address(host, listening.getsockname()[1])}"
+
+
+def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
+    from mrcore.cli.service.submitted_verbs import grammar
+    from mrcore.config import parse_size
+    from mrcore.resources import available_memory
+    from mrcore.service.settings import Settings
+    from mrcore.windowing.times import parse_duration
+
+    for name in ("running", "queued", "rate", "keep_jobs"):
+        if not 0 < getattr(arguments, name) < 1e9:
+            raise UsageError(f"--{name.replace('_', '-')} {getattr(arguments, name)}: write a number above 0")
+    for flag, number in (("--streams", arguments.streams), ("--max-restarts", arguments.max_restarts)):
+        if number < 0:
+            raise UsageError(f"{flag} {number}: write a number above 0, or 0 for none")
+    for name in (*arguments.host, *arguments.behind_proxy):
+        if "/" in name or "*" in name or not name:
+            raise UsageError(f"invalid host name: {shown(name)}: write one such as jobs.example.org")
+    own = f"[{address.host}]" if ":" in address.host else address.host
+    hosts = [*arguments.host, *([] if address.host in ("0.0.0.0", "::") else [own])]
+    return Settings(
+        grammar(), _roots(arguments.allow or ["."]),
+        available_memory() // 2 if arguments.memory is None else parse_size(arguments.memory),
+        jobs_dir="" if arguments.jobs_dir is None else _folder(arguments.jobs_dir, "--jobs-dir"),
+        takes_bundles=not arguments.no_bundles, cluster=_cluster(arguments), running_max=arguments.running,
+        queued_max=arguments.queued, streams_max=arguments.streams, keep_jobs=arguments.keep_jobs,
+        restarts_max=arguments.max_restarts,
+        keep_s=parse_duration(arguments.keep_for, "--keep-for") / 1e6, hosts=tuple([one.lower() for one in hosts]),
+        proxies=tuple([one.lower().removesuffix(":443") for one in arguments.behind_proxy]),
+        is_secure=arguments.tls_cert is not None or bool(arguments.behind_proxy), rate=arguments.rate,
+        views=tuple(map(os.path.abspath, arguments.views)),
+    )  # fmt: skip
+
+
+def _check_border(settings: Settings, arguments: argparse.Namespace) -> None:
+    """Refuses roots in which a verb could write code that then runs, or read a secret with which to run some."""
+    import mrcore
+    from mrcore.net.tokens import FILE_VARIABLE, usual_file
+    from mrcore.service.allowed import is_under
+
+    places: dict[str, Iterable[str | None]] = {
+        "--jobs-dir": [settings.jobs_dir], "mrcore": mrcore.__path__, "Python": [sys.prefix, sys.base_prefix],
+        "a folder of Python's modules": [one or "." for one in sys.path], "the home folder": [os.path.expanduser("~")],
+        "a file of tokens": [arguments.token_file, os.environ.get(FILE_VARIABLE), os.fsdecode(usual_file())],
+        "--tls-key": [arguments.tls_key],
+    }  # fmt: skip
+    for root, (what, paths) in itertools.product(settings.roots, places.items()):
+        for path in map(os.path.realpath, filter(None, paths)):
+            if is_under(path, root) or (what == "--jobs-dir" and is_under(root, path)):
+                where = f"--allow {shown(root)} and {what}, {shown(path)}"
+                raise UsageError(f"submitters could run code despite --no-bundles: {where}: allow only data")
+
+
+def _roots(given: list[str]) -> tuple[str, ...]:
+    from mrcore.service.allowed import allowed_prefix
+    from mrcore.urls import is_url
+
+    roots = [allowed_prefix(one) if is_url(one) else _folder(one, "--allow") for one in given]
+    return tuple(sorted(roots, key=is_url))  # jobs run in the first folder
+
+
+def _folder(given: str, option: str) -> str:
+    path = os.path.realpath(given)
+    if not os.path.isdir(path) or shown(path) != path:
+        raise InputError(f"not a directory, or its name is not printable: {shown(given)}: name another with {option}")
+    return path
+
+
+def _cluster(arguments: argparse.Namespace) -> tuple[str, ...]:
+    if arguments.coordinator is None:
+        if arguments.token_file is not None:
+            raise UsageError("--token-file requires --coordinator: for service tokens, see 'mrcore token new --help'")
+        return ()
+    from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses
+    from mrcore.net.tokens import TokenSource
+    from mrcore.wire.greetings import Role
+
+    parse_addresses(arguments.coordinator, COORDINATOR_PORT)
+    TokenSource(os.fsencode(arguments.token_file or "")).for_dialler(Role.DRIVER)  # else each job would find it out
+    token = [] if arguments.token_file is None else [f"--token-file={os.path.abspath(arguments.token_file)}"]
+    return (f"--coordinator={arguments.coordinator}", *token)

@@ -1,0 +1,173 @@
+"""``mrcore stream``: runs streams, and shows, stops and drains those that run.
+
+:mod:`mrcore.cli.streams.stream_run` runs one. The other actions take the folder of a stream's state, and work from any
+process of the same user.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.printing.output import check_open, write_note, write_out
+from mrcore.cli.streams.stream_run import add_run
+from mrcore.errors import MrcoreError, UsageError, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.streaming.runner.control import Ended
+
+_NOTES = "A stopped or killed stream resumes when it is started with the same --state, with exactly-once output."
+_LIST = """\
+The stream that started or ended most recently is listed last. Its status is running, drained (ended permanently),
+stopped, failed, interrupted or crashed. The last four can be resumed once any error is fixed.
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    actions = add_command(verbs, "stream COMMAND ...", "run, inspect and stop streams", notes=_NOTES).add_commands()
+    add_run(actions)
+    lists = add_command(actions, "list [options]", "list streams", "mrcore stream list", _LIST)
+    lists.set_defaults(run=run_list)
+    for name, summary, run in (
+        ("show", "show a stream's progress, watermark and lag", run_show),
+        ("stop", "stop a stream so that it can be resumed", run_stop),
+        ("drain", "emit all pending rows and end a stream permanently", run_drain),
+        ("inspect", "show a stream's checkpoint and epochs", run_inspect),
+        ("replay", "recompute an epoch and compare it with the output", run_replay),
+    ):
+        usage, example = f"{name} [options] STATE", f"mrcore stream {name} clicks.state"
+        parser = add_command(actions, usage + " N" * (name == "replay"), summary, example + " 1" * (name == "replay"))
+        parser.set_defaults(run=run)
+        parser.add_argument("state", metavar="STATE", help="the stream's --state directory")
+        add_verbose(parser)
+    parser.add_argument("epoch", metavar="N", type=int, help="an epoch after the last checkpoint; 'inspect' lists them")
+    for name in ("list", "show", "inspect"):
+        actions.choices[name].add_argument("--json", action="store_true", help="print JSON")
+    add_verbose(lists)
+
+
+def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints the list of streams."""
+    from mrcore.cli.printing.tables import table
+    from mrcore.storage.files import reading
+    from mrcore.storage.stream_records import RUNNING, list_records
+
+    check_open()
+    with reading(b"the history of streams"):
+        records = list_records()
+    found = [(record, record.status) for record in records]
+    if arguments.json:
+        import msgspec
+
+        from mrcore.cli.printing.json_output import write_json
+
+        write_json([msgspec.to_builtins(record) | {"status": status} for record, status in found])
+    elif found:
+        rows = [
+            (status, one.started[:19], str(one.pid) if status == RUNNING else "-", shown(one.state), shown(one.output))
+            for one, status in found
+        ]
+        write_out(*table(("STATUS", "STARTED", "PROCESS", "STATE", "OUTPUT"), rows))
+    else:
+        write_note("mrcore: no streams: none was started here, or their state directories were deleted")
+    return 0
+
+
+def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints how far a stream is."""
+    from mrcore.cli.streams.stream_lines import status_lines
+    from mrcore.streaming.runner.control import ask_status
+    from mrcore.streaming.runner.status import status_of_stored
+    from mrcore.streaming.runner.stored import StoredStream
+
+    check_open()
+    stored = StoredStream(os.fsencode(arguments.state))
+    status = ask_status(stored.path) or status_of_stored(stored)
+    if arguments.json:
+        import msgspec
+
+        from mrcore.cli.printing.json_output import write_json
+
+        write_json(msgspec.to_builtins(status))
+    else:
+        write_out(*status_lines(stored, status))
+    return 0
+
+
+def run_stop(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Stops a stream, and returns when it has ended."""
+    return _end(arguments, drains=False)
+
+
+def run_drain(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Drains a stream, and returns when it has ended."""
+    return _end(arguments, drains=True)
+
+
+def _end(arguments: argparse.Namespace, *, drains: bool) -> int:
+    from mrcore.streaming.runner.control import ask_to_end
+    from mrcore.streaming.runner.stored import StoredStream
+
+    check_open()
+    state = StoredStream(os.fsencode(arguments.state)).path
+    ended = ask_to_end(state, drains=drains)
+    if ended is not None:
+        write_out(f"{shown(state)}: {_checked(ended, state, drains=drains)}")
+    elif StoredStream(state).is_drained:
+        write_out(f"{shown(state)}: already drained: nothing to do")
+    elif not drains:
+        write_out(f"{shown(state)}: not running: nothing to do")
+    else:
+        raise UsageError(
+            f"cannot drain a stream that is not running: {shown(state)}: repeat the command that "
+            "started it, with --drain"
+        )
+    return 0
+
+
+def _checked(ended: Ended, state: bytes, *, drains: bool) -> str:
+    if ended.outcome == "drained" or (ended.outcome == "stopped" and not drains):
+        return ended.outcome
+    wanted, why = "drained" if drains else "stopped", f": {ended.error}" if ended.error else ""
+    raise MrcoreError(f"the stream ended before it was {wanted}: {shown(state)}: {ended.outcome}{why}")
+
+
+def run_inspect(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints what the state of a stream holds."""
+    from mrcore.cli.printing.json_output import write_json
+    from mrcore.cli.streams.stream_lines import describe, state_lines
+    from mrcore.streaming.runner.stored import StoredStream
+
+    check_open()
+    about = describe(StoredStream(os.fsencode(arguments.state)))
+    if arguments.json:
+        write_json(about)
+    else:
+        write_out(*state_lines(about))
+    return 0
+
+
+def run_replay(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints the rows of an epoch, if they are the same as those that were published."""
+    import tempfile
+
+    from mrcore.cli.streams.stream_lines import counted
+    from mrcore.dataflow.streams import MEMORY
+    from mrcore.runtime.sinks.single import print_file
+    from mrcore.streaming.program import ADDED
+    from mrcore.streaming.runner.replay import replay_epoch
+    from mrcore.streaming.runner.stored import StoredStream
+
+    check_open()
+    stored = StoredStream(os.fsencode(arguments.state))
+    with tempfile.TemporaryDirectory(prefix="mrcore-replay-") as folder:
+        made = replay_epoch(stored, arguments.epoch, os.fsencode(folder), MEMORY)
+        outputs = [output for output in made if not output.end]  # the other ends have the same rows
+        for output in [one for one in outputs if not one.name.endswith(ADDED)]:  # which are no text
+            print_file(os.path.join(os.fsencode(folder), b"0", output.name.encode()), 1)
+    rows = counted(sum([output.rows for output in outputs]), "row")
+    write_note(f"mrcore: epoch {arguments.epoch}: {rows}, identical to the published output")
+    return 0

@@ -1,0 +1,157 @@
+"""``mrcore stream run``: runs the stream that a function of a Python file makes, until somebody ends it."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import sys
+
+from mrcore.cli.arguments.output_options import OUTPUT_FORMATS, add_escape_formulas, add_output_compression
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.printing.output import write_note
+from mrcore.cli.streams.stream_options import add_stream_options, stream_options_of
+from mrcore.errors import UsageError, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.dataflow.sink import Sink
+    from mrcore.streaming.runner.handle import StreamHandle
+    from mrcore.streaming.runner.run import StreamResult
+
+INTERVAL_S = 0.5
+"""How often the line that says how far the stream is is drawn."""
+_EXAMPLES = """\
+mrcore stream run clicks.py 'logs/*.csv' -o clicks/ --state clicks.state
+mrcore stream run jobs.py:errors app.log --state errors.state -- 'err(or)?'
+"""
+_NOTES = """\
+NAME is a function that takes the input paths and returns a dataset read with follow=True, or a sink created with
+run=False. It is optional if the file has one function. Arguments after -- are passed as strings after the paths.
+
+Ctrl-C, SIGTERM and 'mrcore stream stop' stop the stream, and the same command resumes it. A second Ctrl-C kills it,
+which is also safe: each row is written exactly once.
+"""
+
+
+def add_run(actions: Commands) -> None:
+    """Adds the action."""
+    usage = "run --state DIR [options] JOB.py[:NAME] [PATH ...]"
+    parser = add_command(actions, usage, "run or resume a stream written in Python", _EXAMPLES, _NOTES, is_grouped=True)
+    parser.set_defaults(run=run, job_arguments=[])
+    parser.add_argument("job", metavar="JOB.py[:NAME]", help="Python file, and the function in it")
+    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="files, directories or patterns to follow")
+    common, output = parser.common, parser.group("output")
+    common.add_argument("--state", metavar="DIR", required=True, help="checkpoint directory, to resume after a restart")
+    common.add_argument("-o", "--output", metavar="DIR", help="output directory, unless the function returns a sink")
+    common.add_argument("--drain", action="store_true", help="read existing input, close all windows, end permanently")
+    common.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: 1)")
+    common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: 256 MiB)")
+    common.add_argument("-q", "--quiet", action="store_true", help="show no progress")
+    add_verbose(parser)
+    output.add_argument("--format", choices=OUTPUT_FORMATS, help="output format (default: csv; tsv for counts)")
+    add_escape_formulas(output)
+    add_output_compression(output)
+    add_stream_options(parser.group("streaming"))
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Runs the stream to its end, and returns the exit status."""
+    from mrcore.cli.jobs.run import own_process, prints_are_notes
+    from mrcore.dataflow.executors import Local
+    from mrcore.dataflow.streams import stream_to
+    from mrcore.plan.reader_flags import naming_arguments
+
+    if arguments.requests.is_installed:
+        own_process(arguments)
+    with prints_are_notes(), naming_arguments():
+        how = {"state": arguments.state, **stream_options_of(arguments)}
+        handle = stream_to(_sink_of(arguments), Local(arguments.workers, arguments.memory), how, is_command=True)
+        if handle.workers < (arguments.workers or 1) and not arguments.quiet:
+            write_note("mrcore: using one worker: this kind of stream cannot run in parallel")
+        result = _attend(handle, arguments)
+    if not arguments.quiet:
+        from mrcore.cli.streams.stream_lines import counted
+
+        what = f"{'drained' if result.is_drained else 'stopped'} after {counted(result.rows, 'row')}"
+        place = arguments.output or next(iter(result.outputs), arguments.state)  # a view in memory has no path
+        write_note(f"mrcore: {shown(place)}: {what} in {counted(result.epochs, 'epoch')}")
+    return 0
+
+
+def _sink_of(arguments: argparse.Namespace) -> Sink:
+    from types import FunctionType
+
+    from mrcore.cli.jobs.run import make_job
+    from mrcore.dataflow.followed_tables import stream_state
+
+    def is_default(value: object) -> bool:
+        return isinstance(value, FunctionType) and not value.__name__.startswith("_")
+
+    with stream_state(os.fsencode(arguments.state)):
+        return make_job(arguments, is_default, lambda made, name: _end_of(made, name, arguments))
+
+
+def _end_of(made: object, name: str, arguments: argparse.Namespace) -> Sink:
+    """Returns the end of what the function returned."""
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.sink import Sink
+    from mrcore.plan.properties import columns_of
+
+    if isinstance(made, Sink):
+        if arguments.output is not None:
+            raise UsageError(f"{name} returns a sink with its own output: remove -o, or return a dataset")
+        if arguments.escape_formulas or arguments.output_compression != "auto":
+            remedy = "remove the flag, and pass escape_formulas= or compression= to the sink"
+            raise UsageError(f"{name} returns a sink with its own output options: {remedy}")
+        if arguments.format is not None and arguments.format != getattr(made.end, "format", "").replace("tabs", "tsv"):
+            write_note(f"mrcore: note: --format has no effect, because {name} returns a sink with its own format")
+    elif not isinstance(made, Dataset):
+        what = f"{name} returned {type(made).__name__}"
+        raise UsageError(f"{what}: return a dataset, or a sink created with run=False")
+    elif arguments.output in (None, "", "-"):
+        raise UsageError("the stream has no output: name a directory with -o")
+    else:
+        form = arguments.format or ("tsv" if columns_of(made.plan) is None else "csv")
+        compression, escapes = arguments.output_compression, arguments.escape_formulas
+        if form in ("csv", "tsv"):
+            write = made.write_csv if form == "csv" else made.write_tsv
+            made = write(arguments.output, run=False, compression=compression, escape_formulas=escapes)
+        elif escapes:
+            raise UsageError(f"--escape-formulas applies only to CSV and TSV, not {form}: remove it")
+        else:
+            made = made.write_files(arguments.output, format=form, run=False, compression=compression)
+    if made.end.is_bounded:
+        raise UsageError(f"{name} has only bounded input: read it with follow=True, or use 'mrcore run'")
+    return made
+
+
+def _attend(handle: StreamHandle, arguments: argparse.Namespace) -> StreamResult:
+    """Runs the stream in a thread of its own, so that a request to end it interrupts only this one."""
+    arguments.requests.hold()  # until the thread runs, there is nothing to end
+    try:
+        handle.start()
+        arguments.requests.let_go()
+        if arguments.drain:
+            handle.ask_to_end(drains=True)
+        if not arguments.quiet and os.isatty(2):
+            _show(handle)
+        return handle.wait()
+    except KeyboardInterrupt as interrupt:
+        handle.stop()
+        interrupt.add_note(f": {shown(arguments.state)}: run the same command to resume")
+        raise
+
+
+def _show(handle: StreamHandle) -> None:
+    """Shows how far the stream is, until it ends."""
+    from mrcore.cli.streams.stream_lines import progress_text
+    from mrcore.runtime.progress.status_line import StatusLine
+
+    line = StatusLine(sys.stderr)
+    with line.watched():
+        while handle.status == "running":
+            with contextlib.suppress(TimeoutError):
+                handle.wait(INTERVAL_S)
+            if (status := handle.describe()) is not None:
+                line.show(f"mrcore: {progress_text(status)}")

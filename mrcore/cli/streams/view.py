@@ -1,0 +1,155 @@
+"""``mrcore view``: lists, shows and asks views in folders.
+
+:mod:`mrcore.cli.streams.view_rebuild` writes their batch parts.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.printing.output import check_open, write_note, write_out, write_pieces
+from mrcore.cli.streams.view_rebuild import PLACES, add_rebuild, find_view
+from mrcore.errors import MrcoreError, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.views.queries import ViewAsOf, ViewFacts, ViewParts
+
+_GET = """\
+mrcore view get counts/ error
+mrcore view get counts/ --prefix err
+mrcore view get totals/ DE --top 3 --by total
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    about = "Query and rebuild views. A view serves key lookups from a batch result, a stream, or both."
+    actions = add_command(verbs, "view COMMAND ...", "query and rebuild materialized views", about=about).add_commands()
+    lists = add_command(actions, "list [options] [DIR ...]", "list views", "mrcore view list")
+    lists.set_defaults(run=run_list)
+    lists.add_argument("views", nargs="*", metavar="DIR", help="a view or a directory of views (default: . and views)")
+    show = add_command(actions, "show [options] VIEW", "show a view's columns and parts", "mrcore view show counts/")
+    show.set_defaults(run=run_show)
+    get = add_command(
+        actions, "get [options] VIEW [KEY ...]", "look up rows by key, prefix or rank", _GET,
+        "The exit status is 1 if KEY is not found. The answer's version, cut and watermark go to standard error.",
+    )
+    get.set_defaults(run=run_get)
+    for action in (show, get):
+        action.add_argument("view", metavar="VIEW", help="the view's directory or name")
+        action.add_argument("--views", action="append", metavar="DIR", help="search path (default: . and views)")
+    get.add_argument("key", nargs="*", metavar="KEY", default=[], help="values of the leading key columns")
+    get.add_argument("--prefix", metavar="TEXT", help="prefix of the next key column")
+    get.add_argument("--top", type=int, metavar="K", help="return the K rows with the largest values")
+    get.add_argument("--by", metavar="COLUMN", help="column by which --top ranks")
+    get.add_argument("--limit", type=int, default=100, metavar="N", help="maximum number of rows (default: 100)")
+    get.add_argument("-q", "--quiet", action="store_true", help="omit the 'as of' line")
+    for action in (lists, show, get):
+        action.add_argument("--json", action="store_true", help="print JSON")
+        add_verbose(action)
+    add_rebuild(actions)
+
+
+def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints the list of views. One that is damaged gets a note, and makes the exit status 1."""
+    from mrcore.cli.printing.tables import table
+    from mrcore.views.queries import facts_of, folders_in
+    from mrcore.views.reader import ServedView
+
+    check_open()
+    found, status = {}, 0
+    for folder in folders_in(map(os.fsencode, arguments.views or PLACES)):
+        try:
+            found[shown(folder)] = facts_of(ServedView(folder).now())
+        except MrcoreError as error:
+            write_note(f"mrcore: {error}")
+            status = 1
+    if arguments.json:
+        _write_json(list(found.values()))
+    elif found:
+        rows = [
+            (shown(one.name), str(one.as_of.version), _keys(one.batch), _keys(one.live), one.stream or "-", folder)
+            for folder, one in found.items()
+        ]
+        write_out(*table(("NAME", "VERSION", "BATCH", "LIVE", "STREAM", "FOLDER"), rows))
+    elif not status:
+        write_note("mrcore: no views found: name a directory written by write_view() or mr.View(NAME, at=...)")
+    return status
+
+
+def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints what a view is made of."""
+    from mrcore.views.queries import facts_of
+    from mrcore.views.reader import ServedView
+
+    check_open()
+    facts = facts_of(ServedView(find_view(arguments)).now())
+    if arguments.json:
+        _write_json(facts)
+    else:
+        write_out(*[f"{name:8} {shown(text)}" for name, text in _lines_of(facts)])
+    return 0
+
+
+def run_get(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints rows, with TAB between their values."""
+    import json
+
+    from mrcore.views.queries import ViewQuestion, answer
+    from mrcore.views.reader import ServedView
+
+    check_open()
+    prefix = None if arguments.prefix is None else os.fsencode(arguments.prefix)
+    question = ViewQuestion([*map(os.fsencode, arguments.key)], prefix, arguments.top, arguments.by, arguments.limit)
+    moment = ServedView(find_view(arguments)).now()
+    found = answer(moment, question)
+    if arguments.json:
+        _write_json(found)
+    else:
+        head = [list(found.rows[0])] if found.rows and moment.version.current.form.columns else []
+        for row in (*head, *[list(row.values()) for row in found.rows]):
+            line = "\t".join([shown(one) if type(one) is str else json.dumps(one) for one in row])
+            write_pieces([line.encode() + b"\n"])
+        if found.next or not arguments.quiet:
+            more = ": more rows follow: raise --limit" if found.next else ""
+            write_note(f"mrcore: as of {_as_of(found.as_of)}{more}")
+    return 0 if found.rows or not arguments.key else 1
+
+
+def _lines_of(facts: ViewFacts) -> list[tuple[str, str]]:
+    lines = [
+        ("view", facts.name), ("as of", _as_of(facts.as_of)), ("switched", facts.switched),
+        ("columns", ", ".join([f"{name} {kind}" for name, kind in facts.columns.items()])),
+        ("key", ", ".join(facts.key)),
+        ("merged", "by combining states" if facts.kind in ("counts", "groups") else "newest row per key"),
+        ("batch", _parts(facts.batch)), ("live", _parts(facts.live)), ("stream", facts.stream or "none"),
+    ]  # fmt: skip
+    return lines + [("cut", f"{size:,} bytes of {path}") for path, size in facts.cut_files.items()]
+
+
+def _as_of(as_of: ViewAsOf) -> str:
+    known = {"version": as_of.version, "cut": as_of.cut, "epoch": as_of.epoch, "watermark": as_of.watermark}
+    return ", ".join([f"{name} {value}" for name, value in known.items() if value is not None])
+
+
+def _keys(parts: ViewParts | None) -> str:
+    return "0" if parts is None else f"{parts.keys:,}"
+
+
+def _parts(parts: ViewParts | None) -> str:
+    from mrcore.cli.streams.stream_lines import counted
+
+    if parts is None:
+        return "none"
+    return f"{counted(parts.keys, 'key')} in {counted(parts.files, 'file')} of {parts.bytes:,} bytes"
+
+
+def _write_json(content: object) -> None:
+    import msgspec
+
+    from mrcore.cli.printing.json_output import write_json
+
+    write_json(msgspec.to_builtins(content))

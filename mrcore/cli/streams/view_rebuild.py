@@ -1,0 +1,167 @@
+"""``mrcore view rebuild``: cuts the stream of a view, runs the batch job up to the cut, and switches the view to it."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import functools
+import os
+import time
+
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.printing.output import write_note
+from mrcore.errors import InputError, MrcoreError, UsageError, did_you_mean, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.view_ends import ViewResult
+
+PLACES = (".", "views")
+"""Where a view is looked for by its name."""
+_EXAMPLES = """\
+mrcore view rebuild counts --every 1h
+mrcore view rebuild views/ --state counts.state   # first time, without at=
+mrcore view rebuild words/ jobs.py:words corpus/
+"""
+_NOTES = """\
+By default the job comes from the view's running stream. JOB.py is as for 'mrcore stream run': inputs with follow=True
+are read up to the stream's current offsets, and a dataset without such inputs creates a view without a stream.
+
+Readers see the old version until the new one is complete, so interrupting a rebuild is safe. With --every, a failure
+after the first rebuild is reported and retried at the next interval.
+"""
+
+
+def add_rebuild(actions: Commands) -> None:
+    """Adds the action."""
+    usage = "rebuild [options] VIEW [JOB.py[:NAME] [PATH ...]]"
+    parser = add_command(actions, usage, "recompute the batch part of a view", _EXAMPLES, _NOTES)
+    parser.set_defaults(run=run, job_arguments=[])
+    parser.add_argument("view", metavar="VIEW", help="the view's directory or name")
+    parser.add_argument("job", nargs="?", metavar="JOB.py[:NAME]", help="the function (default: the stream's)")
+    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="its input files")
+    parser.add_argument("--every", metavar="TIME", help="repeat at this interval, such as 1h, until Ctrl-C")
+    parser.add_argument("--views", action="append", metavar="DIR", help="search path (default: . and views)")
+    parser.add_argument("--state", metavar="DIR", help="the stream's state (default: recorded in the view)")
+    parser.add_argument("--name", metavar="NAME", help="view name, if the stream has several or there is no stream")
+    parser.add_argument("--overwrite", action="store_true", help="replace a view of another name or stream")
+    parser.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores)")
+    parser.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    parser.add_argument("-q", "--quiet", action="store_true", help="do not report new versions")
+    add_verbose(parser)
+
+
+def find_view(arguments: argparse.Namespace, *, may_be_new: bool = False) -> bytes:
+    """Returns the folder of the view that the user means by a path or a name.
+
+    Raises:
+        InputError: there is none.
+        UsageError: there are several.
+    """
+    from mrcore.views.documents import CURRENT
+    from mrcore.views.queries import folders_by_name
+
+    path = os.path.realpath(os.fsencode(arguments.view))
+    if os.path.lexists(os.path.join(path, CURRENT)):
+        return path
+    known = folders_by_name(map(os.fsencode, arguments.views or PLACES))
+    found = known.get(arguments.view, [path] if may_be_new else [])
+    if not found:
+        remedy = did_you_mean(arguments.view, known) or ": name its directory, or add --views DIR"
+        raise InputError(f"no view: {shown(arguments.view)}{remedy}")
+    if len(found) > 1:
+        raise UsageError(f"ambiguous view name: {', '.join(map(shown, found))}: name one of these directories")
+    return found[0]
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Rebuilds the view, and returns the exit status."""
+    from mrcore.cli.jobs.run import own_process, prints_are_notes
+    from mrcore.windowing.times import parse_duration
+
+    every_s = None if arguments.every is None else parse_duration(arguments.every, "--every", least=1) / 1e6
+    folder = find_view(arguments, may_be_new=bool(arguments.state or arguments.job))
+    if arguments.requests.is_installed:
+        own_process(arguments)
+    with prints_are_notes():
+        dataset = _dataset_of_file(arguments, folder) if arguments.job else None
+        rebuild = functools.partial(_rebuild, arguments, folder, dataset)
+        began_s = time.monotonic()
+        rebuild()
+        while every_s is not None:
+            while (left_s := began_s + every_s - time.monotonic()) > 0:
+                time.sleep(min(left_s, 3600))
+            began_s = time.monotonic()
+            try:
+                rebuild()
+            except MrcoreError as error:  # the stream may be starting again, or somebody makes room on the disk
+                write_note(f"mrcore: rebuild failed, the view is unchanged: {shown(str(error))}")
+    return 0
+
+
+def _rebuild(arguments: argparse.Namespace, folder: bytes, dataset: Dataset[Any] | None) -> None:
+    from mrcore.connectors.files.cut import Cut
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.executors import Local
+    from mrcore.engine.udf.pickling import load_program
+    from mrcore.streaming.runner.control import ask_for
+
+    name = arguments.name
+    if dataset is None or not dataset.plan.is_bounded:
+        state, name = _stream_of(arguments, folder)
+        if dataset is None:
+            dataset = Dataset(load_program(ask_for(state, "plan", name or "")))
+        dataset = dataset.upto(Cut.decode(ask_for(state, "cut")))
+    executor = Local(arguments.workers, arguments.memory)
+    result = dataset.write_view(folder, name=name, overwrite=arguments.overwrite, executor=executor)
+    if not arguments.quiet:
+        write_note(_summary(result))
+
+
+def _stream_of(arguments: argparse.Namespace, folder: bytes) -> tuple[bytes, str | None]:
+    """Returns the state of the stream, and the name of its view. A later stream may have replaced that of last time."""
+    from mrcore.views.switch import read_current
+
+    if arguments.state is not None:
+        return os.path.abspath(os.fsencode(arguments.state)), arguments.name
+    current = read_current(folder)
+    if current is None or current.stream is None:
+        raise UsageError(
+            f"the view has no stream: {shown(folder)}: name one with --state, or a JOB.py that does not follow files"
+        )
+    return os.fsencode(current.stream.state), arguments.name or current.name
+
+
+def _dataset_of_file(arguments: argparse.Namespace, folder: bytes) -> Dataset[Any]:
+    from types import FunctionType
+
+    from mrcore.cli.jobs.run import make_job
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.followed_tables import stream_state
+    from mrcore.dataflow.sink import Sink
+
+    def is_default(value: object) -> bool:
+        return isinstance(value, FunctionType) and not value.__name__.startswith("_")
+
+    def take(made: object, name: str) -> Dataset[Any]:
+        if isinstance(made, Sink):  # the function that the stream runs
+            return Dataset(made.end.inputs[0])
+        if not isinstance(made, Dataset):
+            raise UsageError(f"{name} returned {type(made).__name__}: return a dataset")
+        return made
+
+    state = None
+    with contextlib.suppress(UsageError):  # a view may have no stream
+        state = _stream_of(arguments, folder)[0]
+    with stream_state(state):
+        return make_job(arguments, is_default, take)
+
+
+def _summary(result: ViewResult) -> str:
+    from mrcore.cli.streams.stream_lines import counted
+
+    cut = "" if result.cut is None else f", up to epoch {result.cut}"
+    return f"mrcore: {shown(result.name)}: version {result.version} has {counted(result.keys, 'key')}{cut}"

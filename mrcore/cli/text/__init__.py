@@ -1,0 +1,1 @@
+"""The commands for text: ``wordcount``, ``top``, ``ngrams``, ``distinct``, ``index`` and ``sort``."""

@@ -1,0 +1,47 @@
+"""``mrcore distinct``: counts or prints the different words or lines."""
+
+from __future__ import annotations
+
+import argparse
+
+from mrcore.cli.arguments.options import add_common, add_keys, add_verb, keys_of
+from mrcore.cli.parser import Commands
+from mrcore.errors import UsageError
+
+_EXAMPLES = """\
+mrcore distinct book.txt
+mrcore distinct --of lines access.log
+mrcore distinct --values --of lines --field country sales.csv
+mrcore distinct --approx --tokenizer unicode --lower corpus/
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    about = "Print the number of distinct words or lines, or with --values each of them once, sorted bytewise."
+    parser = add_verb(verbs, "distinct [options] [PATH ...]", "count distinct words or lines", _EXAMPLES, about=about)
+    parser.set_defaults(run=run)
+    what = parser.common
+    what.add_argument("--of", choices=("tokens", "lines"), default="tokens", help="what to count (default: tokens)")
+    what.add_argument("--values", action="store_true", help="print the values, one per line, instead of their number")
+    what.add_argument("--approx", action="store_true", help="estimate the number with HyperLogLog (error 0.81%%)")
+    add_keys(parser)
+    add_common(parser, parts=False)
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Runs the verb and returns the exit status."""
+    from mrcore.cli.jobs.graph_run import run_native, text_of
+    from mrcore.engine.spec import KeyExtraction
+    from mrcore.plan.nodes import Distinct, Size, Tokens
+
+    keys = keys_of(arguments)
+    if arguments.of == "lines":
+        if arguments.tokenizer != "whitespace" or arguments.stop_words is not None:
+            option = "--tokenizer" if arguments.stop_words is None else "--stop-words"
+            raise UsageError(f"{option} does not apply to --of lines: remove it")
+        keys = KeyExtraction("lines", arguments.lower)
+    if arguments.values and arguments.approx:
+        raise UsageError("--approx only estimates the number of values: remove --approx or --values")
+    values = Distinct(Tokens(text_of(arguments), keys), arguments.approx)
+    return run_native(values if arguments.values else Size(values), arguments, closed)

@@ -1,0 +1,148 @@
+"""``mrcore wordcount --follow``: prints the counts that have changed, again and again, until somebody ends it."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+
+from mrcore.cli.arguments.options import settle_output
+from mrcore.cli.parser import Parser
+from mrcore.cli.printing.output import check_open
+from mrcore.cli.streams.stream_options import add_stream_options, stream_options_of
+from mrcore.errors import UsageError
+from mrcore.notes import note
+from mrcore.streaming.planner.stream_options import OPTIONS, flag_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.dataflow.sink import Sink
+    from mrcore.engine.spec import KeyExtraction
+    from mrcore.plan.nodes import Scan
+    from mrcore.streaming.runner.handle import StreamHandle
+
+LOOK_S = 0.5
+"""How often to look whether somebody still reads the output."""
+_OF_JOBS = {  # options of batch jobs, and their defaults
+    "top": None, "single": False, "overwrite": False, "resume": False, "json": False,
+    "reducers": None, "split": None, "tmp_limit": None, "max_attempts": 4, "skip_bad": 0, "skipped": None,
+    "speculation": "auto", "task_timeout": 0, "dry_run": False, "field": None,
+    "coordinator": None, "executor": "local", "detach": False, "token_file": None,
+    "replicas": None, "hedge": None, "verify_tasks": None, "to": None, "plain_types": False,
+}  # fmt: skip
+USELESS = {name: default for name, default in _OF_JOBS.items() if name not in OPTIONS}
+"""Those of them that a stream does not have."""
+FOLLOW_ONLY = tuple([name.replace("_", "-") for name in OPTIONS if name not in _OF_JOBS])
+"""The flags of streams that batch jobs do not have, without their dashes."""
+
+
+def add_follow(parser: Parser) -> None:
+    """Adds the options. The verb has those of batch jobs already."""
+    group = parser.group("streaming")
+    group.add_argument("--follow", action="store_true", help="follow growing files and print updated counts")
+    group.add_argument("--every", metavar="TIME", help="update interval, such as 500ms or 1m (default: 1s)")
+    group.add_argument("--state", metavar="DIR", help="checkpoint directory, to resume after a restart")
+    add_stream_options(group)
+
+
+def check_follows(arguments: argparse.Namespace) -> bool:
+    """Returns whether the verb follows files, when it has checked that its options fit together."""
+    if not arguments.follow:
+        for name in ("every", "state", *stream_options_of(arguments)):
+            if getattr(arguments, name) is not None and name not in _OF_JOBS:
+                remedy = "add --follow, or remove it"
+                raise UsageError(f"{flag_of(name)} applies only to streams: {remedy}")
+        return False
+    for name, default in USELESS.items():
+        if getattr(arguments, name) != default:
+            raise UsageError(f"--{name.replace('_', '-')} cannot be used with --follow: remove it")
+    if arguments.output is not None and arguments.state is None:
+        raise UsageError("-o with --follow requires a checkpoint directory: add --state DIR")
+    if arguments.tmp is not None and arguments.state is not None:
+        note("--tmp has no effect with --state, which holds all files of the stream: remove it")
+    if arguments.progress == "on":
+        note("--progress has no effect with --follow: 'mrcore stream show STATE' shows a stream's progress")
+    return True
+
+
+def follow(keys: KeyExtraction, arguments: argparse.Namespace) -> int:
+    """Counts until somebody ends it, and returns the exit status."""
+    from mrcore.dataflow.executors import Local
+    from mrcore.dataflow.streams import stream_to
+    from mrcore.storage.workdir import choose_tmp, temporary
+
+    settle_output(arguments)
+    with contextlib.ExitStack() as opened:
+        how, spool = {"state": arguments.state, "sync": "interval"}, b""
+        if arguments.state is None:
+            asked = None if arguments.tmp is None else os.fsencode(arguments.tmp)
+            work = opened.enter_context(temporary(choose_tmp(asked, small=True, option="--tmp")[0]))
+            how, spool = {"state": work.file("state"), "sync": "none"}, work.file("spool")
+        sink = _sink_of(keys, _text_of(keys, arguments, spool), arguments)
+        resources = Local(workers=arguments.workers or 1, memory=arguments.memory)
+        handle = stream_to(sink, resources, {**how, "epoch": "10ms", **stream_options_of(arguments)}, is_command=True)
+        _attend(handle, arguments)
+    return 0
+
+
+def _text_of(keys: KeyExtraction, arguments: argparse.Namespace, spool: bytes) -> Scan:
+    from mrcore.cli.jobs.graph_run import text_of
+    from mrcore.dataflow.listening import listen
+    from mrcore.formats.json_words import are_words, note_json_names
+    from mrcore.plan.nodes import FollowedScan
+
+    scan = text_of(arguments)
+    paths = scan.paths
+    if scan.form is None and are_words(keys.tokenizer):
+        note_json_names(map(os.fsencode, paths))
+    if "-" not in (paths or ("-",)):
+        return FollowedScan(paths, raw=scan.raw)
+    if arguments.errors != "strict":
+        raise UsageError("--errors with --follow needs files, not standard input: pipe the text through iconv -c")
+    if len(paths) > 1 or not spool:
+        raise UsageError("--follow cannot combine standard input with other files or with --state: remove one of them")
+    text = listen("-", spool=os.fsdecode(spool), format="text").plan
+    assert isinstance(text, FollowedScan)
+    return text
+
+
+def _sink_of(keys: KeyExtraction, text: Scan, arguments: argparse.Namespace) -> Sink:
+    from mrcore.dataflow.sink import Sink, in_memory, place_at
+    from mrcore.plan.nodes import Changes, Counting, Group, Tokens, Write
+    from mrcore.runtime.sinks.names import target_of
+    from mrcore.runtime.sinks.spelling import COMMAND
+    from mrcore.streaming.sinks.printed import PrintedEnd
+    from mrcore.windowing.times import parse_duration
+
+    counts = Group(Tokens(text, keys), Counting(arguments.min_count))
+    target = target_of(b"", COMMAND, compression=arguments.output_compression, is_stream=True)
+    text_options = target.text_options("tsv", escape_formulas=arguments.escape_formulas)
+    end = Write(Changes(counts, parse_duration(arguments.every or "1s", "--every", least=1)), "tsv", text=text_options)
+    if arguments.output is not None:
+        return Sink(end, place_at(arguments.output, single=False, overwrite=False, resume=False))
+    if target.compression:
+        raise UsageError("--output-compression with --follow requires part files: add -o DIR")
+    check_open()
+    return Sink(end, in_memory, PrintedEnd(is_raw=arguments.raw_control_chars))
+
+
+def _attend(handle: StreamHandle, arguments: argparse.Namespace) -> None:
+    """Runs the stream in a thread of its own, until it ends or nobody reads its output any more."""
+    import select
+
+    readers = select.poll()
+    readers.register(1, 0)
+    arguments.requests.hold()  # until the thread runs, there is nothing to end
+    try:
+        handle.start()
+        arguments.requests.let_go()
+        while handle.status == "running":
+            with contextlib.suppress(TimeoutError):
+                handle.wait(LOOK_S)
+            if arguments.output is None and readers.poll(0):  # also while there is nothing to print
+                handle.stop()
+        handle.wait()
+    except KeyboardInterrupt:
+        with contextlib.suppress(BrokenPipeError):
+            handle.stop()
+        raise

@@ -1,0 +1,337 @@
+"""Runs ``mrcore sort``: as a check or a merge in this process, in memory if the input is small, or else as a job.
+
+Only a job loads the planner and the executors, and needs a temporary directory.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import functools
+import os
+
+from mrcore import config, resources
+from mrcore.cli.printing.output import check_open, write_pieces
+from mrcore.errors import BudgetError, InputError, OutputExistsError, UsageError, shown
+from mrcore.formats.compressed import HEAD_BYTES, compression_of
+from mrcore.formats.inputs import find_inputs, partial_record
+from mrcore.formats.paths import Operands
+from mrcore.runtime.consumed_input import consume_standard_input
+from mrcore.runtime.sinks.spelling import COMMAND
+from mrcore.storage.files import reading
+from mrcore.storage.mapped import STDIN, open_input, shown_name
+from mrcore.storage.remote_files import dataset_of, expect_samples, local_copy, reader_from
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Generator, Iterable, Iterator, Sequence
+
+    from mrcore.formats.decompression import Reading
+    from mrcore.formats.inputs import Input
+    from mrcore.formats.line_order import LineOrder
+    from mrcore.plan.options import Options
+    from mrcore.plan.physical.stages import StageGraph
+    from mrcore.runtime.sinks.base import Sink
+    from mrcore.runtime.sinks.single import DescriptorSink, FileSink
+
+DISORDER = 1
+"""The exit status of a check that fails."""
+
+_SPELLING = COMMAND._replace(single="", tmp="-T")
+_BLOCK_BYTES = 256 << 10
+_BUDGET_LEAST = 16 * config.MIB  # to which a smaller -S is raised
+_TEXT_COPIES, _LINE_BYTES = 4, 64  # the memory of a sort in this process, for each byte of text and for each line
+
+
+def run_sort(order: LineOrder, arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Does what the arguments say, and returns the exit status."""
+    _check_output(arguments)
+    names = [os.fsencode(path) for path in arguments.paths or ["-"]]
+    if arguments.files0_from is not None:
+        names = _read_names(os.fsencode(Operands([arguments.files0_from])[0]))
+    if 0 in closed and STDIN in names:
+        raise InputError("cannot read: standard input: it is closed")
+    if arguments.check and len(names) > 1:
+        raise UsageError(f"extra operand {shown(names[1])!r}: -c and -C check one file: remove it")
+    paths, raw = Operands(names), arguments.compression == "none"
+    inputs = find_inputs(paths, raw=raw)
+    status = _sort(order, paths, inputs, arguments)
+    if not arguments.dry_run:
+        consume_standard_input(inputs)
+    return status
+
+
+def _sort(order: LineOrder, paths: Operands, inputs: list[Input], arguments: argparse.Namespace) -> int:
+    raw = arguments.compression == "none"
+    if arguments.check:
+        return _check(order, inputs, is_quiet=arguments.check == "quiet")
+    budget = _budget_of(arguments)
+    needs_job = _has_parts(arguments) or arguments.dry_run or arguments.json or arguments.executor != "local"
+    if arguments.merge and not needs_job:  # a job sorts instead, which has the same result for sorted inputs
+        from mrcore.engine.text.sorted_lines import merge_sorted
+
+        openers = [functools.partial(_blocks, source, order) for source in inputs]
+        with contextlib.closing(merge_sorted(order, openers, arguments.tmp, budget)) as blocks:
+            _write(blocks, arguments)
+        return 0
+    small_bytes = min(config.SMALL_INPUT, budget // _TEXT_COPIES)
+    with contextlib.ExitStack() as stack:
+        held_bytes = spooled_bytes = 0
+        pipes = [source.path for source in inputs if source.is_stream]
+        if pipes and arguments.resume:
+            what = f"--resume cannot read a pipe again: {shown(pipes[0])}"
+            raise UsageError(f"{what}: save it as a file, or remove --resume")
+        if pipes and not arguments.dry_run and arguments.executor == "local":  # a job on a cluster refuses them
+            from mrcore.formats.spool import Spool
+
+            tmp = None if arguments.tmp is None else os.fsencode(arguments.tmp)
+            limit = None if arguments.tmp_limit is None else config.parse_size(arguments.tmp_limit)
+            spool = stack.enter_context(Spool(tmp, _SPELLING.tmp, small_bytes // 2, limit))
+            paths = Operands(spool.replace(paths, pipes))
+            inputs, held_bytes, spooled_bytes = find_inputs(paths, raw=raw), spool.memory_bytes, spool.disk_bytes
+        if not (needs_job or arguments.workers or arguments.split):
+            texts = _read_small(inputs, order, small_bytes, budget - held_bytes)
+            if texts is not None:
+                from mrcore.engine.text.line_sort import sort_in_memory
+
+                _write(sort_in_memory(order, texts), arguments)
+                return 0
+        _run_job(order, paths, arguments, held_bytes, spooled_bytes)
+    return 0
+
+
+def _check_output(arguments: argparse.Namespace) -> None:
+    output = arguments.output
+    if output == "":
+        raise UsageError("empty output path: name a file with -o")
+    if not _has_parts(arguments):
+        if arguments.resume or arguments.detach or arguments.reducers is not None:
+            flag = "--resume" if arguments.resume else "--detach" if arguments.detach else "--reducers"
+            raise UsageError(f"{flag} requires an output directory: write -o DIR/, with the slash")
+        if output is not None and os.path.isdir(output):
+            raise OutputExistsError(f"output is a directory: {shown(output)}: name a file, or add / for part files")
+    if arguments.json and output is None:
+        raise UsageError("--json requires an output path: add -o PATH")
+    if arguments.json or arguments.dry_run or (output is None and not arguments.check):
+        check_open()
+
+
+def _has_parts(arguments: argparse.Namespace) -> bool:
+    """Whether the output is part files: in a directory, or in a dataset of a cluster."""
+    output = arguments.output or ""
+    return output.endswith("/") or (arguments.executor == "cluster" and dataset_of(os.fsencode(output)) is not None)
+
+
+def _budget_of(arguments: argparse.Namespace) -> int:
+    if arguments.memory is not None:
+        return config.parse_size(arguments.memory)
+    if arguments.buffer_size is not None:
+        return max(_BUDGET_LEAST, min(arguments.buffer_size, resources.available_memory()))
+    return resources.available_memory() // 2
+
+
+# ---- reading and writing in this process ------------------------------------------------------
+
+
+def _read_names(path: bytes) -> list[bytes]:
+    """Returns the names in the file of ``--files0-from``."""
+    with local_copy(path, must_exist=True) as copy, open_input(copy) as fd, reading(path):
+        text = b"".join(iter(lambda: os.read(fd, _BLOCK_BYTES), b""))
+    if not text:
+        raise InputError(f"no input from {shown(path)!r}: --files0-from needs at least one name")
+    names = text.removesuffix(b"\0").split(b"\0")
+    for number, name in enumerate(names, 1):
+        if name in (b"", STDIN):
+            what = "'-' is not allowed as a file name" if name else "invalid zero-length file name"
+            raise InputError(f"{what}: {shown(path)}, name {number}: remove it from the list")
+    return names
+
+
+def _blocks(source: Input, order: LineOrder) -> Generator[memoryview]:
+    """Yields the bytes of an input, decompressed. A block is valid until the next one is requested."""
+    view, size = memoryview(bytearray(_BLOCK_BYTES)), 0
+    with open_input(source.path, source.state) as fd, reading(shown_name(source.path)):
+        read = _reader(fd, source)
+        while count := read(view):
+            size += count
+            yield view[:count]
+    if order.record_size and size % order.record_size:
+        raise partial_record(source.path, size, order.record_size)
+
+
+def _reader(fd: int, source: Input) -> Reading:
+    """Returns what reads a file up to the size that it was found with, or a stream to its end."""
+    head, left, packing = b"", source.size, source.packing
+    read_more = reader_from(fd) or (lambda view: os.readv(fd, [view]))
+    if left is None and not source.raw:
+        while len(head) < HEAD_BYTES and (more := os.read(fd, HEAD_BYTES - len(head))):
+            head += more
+        packing = compression_of(source.path, head)
+        left = len(head) if len(head) < HEAD_BYTES else None  # a terminal reports its end only once
+
+    def read(view: memoryview) -> int:
+        nonlocal head, left
+        if count := min(len(head), len(view)):
+            view[:count], head = head[:count], head[count:]
+        elif left != 0:
+            count = read_more(view[:left])
+        left = None if left is None else left - count
+        return count
+
+    if not packing:
+        return read
+    from mrcore.formats.decompression import Decompressor
+
+    return Decompressor(read, packing, source.path, looks=False).readinto
+
+
+def _check(order: LineOrder, inputs: Sequence[Input], *, is_quiet: bool) -> int:
+    from mrcore.engine.text.sorted_lines import first_disorder
+
+    if len(inputs) != 1:
+        raise UsageError(f"-c and -C check one file, but the operand stands for {len(inputs):,}: name one")
+    with contextlib.closing(_blocks(inputs[0], order)) as blocks:
+        found = first_disorder(order, blocks)
+    if found is None:
+        return 0
+    if not is_quiet:
+        from mrcore.terminal import escape_pieces, needs_escapes
+
+        text = b"sort: %s:%d: disorder: %s%c" % (shown_name(inputs[0].path), *found, order.terminator)
+        with contextlib.suppress(OSError), open(2, "wb", closefd=False) as errors:
+            errors.writelines(escape_pieces([text]) if needs_escapes(2) else [text])
+    return DISORDER
+
+
+def _read_small(inputs: Sequence[Input], order: LineOrder, bytes_max: int, budget: int) -> list[bytes] | None:
+    """Returns the text of each input; None if that is more than ``bytes_max``, or sorting it exceeds the budget."""
+    if sum(source.bytes for source in inputs) > bytes_max:
+        return None
+    texts, size = list[bytes](), 0
+    with expect_samples((source.path, 0, source.size or 0) for source in inputs):
+        for source in inputs:
+            pieces = []
+            with contextlib.closing(_blocks(source, order)) as blocks:
+                for block in blocks:
+                    if (size := size + len(block)) > bytes_max:
+                        return None
+                    pieces.append(bytes(block))
+            texts.append(b"".join(pieces))
+    copies, line_bytes = _TEXT_COPIES + len(order.keys), _LINE_BYTES * (1 + len(order.keys))
+    if size * (copies + line_bytes) <= budget:  # even if all lines are empty, so they need not be counted
+        return texts
+    lines = size // order.record_size if order.record_size else sum(text.count(order.terminator) for text in texts)
+    return texts if size * copies + lines * line_bytes <= budget else None
+
+
+def _write(blocks: Iterable[bytes], arguments: argparse.Namespace) -> None:
+    if arguments.output is None and arguments.output_compression in ("auto", "none"):
+        write_pieces(blocks, is_raw=arguments.raw_control_chars)
+        return
+    sink = _single_sink(arguments)
+    if sink.compression:
+        blocks = _compressed(blocks, sink.compression)
+    try:
+        sink.create()
+        sink.write(blocks, 0)
+        sink.commit({})
+        sink.settle()
+    except BaseException:
+        sink.undo()
+        sink.abandon()
+        raise
+
+
+def _compressed(blocks: Iterable[bytes], compression: str) -> Iterator[bytes]:
+    from mrcore.formats.text_encoder import TextEncoder
+    from mrcore.formats.text_options import TextOptions
+
+    return TextEncoder(TextOptions("", compression)).encode(blocks)
+
+
+def _single_sink(arguments: argparse.Namespace) -> FileSink | DescriptorSink:
+    from mrcore.runtime.sinks.names import single_sink, target_of
+    from mrcore.runtime.sinks.replacing import ReplacingSink
+    from mrcore.runtime.sinks.single import DescriptorSink, FileSink
+
+    path = os.fsencode(arguments.output or "")
+    sink: FileSink | DescriptorSink = DescriptorSink(1)
+    if path:
+        sink = single_sink(path, overwrite=True, inherited=True, spelling=_SPELLING)
+    if type(sink) is FileSink:
+        sink = ReplacingSink(path, _SPELLING)
+    elif isinstance(sink, DescriptorSink):
+        sink.is_raw, sink.spelling = arguments.raw_control_chars, _SPELLING
+    sink.compression = target_of(path, _SPELLING, single=True, compression=arguments.output_compression).compression
+    if sink.compression and not path and os.isatty(1):
+        raise UsageError(f"{sink.compression} data is binary, and standard output is a terminal: name a file with -o")
+    return sink
+
+
+# ---- as a job ---------------------------------------------------------------------------------
+
+
+def _run_job(
+    order: LineOrder, paths: Operands, arguments: argparse.Namespace, held_bytes: int, spooled_bytes: int
+) -> None:
+    """Sorts by a job. Copies of pipes have taken ``held_bytes`` of its memory, and ``spooled_bytes`` of its disk."""
+    arguments.paths, arguments.single = list(paths), not _has_parts(arguments)
+    from mrcore.cli.arguments.options import options_of
+    from mrcore.cli.jobs.graph_run import perform, report
+    from mrcore.formats.text_options import TextOptions
+    from mrcore.plan.nodes import Scan, SortLines, Write
+    from mrcore.plan.options import check_reducers
+    from mrcore.plan.physical.lower import graph_of
+
+    check_reducers(arguments.reducers)
+    sink, compression = _job_sink(arguments)
+    lines = SortLines(Scan(paths, raw=arguments.compression == "none"), order)
+    text = TextOptions("", compression) if compression else None
+    graph = graph_of(Write(lines, "text", sink.ordered, arguments.reducers, text=text))
+    options = options_of(arguments)
+    if arguments.memory is not None or arguments.buffer_size is not None:
+        options = options._replace(memory=_budget_of(arguments) - held_bytes)
+    if options.tmp_limit is not None:
+        options = options._replace(tmp_limit=options.tmp_limit - spooled_bytes)
+    options = _fitted(graph, options, arguments)
+    report(graph, options, arguments, None if arguments.dry_run else perform(graph, options, arguments, sink))
+
+
+def _job_sink(arguments: argparse.Namespace) -> tuple[Sink, str]:
+    """Returns where the result goes, and its compression."""
+    if arguments.single:
+        sink = _single_sink(arguments)
+        return sink, sink.compression
+    from mrcore.cli.jobs.graph_run import sink_of
+
+    parts = sink_of(arguments)
+    assert parts is not None
+    return parts, arguments.target.compression
+
+
+def _fitted(graph: StageGraph, options: Options, arguments: argparse.Namespace) -> Options:
+    """Applies ``--parallel`` and ``-S``, which never fail: first the workers are reduced, then the budget is raised."""
+    from mrcore.plan.options import WORKERS_MAX
+    from mrcore.plan.physical.sizing import size_graph
+
+    is_bound = arguments.parallel is not None and options.workers is None
+    if is_bound:
+        options = options._replace(workers=min(arguments.parallel, WORKERS_MAX))
+    if arguments.memory is not None or (options.memory is None and not is_bound):
+        return options
+    while is_bound and options.workers is not None and options.workers > 1:
+        with contextlib.suppress(BudgetError):
+            size_graph(graph, options)
+            return options
+        options = options._replace(workers=options.workers * 3 // 4)
+    if options.memory is None:
+        return options
+    memory = options.memory
+    while True:
+        try:
+            size_graph(graph, options._replace(memory=memory))
+        except BudgetError:
+            if (memory := memory * 5 // 4) > resources.available_memory():
+                raise
+        else:
+            return options._replace(memory=memory)

@@ -1,0 +1,1 @@
+"""The commands ``doctor``, ``inspect``, ``simulate``, ``completion`` and ``help``."""

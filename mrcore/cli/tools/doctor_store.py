@@ -1,0 +1,151 @@
+"""What ``mrcore doctor`` checks of a URL: its settings and credentials, and the requests that jobs rely on."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+
+from mrcore.errors import InputError, MrcoreError, UsageError
+from mrcore.storage.stores import access
+from mrcore.storage.stores.settings import accepted_url, configure_store, configured, settings_of
+from mrcore.urls import is_http, split_url
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from mrcore.cli.tools.doctor import Check
+    from mrcore.urls import StoredObject
+
+LISTED_MAX = 100
+PROBE = ".mrcore-probe-"  # readers skip hidden names
+_SEE_DOCTOR = r": [^:]*mrcore doctor .*"
+_KEYS = {"S3": "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN", "Azure": "AZURE_STORAGE_*"}
+
+
+class StoreChecks:
+    """The checks of one URL, which run in order.
+
+    Raises:
+        UsageError: the URL is invalid.
+    """
+
+    def __init__(self, given: str) -> None:
+        self.url = accepted_url(given, "store")
+        self._prefix, self._settings = settings_of(self.url)
+        self._scheme = self.url.partition("://")[0]
+        known = configured()["prefixes"]
+        self._configured = next((one for one in (self._prefix, f"{self._scheme}://") if one in known), "")
+        root, key = split_url(self.url)
+        literal = key if is_http(root) else re.sub(r"(?s)[^/]*[*?[].*", "", key)
+        self._place = f"{root}/{literal}"  # the object or the folder, without a pattern
+        self._folder = self._place.removesuffix("/") + "/"
+        self._found: list[StoredObject] = []
+
+    def checks(self) -> dict[str, Check]:
+        """Returns the checks by their names."""
+        return {
+            "settings": self._describe, "credentials": self._credentials, "store": self._address, "list": self._list,
+            "ranged read": self._read, "create-only": self._create,
+        }  # fmt: skip
+
+    def _describe(self) -> str:
+        if not self._configured:
+            return "no --store prefix applies, so the environment decides"
+        *named, (_, options) = self._settings._asdict().items()
+        words = [name if value is True else f"{name}={value}" for name, value in named if value]
+        return f"{self._configured}: {', '.join([*words, *[f'option {name}' for name in options]]) or 'none'}"
+
+    def _credentials(self) -> str:
+        is_obstore = access.BUILT_IN.get(self._scheme, "").startswith(("cloud.", "web."))
+        if is_obstore and self._scheme not in configured()["schemes"]:  # a job would try for half a minute
+            impatient = self._settings._replace(options={"max_retries": 1, **self._settings.options})
+            configure_store(self._prefix, **impatient._asdict())
+        access.refresh()
+        source = access.store_of(self.url).credentials or "as the store's library finds them"
+        return source if source.startswith(("none", "as ")) else f"from {source}"
+
+    def _address(self) -> str:
+        store = access.store_of(self.url)
+        region = getattr(store, "config", {}).get("region")
+        return f"{type(store).__name__} at {self._endpoint()}" + (f", region {region}" if region else "")
+
+    def _endpoint(self) -> str:
+        return str(getattr(access.store_of(self.url), "endpoint", split_url(self.url)[0]) or "its public endpoint")
+
+    def _list(self) -> str | tuple[str, list[str]]:
+        can_list = access.store_of(self.url).can_list
+        with self._explained():
+            if not can_list or not self._place.endswith("/"):
+                with contextlib.suppress(InputError) if can_list else contextlib.nullcontext():  # a listing says more
+                    self._found = list(filter(None, [access.head(self._place)]))
+            if self._found:
+                self._folder = self._place.rpartition("/")[0] + "/"
+            if not can_list and not self._found:
+                raise InputError(f"not found: {self.url}: name a file, as this store has no listings")
+            if not can_list:
+                return "this store has no listings, so a URL names one file"
+            try:
+                listed = access.list_folder(self._folder, deep=True, most=LISTED_MAX)
+            except InputError as error:
+                if not self._found or not _is_denied(error):
+                    raise
+                return "denied", ["jobs can read only objects that they name: for patterns, ask for the right to list"]
+        self._found += listed
+        count = f"{len(listed)}{' or more' * (len(listed) == LISTED_MAX)} object{'s' * (len(listed) != 1)}"
+        return f"{count} under {self._folder}"
+
+    def _read(self) -> str:
+        if (one := next((one for one in self._found if one.size > 1), None)) is None:
+            return "not tried: there is nothing to read"
+        with self._explained():
+            access.read_range(one, 1, 2)
+        return f"byte 1 of {one.url}"
+
+    def _create(self) -> str | tuple[str, list[str]]:
+        try:
+            access.check_writable(self.url)
+        except UsageError:
+            return f"not tried: mrcore only reads {self._scheme}://"
+        probe, is_denied, warnings = f"{self._folder}{PROBE}{os.urandom(8).hex()}", False, list[str]()
+        try:
+            with self._explained():
+                try:
+                    if not access.put_new(probe, b"first"):
+                        raise MrcoreError(f"the store says that a new key exists: {probe}: write to another store")
+                except MrcoreError as error:
+                    if not (is_denied := _is_denied(error)):
+                        raise
+                    return "access is read-only", [f"jobs cannot write to {self._folder}: for that, ask for the right"]
+                if not access.put_new(probe, b"second"):
+                    return "the store refuses to create an object twice, so it can take output", warnings
+        finally:
+            try:
+                access.delete([] if is_denied else [probe])
+            except MrcoreError:
+                warnings.append(f"cannot delete {probe}: remove it, and ask for the right to delete, which jobs need")
+        if not self._settings.only_writer:
+            how = f"if no other job writes to the same place, add --store {self._prefix},only_writer"
+            warnings.append(f"jobs refuse to write parts there, because two could mix them: {how}")
+        return "the store ignores the condition" + ", which only_writer accepts" * self._settings.only_writer, warnings
+
+    @contextlib.contextmanager
+    def _explained(self) -> Iterator[None]:
+        """Adds to an error which setting to change. That replaces the advice to run this command."""
+        try:
+            yield
+        except MrcoreError as error:
+            store, text = access.store_of(self.url), re.sub(_SEE_DOCTOR, "", str(error))
+            if _is_denied(error):
+                names = _KEYS.get(type(store).__name__) if "environment" in store.credentials else None
+                how = f"correct {names}" if names else "correct the credentials"
+                how = "remove anonymous and set credentials" if self._settings.anonymous else how
+                text += f": {how}, or ask for the right to do this"
+            elif not self._found and error.__context__ is not None and hasattr(store, "endpoint"):
+                text += f"; requests go to {self._endpoint()}: name another with --store {self._prefix},endpoint=URL"
+            raise type(error)(text) from None
+
+
+def _is_denied(error: MrcoreError) -> bool:
+    return isinstance(error.__context__, PermissionError)

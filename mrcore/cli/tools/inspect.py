@@ -1,0 +1,352 @@
+"""``mrcore inspect``: shows what is in a file that mrcore wrote, and checks whether it is intact.
+
+Run files and journals are read completely, so that every checksum and every number in them is checked. For an output
+directory, the parts are read and compared with its manifest. Nothing is written.
+"""
+
+from __future__ import annotations
+
+import argparse
+import itertools
+import os
+import sys
+
+from mrcore.cli.arguments.input_options import add_store
+from mrcore.cli.arguments.store_urls import named, object_at, pieces_of
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.printing.output import check_open, write_out
+from mrcore.cli.tools.inspect_journal import journal_lines
+from mrcore.errors import CorruptionError, InputError, UsageError, shown
+from mrcore.urls import is_url
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+    from typing import Any
+
+    from mrcore.storage.run_footer import Segment
+    from mrcore.storage.runfile import RunReader
+
+KNOWN = "inspect reads run files, journals, output directories and their _manifest.json"
+MANIFEST = b"_manifest.json"
+MANIFEST_BYTES_MAX = 64 << 20  # with the most parts possible, a manifest takes about a hundredth of this
+READ_BYTES = 1 << 20
+LINES_A_WRITE = 1000
+
+_NOTES = """\
+A run file is shown with one line per segment: partition, run number, byte offset, records, raw and stored size, and raw
+size of the largest block. Records are 'key TAB value'; a posting list is 'document:count,...'. The exit status is 1 if
+the file is corrupt.
+"""
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    parser = add_command(
+        verbs, "inspect [options] PATH", "show and verify a file that mrcore wrote",
+        "mrcore inspect counts/\nmrcore inspect counts/_work/p0.0.0.0 --records 5  # unfinished job", _NOTES,
+    )
+    parser.set_defaults(run=run)
+    parser.add_argument("file", metavar="PATH", help="a run file, a journal, an output directory or its _manifest.json")
+    parser.add_argument("--blocks", action="store_true", help="also show the blocks of a run file")
+    parser.add_argument(
+        "--records", type=int, nargs="?", const=-1, metavar="N", help="show all records, or N per segment"
+    )
+    add_store(parser)
+    add_verbose(parser)
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Prints what the file holds, and returns the exit status."""
+    if arguments.records is not None and arguments.records < -1:
+        raise UsageError(f"records out of range: {arguments.records}: write 0 or more")
+    check_open()
+    path = named(arguments.file)
+    is_folder = object_at(path) is None if is_url(path) else os.path.isdir(path)
+    manifest = os.path.join(path, MANIFEST) if is_folder else path
+    if is_folder and not (object_at(manifest) or os.path.lexists(manifest)):
+        raise InputError(f"not a finished output directory: {shown(path)}: {KNOWN}")
+    if os.path.basename(manifest) == MANIFEST:
+        _write_lines(output_lines(manifest))
+    elif is_url(path):  # run files and journals are never in a store
+        raise InputError(f"not an output directory or its _manifest.json: {shown(path)}: name one of these")
+    elif (magic := _magic(path)) == b"mrcjnl":
+        _write_lines(journal_lines(path, arguments.records))
+    elif magic == b"mrcrun":
+        _write_lines(run_lines(path, blocks=arguments.blocks, records=arguments.records))
+    else:
+        raise InputError(f"not an mrcore file: {shown(path)}: {KNOWN}")
+    return 0
+
+
+def _write_lines(lines: Iterable[str]) -> None:
+    """Prints lines in batches as they come. If an error occurs, the lines before it are printed first."""
+    waiting: list[str] = []
+    try:
+        for line in lines:
+            waiting.append(line)
+            if len(waiting) == LINES_A_WRITE:
+                write_out(*waiting)
+                waiting.clear()
+    except BaseException:
+        write_out(*waiting)
+        raise
+    write_out(*waiting)
+
+
+def _magic(path: bytes) -> bytes:
+    from mrcore.storage.mapped import sample
+
+    if os.path.exists(path) and not os.path.isfile(path):  # reading a pipe could block
+        return b""
+    return sample(path, 0, 6)
+
+
+# ---- run files ---------------------------------------------------------------------------
+
+
+def run_lines(path: bytes, *, blocks: bool, records: int | None) -> Iterator[str]:
+    """Yields the lines about a run file.
+
+    Args:
+        records: number of records to show from each segment; -1: all.
+
+    Raises:
+        CorruptionError: names the file and the byte. The lines about everything before it were yielded.
+        InputError: the file cannot be read.
+    """
+    from mrcore.storage.runfile import RunReader
+
+    with RunReader(path, own=False) as reader:  # another user's file is safe, because nothing is unpickled
+        segments = reader.check_footer()
+        total = sum(segment.records for segment in segments)
+        yield (
+            f"run file, version {reader.version}, kind {reader.kind}: {reader.size:,} bytes, "
+            f"{reader.partitions:,} partitions, {len(segments):,} segments, {total:,} records"
+        )
+        if segments:
+            yield "partition   run         byte      records          raw       stored  largest block"
+        for partition, runs in itertools.groupby(segments, key=lambda segment: segment.partition):
+            for index, segment in enumerate(runs):
+                check_segment(reader, segment)
+                yield (
+                    f"{partition:9d} {index:5d} {segment.offset:12d} {segment.records:12d} {segment.raw_bytes:12d} "
+                    f"{segment.size:12d} {segment.block_max:14d}"
+                )
+                if blocks:
+                    for at, raw_size, stored_size in reader.block_sizes(segment):
+                        yield f"  block at byte {at}: {raw_size} bytes, {stored_size} stored"
+                most = None if records == -1 else min(records or 0, sys.maxsize)
+                some = itertools.islice(read_records(reader, segment), most)
+                yield from (f"  {shown(key)}\t{_show_value(value)}" for key, value in some)
+
+
+class _Pickle:
+    """A pickled value that is not loaded."""
+
+    def __init__(self, data: bytes) -> None:
+        self._size = len(data)
+
+    def __repr__(self) -> str:
+        return f"(a pickle of {self._size:,} bytes)"
+
+
+def _show_value(value: object) -> str:
+    if isinstance(value, list):
+        return ",".join(f"{document}:{count}" for document, count in value)
+    if isinstance(value, bytes):
+        return value.hex(" ")
+    return ", ".join(map(repr, value)) if isinstance(value, tuple) else str(value)
+
+
+def check_segment(reader: RunReader, segment: Segment) -> None:
+    """Reads a segment and checks its checksums, its records, their order and their number."""
+    from mrcore.kernels.merge import Merge
+    from mrcore.storage.runfile import UNSORTED
+
+    if reader.kind in (*UNSORTED, "buckets"):
+        if (records := sum(1 for _ in read_records(reader, segment))) != segment.records:
+            raise reader.corrupt(segment.offset, f"{records} records, and the footer says {segment.records}")
+        return
+    name = f"corrupt run file: {shown(reader.path)}, byte {segment.offset}, in this segment"
+    kind = "values" if reader.kind == "states" else reader.kind  # only their job knows what the states are
+    merge = Merge([reader.blocks(segment)], "nothing", names=[name], kind=kind)
+    for _ in merge:
+        pass
+    if merge.records_out != segment.records or merge.records_in != segment.records:
+        raise reader.corrupt(
+            segment.offset,
+            f"{merge.records_in} records of {merge.records_out} keys, and the footer says {segment.records}",
+        )
+
+
+def read_records(reader: RunReader, segment: Segment) -> Iterator[tuple[bytes, object]]:
+    """Yields the records of a segment in order: key and sum, list of (document, count), tuple of values, or bytes.
+
+    Pickles are not loaded, because their author may be malicious.
+
+    Raises:
+        CorruptionError: names the file and the byte of the block.
+    """
+    from mrcore.kernels.buckets import BucketReader
+    from mrcore.kernels.codec import decode_values
+    from mrcore.kernels.merge import decode
+    from mrcore.kernels.postings import decode as decode_postings
+
+    places = reader.block_sizes(segment)
+    for block in reader.blocks(segment):
+        at = next(places)[0]
+        try:
+            if reader.kind == "sum":
+                yield from decode(block)
+            elif reader.kind == "unsorted sum":
+                yield from (pair for chunk in _chunks(bytes(block)) for pair in decode(chunk))
+            elif reader.kind == "unsorted lines":
+                yield from (pair for chunk in _chunks(bytes(block)) for pair in _bytes_records(chunk))
+            elif reader.kind == "buckets":
+                sorted_blocks = BucketReader([[block]], len(block), len(block), len(block))
+                yield from (pair for some in sorted_blocks for pair in _bytes_records(bytes(some)))
+            elif reader.kind == "posting":
+                yield from ((key, decode_postings(value)) for key, value in _bytes_records(bytes(block)))
+            elif reader.kind == "states":
+                yield from _bytes_records(bytes(block))
+            else:
+                yield from ((key, tuple(decode_values(value, _Pickle))) for key, value in _bytes_records(bytes(block)))
+        except CorruptionError as error:
+            raise reader.corrupt(at, str(error)) from error
+
+
+def _chunks(block: bytes) -> Iterator[bytes]:
+    """Yields the records of each chunk in a block of the distribution shuffle."""
+    at = 0
+    while at < len(block):
+        end = at + 8 + int.from_bytes(block[at + 4 : at + 8], "little")
+        if not at + 8 < end <= len(block):
+            raise CorruptionError("a chunk that does not parse")
+        yield block[at + 8 : end]
+        at = end
+
+
+def _bytes_records(block: bytes) -> Iterator[tuple[bytes, bytes]]:
+    at = 0
+
+    def text() -> bytes:
+        nonlocal at
+        size, shift = 0, 0
+        while True:
+            if at == len(block) or shift > 63:
+                raise CorruptionError("a record that does not parse")
+            size |= (block[at] & 0x7F) << shift
+            at, shift = at + 1, shift + 7
+            if block[at - 1] < 0x80:
+                break
+        if size > len(block) - at:
+            raise CorruptionError("a record that does not parse")
+        at += size
+        return block[at - size : at]
+
+    while at < len(block):
+        yield text(), text()
+
+
+# ---- output directories ------------------------------------------------------------------
+
+
+def output_lines(manifest: bytes) -> Iterator[str]:
+    """Yields the lines about an output directory.
+
+    Raises:
+        CorruptionError: the manifest is not valid; or, after the lines about all parts, a part differs from the
+            manifest.
+        InputError: the manifest cannot be read.
+    """
+    parts = _read_manifest(manifest)
+    folder = os.path.dirname(manifest)
+    finished = object_at(success := os.path.join(folder, b"_SUCCESS")) or os.path.exists(success)
+    yield (
+        f"output of {len(parts):,} parts: {sum(part['records'] for part in parts):,} records, "
+        f"{sum(part['bytes'] for part in parts):,} bytes" + ("" if finished else ": unfinished, there is no _SUCCESS")
+    )
+    bad = 0
+    for part in parts:
+        wrong = _check_part(os.path.join(folder, os.fsencode(part["file"])), part)
+        bad += bool(wrong)
+        yield (
+            f"{'FAIL' if wrong else 'ok  '}  {shown(part['file'])}: {part['records']} records, {part['bytes']} bytes"
+            + (f": {wrong}" if wrong else "")
+        )
+    if bad:
+        where = shown(folder or b".")
+        raise CorruptionError(f"corrupt output: {where}: {bad} of {len(parts)} parts: run its job again")
+
+
+def _read_manifest(path: bytes) -> list[dict[str, Any]]:
+    import json
+
+    from mrcore.formats.inputs import OUTPUT_VERSION
+    from mrcore.storage.mapped import sample
+
+    if os.path.exists(path) and not os.path.isfile(path):
+        raise InputError(f"not an mrcore file: {shown(path)}: {KNOWN}")
+    try:
+        manifest = json.loads(sample(path, 0, MANIFEST_BYTES_MAX))
+        if manifest["format"] != "mrcore-output":
+            raise ValueError(f"its format is {manifest['format']!r}")
+        version = manifest["version"]
+        if type(version) is not int or not 1 <= version <= OUTPUT_VERSION:
+            raise ValueError(f"version {version!r}, and this mrcore reads versions 1 to {OUTPUT_VERSION}")
+        parts: list[dict[str, Any]] = manifest["parts"]
+        if not isinstance(parts, list):
+            raise ValueError("parts is not a list")
+        for index, part in enumerate(parts):
+            if wrong := _wrong_with(part, version):
+                raise ValueError(f"part {index}: {wrong}")
+    except (ValueError, KeyError, TypeError, RecursionError) as error:
+        what = f"no {error}" if isinstance(error, KeyError) else str(error)
+        how = "run its job again with --overwrite"
+        raise CorruptionError(f"corrupt manifest: {shown(path)}: {what}: {how}") from error
+    return parts
+
+
+def _wrong_with(part: object, version: int) -> str:
+    """Returns why an entry of a manifest is not a valid part; an empty string if it is."""
+    from mrcore.storage.manifest import PART, is_relative
+
+    if not isinstance(part, dict):
+        return "not an object"
+    name = part.get("file")
+    if not isinstance(name, str) or ("/" in name and not (PART.fullmatch if version < 6 else is_relative)(name)):
+        return "file is not a valid file name"
+    if "\0" in name or name in ("", ".", ".."):
+        return "file is not a valid file name"
+    try:
+        os.fsencode(name)
+    except UnicodeEncodeError:
+        return "file is not a valid file name"
+    if not isinstance(part.get("xxh3"), str):
+        return "xxh3 is not a string"
+    numbers = ("records", "bytes")
+    wrong = [number for number in numbers if type(part.get(number)) is not int or not 0 <= part[number] < 1 << 63]
+    return f"{wrong[0]} is not a valid count" if wrong else ""
+
+
+def _check_part(path: bytes, part: dict[str, Any]) -> str:
+    """Returns what is wrong with a part file; an empty string if nothing is."""
+    from xxhash import xxh3_64
+
+    if (stored := object_at(path)) is None and not os.path.isfile(path):
+        return "missing" if not os.path.lexists(path) else "not a file"
+    check, size = xxh3_64(), 0
+    for data in _pieces(path) if stored is None else pieces_of(stored):
+        check.update(data)
+        size += len(data)
+    if size != part["bytes"]:
+        return f"it has {size} bytes"
+    return "" if check.hexdigest() == part["xxh3"] else "checksum mismatch"
+
+
+def _pieces(path: bytes) -> Iterator[bytes]:
+    from mrcore.storage.mapped import open_input
+
+    with open_input(path) as fd:
+        yield from iter(lambda: os.read(fd, READ_BYTES), b"")

@@ -1,0 +1,93 @@
+"""``mrcore simulate``: plays failure stories of a cluster, and reports which law of the scheduler a story breaks."""
+
+from __future__ import annotations
+
+import argparse
+import time
+
+from mrcore.cli.parser import Commands, add_command
+from mrcore.cli.printing.output import write_note, write_out
+from mrcore.errors import UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.testing.stories.story import Story
+
+SEEDS_MAX = 1 << 32
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    parser = add_command(
+        verbs, "simulate (--seed N | --seeds A:B) [options]", "test the scheduler in a deterministic simulation",
+        "mrcore simulate --seeds 0:20\nmrcore simulate --seed 7 --verbose",
+        "The real scheduler, journal and protocol run against slow, crashing and Byzantine workers, and faulty "
+        "networks and disks. A seed always gives the same run. The exit status is 1 if an invariant is violated.",
+    )
+    which = parser.add_mutually_exclusive_group(required=True)
+    which.add_argument("--seed", metavar="N", type=_seed, help="run one simulation")
+    which.add_argument("--seeds", metavar="A:B", type=_seeds, help="run seeds A to B - 1; stop at the first violation")
+    parser.add_argument("--verbose", action="store_true", help="print the full trace (with --seed)")
+    parser.add_argument("--coverage", action="store_true", help="print how often each kind of event happened")
+    parser.set_defaults(run=run)
+
+
+def _seed(text: str) -> int:
+    if not text.isdecimal() or int(text) >= SEEDS_MAX:
+        raise argparse.ArgumentTypeError(f"not a seed: {text!r}: write a number from 0 to {SEEDS_MAX - 1}")
+    return int(text)
+
+
+def _seeds(text: str) -> range:
+    first, colon, last = text.partition(":")
+    if not colon:
+        raise argparse.ArgumentTypeError(f"not a range of seeds: {text!r}: write FIRST:END, as in 0:300")
+    return range(_seed(first), _seed(last))
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Plays the stories. Returns 1 if one of them breaks a law."""
+    from mrcore.testing.checkers.law import BrokenLawError
+    from mrcore.testing.checkers.laws import declared, try_seed
+    from mrcore.testing.world.trace import Trace
+
+    if arguments.verbose and arguments.seed is None:
+        raise UsageError("--verbose prints a single run: use --seed N")
+    seeds = [arguments.seed] if arguments.seed is not None else arguments.seeds
+    if not seeds:
+        raise UsageError("no seeds: write --seeds A:B with A below B")
+    coverage = declared()
+    started, told_ns, story = time.monotonic(), 0, None
+    for seed in seeds:
+        trace = Trace(0, _tell) if arguments.verbose else Trace()
+        try:
+            story = try_seed(seed, trace)
+        except BrokenLawError as error:
+            trace.flush()
+            if not arguments.verbose:
+                write_note(trace.text().rstrip("\n"))
+            write_note(f"seed {seed} violates the invariant {error.law}: {error.text}")
+            write_note(f"mrcore simulate --seed {seed} --verbose")
+            return 1
+        coverage.merge(story.coverage)
+        told_ns += story.ended_ns
+    if arguments.coverage:
+        write_out(coverage.table().rstrip("\n"))
+    if arguments.seed is not None and story is not None:
+        write_out(_ending(story))
+    else:
+        seconds = time.monotonic() - started
+        write_out(
+            f"{len(seeds)} runs, {told_ns / 3.6e12:.1f} simulated hours in {seconds:.1f} s: no invariant violated"
+        )
+    return 0
+
+
+def _tell(lines: str) -> None:
+    write_out(lines.rstrip("\n"))
+
+
+def _ending(story: Story) -> str:
+    how = ", ".join(f"{job} {outcome}" for job, outcome in story.outcomes.items())
+    lines, digest = f"{len(story.trace):,} lines", story.trace.digest()
+    return f"seed {story.seed}: {story.ended_ns / 1e9:.1f} s, {lines}, {how}; digest {digest}"
