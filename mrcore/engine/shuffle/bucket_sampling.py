@@ -7,29 +7,20 @@ on workers or memory, and a resumed job finds the splitters of its first run. Wh
 
 from __future__ import annotations
 
-import contextlib
 import itertools
 import os
 from bisect import bisect_left
 
 from mrcore.config import KIB, MIB
-from mrcore.engine.shuffle.sampling import KeyCollector, sampled_ranges
+from mrcore.engine.shuffle.sampling import open_places, sample_keys
 from mrcore.engine.spec import Buckets
-from mrcore.engine.text.combiner import TokenTooLong
-from mrcore.engine.text.keys import KeyFeed
-from mrcore.errors import InputError
-from mrcore.formats.compressed import HEAD_BYTES, large_window, packing_of
-from mrcore.formats.decompression import open_text
-from mrcore.formats.inputs import LOOK_BYTES
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import open_input
-from mrcore.storage.remote_files import expect_samples, read_at
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Sequence
 
+    from mrcore.engine.shuffle.sampling import Place
     from mrcore.engine.spec import KeyExtraction
     from mrcore.formats.inputs import Input
     from mrcore.formats.line_order import LineOrder
@@ -56,21 +47,6 @@ class Layout(NamedTuple):
     tasks: int
 
 
-class _Place(NamedTuple):
-    """A position in the text of an input."""
-
-    document: int
-    offset: int
-    size: int  # of the file, as far as the job reads it: one that grows has more
-    text: int | bytes  # a descriptor of the file, or the first bytes of a compressed one
-
-    def read(self, most: int) -> bytes:
-        """Returns up to so many bytes from here on."""
-        if isinstance(self.text, bytes):
-            return self.text[self.offset : self.offset + most]
-        return read_at(self.text, min(most, self.size - self.offset), self.offset)
-
-
 Sampled = tuple[bytes, int, int]  # key, document, offset
 
 
@@ -79,13 +55,8 @@ def buckets_of_words(inputs: Sequence[Input], keys: KeyExtraction, layout: Layou
     total, wanted, places = _sizes(inputs, layout)
     if (layout.by_hash or layout.parts == 1) and any(source.copy for source in inputs):  # no part depends on the sample
         places = min(places, PLACES_OF_OBJECTS)
-    sink, size = KeyCollector(keys), max(256, OVERSAMPLING * TOKEN_BYTES * wanted // max(1, places))
-    feed = KeyFeed(keys, sink)
-    for place in _places(inputs, places, size):
-        text = place.read(size)
-        with contextlib.suppress(TokenTooLong):
-            feed.feed(text, 0, len(text), True)  # keys that are cut still serve as splitters
-    sample = [(key[:KEY_MAX], 0, 0) for key in sorted(sink.seen)]
+    size = max(256, OVERSAMPLING * TOKEN_BYTES * wanted // max(1, places))
+    sample = [(key[:KEY_MAX], 0, 0) for key in sorted(sample_keys(inputs, keys, places, size))]
     return _buckets(sample, range(1, len(sample) + 1), min(wanted, len(sample) // OVERSAMPLING), layout, total)
 
 
@@ -96,7 +67,7 @@ def buckets_of_lines(inputs: Sequence[Input], order: LineOrder, layout: Layout) 
     total, wanted, places = _sizes(inputs, layout, LINE_FACTOR)
     key_of, each = LineKeys(order).full_key, -(-OVERSAMPLING * wanted // max(1, places))
     weighted: list[tuple[Sampled, float]] = []
-    for place in _places(inputs, places, max(LINE_WINDOW, 128 * each)):
+    for place in open_places(inputs, places, max(LINE_WINDOW, 128 * each)):
         lines = _lines_at(place, order, each, WINDOWS_BYTES // places)
         size = sum([len(line) + 1 for _, line in lines])  # each place stands for the same number of bytes
         for offset, line in lines:
@@ -116,39 +87,7 @@ def _sizes(inputs: Sequence[Input], layout: Layout, factor: int = 1) -> tuple[in
     return total, wanted, places if wanted > 1 and total else 0
 
 
-def _places(inputs: Sequence[Input], count: int, size: int) -> Iterator[_Place]:
-    """Yields evenly spaced places. Those of a compressed file are moved to its beginning, ``size`` bytes apart."""
-    step, before = -(-sum(source.bytes for source in inputs) // max(1, count)), 0
-    with expect_samples(sampled_ranges(inputs, count, size)):
-        for document, source in enumerate(inputs if count else ()):
-            offsets, before = range(-before % step, source.bytes, step), before + source.bytes
-            if not offsets or source.is_stream:
-                continue
-            with open_input(source.path) as fd, reading(source.path):
-                head = _unpacked_head(source, fd, (len(offsets) + 1) * size)
-                for at in offsets if head is None else range(0, len(head), size)[: len(offsets)]:
-                    yield _Place(document, at, source.bytes, fd if head is None else head)
-
-
-def _unpacked_head(source: Input, fd: int, size: int) -> bytes | None:
-    """Returns the first bytes of a compressed or recoded text; None for a plain file. Tasks report what is damaged."""
-    try:
-        if not source.packing and not source.raw and source.bytes < LOOK_BYTES:  # the planner has not looked at it
-            source = source._replace(packing=packing_of(source.path, read_at(fd, HEAD_BYTES, 0)))
-        if not source.packing:
-            return None
-        if large_window(source.packing):  # only a task checks that there is memory for it
-            return b""
-        head, filled = memoryview(bytearray(size)), 0
-        with open_text(source, "") as read:
-            while filled < size and (count := read(head[filled:])):
-                filled += count
-    except InputError:
-        return b""
-    return bytes(head[:filled])
-
-
-def _lines_at(place: _Place, order: LineOrder, most: int, window_max: int) -> list[tuple[int, bytes]]:
+def _lines_at(place: Place, order: LineOrder, most: int, window_max: int) -> list[tuple[int, bytes]]:
     """Returns offset and text of up to ``most`` lines from a place on. Only the first may be cut."""
     if size := order.record_size:
         skip = -place.offset % size

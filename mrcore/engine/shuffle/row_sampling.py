@@ -15,9 +15,8 @@ from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.row_pipeline import RowPipeline, tables_of
 from mrcore.engine.scan.row_boundaries import LOOK_AHEAD, LOOK_BEHIND
 from mrcore.engine.scan.row_reader import Doubt, reader_of
-from mrcore.engine.shuffle.sampling import PLACE_BYTES, PLACES, KeyCollector, sampled_ranges, splitters_of
+from mrcore.engine.shuffle.sampling import PLACE_BYTES, PLACES, keys_in, sampled_offsets, sampled_ranges, splitters_of
 from mrcore.engine.spec import KeyExtraction, RowSource, Span
-from mrcore.engine.text.keys import KeyFeed
 from mrcore.errors import BudgetError, InputError
 from mrcore.formats.decompression import open_head
 from mrcore.formats.inputs import Input
@@ -82,18 +81,17 @@ def plan_row_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
     rows are left out.
     """
     inputs = [Input(*file) for file in wanted.files]
-    total = sum(source.bytes for source in inputs)
-    if wanted.partitions < 2 or not total:
+    if wanted.partitions < 2 or not any(source.bytes for source in inputs):
         return ()
     is_text = not isinstance(wanted.rows.form, Columnar)
     if not is_text and wanted.grouping is not None and wanted.grouping.by and not wanted.rows.steps:
         wanted = _with_keys_only(wanted, wanted.grouping)
-    batches = _sample(inputs, total, wanted.rows, min(PLACES, max(ROW_GROUPS, wanted.partitions)))
+    batches = _sample(inputs, wanted.rows, min(PLACES, max(ROW_GROUPS, wanted.partitions)))
     with expect_samples(sampled_ranges(inputs if is_text else (), PLACES, PLACE_BYTES + LOOK_AHEAD, LOOK_BEHIND + 1)):
         if wanted.grouping is not None:
             return splitters_of(_group_keys(wanted, wanted.grouping, batches), wanted.partitions)
         assert wanted.text is not None
-        return splitters_of(_text_keys(wanted.text, batches), wanted.partitions)
+        return splitters_of(keys_in(_texts_of(batches), wanted.text), wanted.partitions)
 
 
 def _with_keys_only(wanted: RowKeys, grouping: Grouping) -> RowKeys:
@@ -118,16 +116,15 @@ def _group_keys(wanted: RowKeys, grouping: Grouping, batches: Iterator[Columns])
     return table.keys()
 
 
-def _text_keys(keys: KeyExtraction, batches: Iterator[Columns]) -> Iterable[bytes]:
-    sink = KeyCollector(keys)
-    feed = KeyFeed(keys, sink)
+def _texts_of(batches: Iterator[Columns]) -> Iterator[bytes]:
+    """Yields the first values of each batch's only column, as lines."""
     buffer = bytearray(TEXT_BYTES)
     for columns in batches:
         row, size = columns.copy_text(0, 0, buffer)
-        feed.feed(buffer, 0, size, True)
-        if not size and row < columns.rows:
-            feed.feed(bytes(columns.view(0, row)[:TEXT_BYTES]), 0, TEXT_BYTES, True)
-    return sink.seen
+        if size:
+            yield bytes(buffer[:size])
+        elif row < columns.rows:  # the first value is longer than the buffer
+            yield bytes(columns.view(0, row)[:TEXT_BYTES])
 
 
 def _chunks_of(inputs: list[Input], rows: RowSource, places: int) -> Iterator[tuple[bytes, int, int]]:
@@ -142,7 +139,7 @@ def _chunks_of(inputs: list[Input], rows: RowSource, places: int) -> Iterator[tu
         yield from [one for some in chunks for one in some]
 
 
-def _sample(inputs: list[Input], total: int, rows: RowSource, row_groups: int) -> Iterator[Columns]:
+def _sample(inputs: list[Input], rows: RowSource, row_groups: int) -> Iterator[Columns]:
     if isinstance(rows.form, Columnar):
         chosen = inputs[:: -(-len(inputs) // PLACES)]
         places = -(-row_groups // len(chosen))
@@ -150,20 +147,15 @@ def _sample(inputs: list[Input], total: int, rows: RowSource, row_groups: int) -
             for source in chosen:
                 yield from reader_of(rows, MEMORY).sample(source.path, places)
         return
-    reader, before, step = reader_of(rows, MEMORY), 0, -(-total // PLACES)
-    for source in inputs:
-        first = -(-before // step) * step - before  # the first place in this input
+    reader = reader_of(rows, MEMORY)
+    for _, source, offsets in sampled_offsets(inputs, PLACES):
         if source.packing:  # only its beginning can be read: as much of it as there are places
-            count = len(range(first, source.bytes, step))
-            with contextlib.suppress(*_PASSED), open_head(source, count * PLACE_BYTES, rows.form.encoding) as text:
+            size = len(offsets) * PLACE_BYTES
+            with contextlib.suppress(*_PASSED), open_head(source, size, rows.form.encoding) as text:
                 file = b"/proc/self/fd/%d" % text.fd
                 yield from reader.batches(Span(source.path, 0, text.size, text.size, raw=True, file=file))
-            before += source.bytes
             continue
-        for place in range(first, source.bytes, step):
-            span = Span(source.path, place, min(place + PLACE_BYTES, source.bytes), source.bytes, raw=True)
-            try:
+        for offset in offsets:
+            span = Span(source.path, offset, min(offset + PLACE_BYTES, source.bytes), source.bytes, raw=True)
+            with contextlib.suppress(*_PASSED):  # a task will find the fault, if there is one
                 yield from reader.batches(span)
-            except _PASSED:  # a task will find the fault, if there is one
-                continue
-        before += source.bytes

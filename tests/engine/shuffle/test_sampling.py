@@ -1,13 +1,16 @@
 """Splitters decide how even the partitions are, never what the output is."""
 
+import gzip
 import os
 
 import pytest
 from each import some
+from xxhash import xxh3_64_hexdigest
 
 from mrcore.engine.shuffle.sampling import plan_splitters
 from mrcore.engine.spec import KeyExtraction
 from mrcore.formats.inputs import Input, find_inputs
+from mrcore.runtime.identity import TEXT_REVISION
 
 
 @pytest.fixture
@@ -71,3 +74,18 @@ def test_every_kind_of_key_is_sampled(inputs, keys):
 
 def test_streams_are_not_looked_at():
     assert plan_splitters([Input(b"/dev/zero", None)], 4, KeyExtraction()) == ()
+
+
+def test_small_compressed_files_give_keys_of_their_text(tmp_path):
+    words = [b"word%03d" % number for number in range(400)]
+    (tmp_path / "in").write_bytes(gzip.compress(b" ".join(words)))  # the planner does not look at a small file
+    splitters = plan_splitters(find_inputs([os.fsencode(tmp_path)]), 4, KeyExtraction())
+    assert splitters == (b"word100", b"word200", b"word300")
+
+
+def test_another_sample_needs_another_revision(tmp_path):
+    """A resumed index reuses run files, whose partitions must be those of the tasks that it still has to run."""
+    for index, count in enumerate((70_000, 0, 11, 30_000)):
+        (tmp_path / f"in-{index}").write_bytes(b" ".join([b"%d" % (at * 7919 % 100_003) for at in range(count)]))
+    splitters = plan_splitters(find_inputs([os.fsencode(tmp_path)]), 16, KeyExtraction())
+    assert (TEXT_REVISION, xxh3_64_hexdigest(b" ".join(splitters))) == (0, "b923df65c7cc60f3")
