@@ -1,7 +1,6 @@
 """The stable radix sort of ``mr_sort.c`` against sorted(): the order of bytes, equal keys in their order."""
 import random
 
-import pytest
 import reference
 from each import each
 from hypothesis import given
