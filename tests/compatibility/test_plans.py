@@ -14,8 +14,8 @@ def compare(folder, names):
     runner = comparison.Runner(folder)
     recorded = comparison.load_answers(comparison.RECORDED)
     programs = {name: program_of(name) for name in names}
-    is_recorded = all(runner.key_of(program) in recorded for program in programs.values())
-    assert is_recorded, "plans or inputs have changed: record the answers again, as docs/internals/testing.md says"
+    if any(runner.key_of(program) not in recorded for program in programs.values()):
+        pytest.fail("plans or inputs changed: run python -m tests.compatibility.plans --record --python OLD_PYTHON")
     return runner.compare(sys.executable, programs, recorded)
 
 
@@ -39,6 +39,27 @@ def test_each_deliberate_change_shows_in_its_example(tmp_path):
     outcomes = {outcome.name: outcome for outcome in compare(tmp_path, [change.example for change in DELIBERATE])}
     for change in DELIBERATE:
         assert change.reason in outcomes[change.example].reasons
+
+
+ROWS = 'import mrcore as mr; rows = mr.read_parquet("sales.parquet").sort("item"); '
+WRITE = 'result = rows.write_parquet("out/a", executor=mr.Inline())'
+DEDUP = 'import mrcore as mr; result = mr.read_jsonl("docs").dedup().write_like("out/a", executor=mr.Inline())'
+FAULTS = [  # a program, a change that stands for a defect, and an aspect that must show it
+    (ROWS + WRITE, 'sort("item")', 'sort("item", "amount")', "content a/part-00000.parquet"),
+    (ROWS + WRITE, 'sort("item")', 'sort("item").cast({"id": float})', "arrow schema a/part-00000.parquet"),
+    (ROWS + WRITE, 'sort("item")', 'sort("item").limit(299)', "counter records_out"),
+    (ROWS + WRITE, 'sort("item")', 'sort("absent")', "error"),
+    (ROWS + WRITE, '"out/a"', '"out/a", reducers=2', "files"),
+    (DEDUP, "dedup()", 'dedup(keep="max:score")', "content a/_removed.jsonl"),
+    (DEDUP, "dedup()", "dedup(normalize=True)", "key a/_report.json .kept.documents"),
+]
+
+
+def test_planted_faults_are_seen(tmp_path):
+    programs = [text for program, old, new, _ in FAULTS for text in (program, program.replace(old, new))]
+    answers = comparison.Runner(tmp_path).answers(sys.executable, programs)
+    for (*_, aspect), sound, faulty in zip(FAULTS, answers[::2], answers[1::2], strict=True):
+        assert aspect in [difference.aspect for difference in differences(sound, faulty)]
 
 
 def test_a_plan_that_ends_the_interpreter_is_an_answer_and_the_others_still_run(tmp_path):

@@ -15,6 +15,7 @@ import os
 import shutil
 import sys
 import traceback
+import zlib
 from importlib.metadata import version
 from pathlib import Path
 
@@ -32,7 +33,7 @@ CODECS = {
     b"BZh": "bz2",
     b"\xfd7zXZ": "xz",
 }
-LIBRARIES = {"parquet": "pyarrow", "arrow": "pyarrow", "gzip": "isal", "zstd": "backports.zstd", "lz4": "lz4"}
+LIBRARIES = {"parquet": "pyarrow", "arrow": "pyarrow", "zstd": "backports.zstd", "lz4": "lz4"}
 
 
 def answer_of(program):
@@ -112,6 +113,8 @@ def encoding_of(content):
 
 
 def library_of(encoding):
+    if encoding == "gzip":
+        return f"zlib {zlib.ZLIB_RUNTIME_VERSION}"
     library = LIBRARIES.get(encoding)
     if library is None or (encoding == "zstd" and sys.version_info >= (3, 14)):
         return f"Python {sys.version}"

@@ -764,6 +764,59 @@ def workers_family(program):
     program.in_turn(families)(program)
 
 
+def reshapes_family(program):
+    """Operators that are made of several others, or depend on the order of rows."""
+    draw = program.draw
+    calls = [
+        'unpivot(["amount", "item"], index="id")',
+        'drop_nulls("shop").pivot("shop", index="item", values="amount", aggregate_function="sum")',
+        'select("amount", "price", "shop").describe(executor=executor)',
+        "null_count()",
+        'with_columns(running=col("amount").cum_sum().over("shop"), before=col("price").shift(1))',
+        'with_columns(rank=col("amount").rank().over("item"), filled=col("price").forward_fill())',
+        'with_columns(average=col("price").rolling_mean(3))',
+        'filter(col("amount") > col("amount").mean().over("shop"))',
+        'filter((col("amount") > col("item")) | (col("price") < col("id")))',
+        'with_columns(time=col("time").timestamp()).group_by_dynamic("time", every="12h", group_by="shop").len()',
+        'group_by("shop").agg(r=mr.corr("amount", "price"), best=mr.top_k("id", 3), n=mr.distinct("id", approx=True))',
+        'group_by("shop").agg(big=col("amount").filter(col("price") > 50).sum(), p=mr.quantile("id", .5, approx=True))',
+        'group_by(tens=col("amount") // 10).first()',
+        'select("id", "amount").iterate(lambda step: step.with_columns(amount=col("amount") * 2).sort("amount"), 3)',
+        'pipe(lambda left: mr.concat([left, mr.read_csv("items.csv")], how="diagonal"))',
+        'pipe(lambda left: left.join(left.group_by("item").agg(most=mr.max("amount")), on="item"))',
+        'field("note")',
+    ]
+    nested_calls = ['unnest("user")', 'explode("scores").group_by("scores").len()', 'explode("tags").explode("scores")']
+    call = program.in_turn(calls + nested_calls)
+    if call in nested_calls:
+        program.read(f"mr.read_files({draw.pick('events.jsonl', 'events.parquet')!r})", EVENTS)
+    else:
+        program.read(draw.pick(*SALES_READERS), SALES)
+    program.add_steps([where, sort, python_filter], 0, 1)
+    program.apply(call)
+    program.columns = {}
+    if call.startswith("field"):
+        end_elements(program, ["write_jsonl"])
+    else:
+        end_rows(program)
+
+
+def outputs_family(program):
+    """Single files whose name tells the format, and outputs that are replaced, resumed or refused."""
+    draw = program.draw
+    read_rows(program)
+    program.add_steps([where, group_by, sort, join, python_filter, limit], 0, 2)
+    suffixes = ["csv", "tsv", "jsonl", "parquet", "arrow", "csv.gz", "jsonl.zst", "tsv.bz2", "csv.xz", "jsonl.lz4"]
+    suffix = program.in_turn([*suffixes, None, None, None, None])
+    if suffix:
+        write(program, "write_files", f"out/result.{suffix}")
+    else:
+        method = f"write_{draw.pick(*ROW_FORMATS)}"
+        program.splits = ["4KiB"]
+        write(program, method, resume=True)
+        write(program, method, **draw.pick({"resume": True}, {"overwrite": True}, {"overwrite": True}, {}))
+
+
 def corrections_family(program):
     """Results that were corrected after 0.10.0. The other families avoid them, so that they excuse nothing there."""
     sources = [
@@ -791,6 +844,8 @@ FAMILIES = {
     "sinks": (sinks_family, 12),
     "budgets": (budgets_family, 13),
     "workers": (workers_family, 14),
+    "reshapes": (reshapes_family, 40),
+    "outputs": (outputs_family, 28),
     "corrections": (corrections_family, 3),
 }
 """How each family draws a plan, and how many of its seeds are compared by default."""
