@@ -520,6 +520,25 @@ def joins_family(program):
     end_rows(program)
 
 
+def join_filters_family(program):
+    """Each kind of join with a condition on each side, which may pass it only if that side is not padded with nulls."""
+    conditions = [
+        'col("amount") > 30',
+        'col("amount").is_null()',
+        'col("item") < 12',
+        'col("weight") > 4',
+        'col("label").is_null()',
+        '((col("amount") > 50) & (col("weight") > 4)) | ((col("amount") < 0) & (col("weight") < 3))',
+        '(col("id") < 100) | (col("weight") > 8)',
+    ]
+    how = program.in_turn(["inner", "left", "right", "outer", "full"])
+    program.read(program.draw.pick(*SALES_READERS), SALES | {"label": "text", "weight": "float"})
+    program.apply(f"join(mr.read_files({program.draw.pick(*ITEMS_FILES)!r}), on='item', how={how!r})")
+    program.apply(f"filter({program.in_turn(conditions)})")
+    program.add_steps([select], 0, 1)
+    end_rows(program)
+
+
 def windows_family(program):
     draw = program.draw
     program.read(draw.pick(*SALES_READERS), SALES)
@@ -717,6 +736,16 @@ def faults_family(program):
     end_rows(program)
 
 
+def skips_family(program):
+    """Each operator directly behind a reader that skips malformed rows."""
+    program.executor = 'mr.Local(workers=0, memory="256MiB", skip_bad=5)'
+    source = program.in_turn(['mr.read_csv("malformed.csv")', 'mr.read_jsonl("malformed.jsonl")'])
+    program.read(source, {name: kind for name, kind in SALES.items() if name != "note"})
+    operators = [select, group_by, aggregate_all, sort, top, join, distinct, concat, over, row_index, materialize]
+    program.in_turn([*operators, python_map, map_batches])(program)
+    write_rows(program)
+
+
 def sinks_family(program):
     """Several sinks of one job, which share their first steps."""
     read_rows(program)
@@ -833,6 +862,7 @@ FAMILIES = {
     "rows": (rows_family, 120),
     "pushdown": (pushdown_family, 66),
     "joins": (joins_family, 48),
+    "join_filters": (join_filters_family, 35),
     "windows": (windows_family, 30),
     "types": (types_family, 60),
     "text": (text_family, 54),
@@ -841,6 +871,7 @@ FAMILIES = {
     "corpus": (corpus_family, 48),
     "chains": (chains_family, 48),
     "faults": (faults_family, 75),
+    "skips": (skips_family, 26),
     "sinks": (sinks_family, 12),
     "budgets": (budgets_family, 13),
     "workers": (workers_family, 14),
