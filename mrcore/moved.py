@@ -55,6 +55,7 @@ RENAMED_MODULES: dict[str, str] = {
     "mrcore.distributed.raft.raft_home": "mrcore.distributed.raft.raft_backend",
     "mrcore.distributed.raft.succession": "mrcore.distributed.raft.takeover",
     "mrcore.distributed.worker.child_desk": "mrcore.distributed.worker.coordinator_proxy",
+    "mrcore.engine.udf.program": "mrcore.engine.python.program",
     "mrcore.executors.beginning": "mrcore.executors.worker_startup",
     "mrcore.executors.departure": "mrcore.executors.worker_shutdown",
     "mrcore.service.job_desk": "mrcore.service.job_controller",

@@ -26,7 +26,8 @@ from mrcore.formats.row_form import Arrow, Columnar, JsonLines, Parquet, TextLin
 from mrcore.notes import note
 from mrcore.plan import nodes
 from mrcore.plan.physical.lower import graph_of
-from mrcore.plan.physical.stages import Rows, Source, Stage, StageGraph
+from mrcore.plan.physical.scans import Rows
+from mrcore.plan.physical.stages import Source, Stage, StageGraph
 from mrcore.plan.properties import columns_of, element_type, has_all_columns, is_native
 from mrcore.runtime.job_control import JobControl
 

@@ -2118,7 +2118,7 @@ def _extract_rows(text: nodes.Node, code: Any) -> nodes.Node:
 def _map_row_batches(
     plan: nodes.Node, function: Callable[..., Any], columns: tuple[Column, ...], rows: int, schema: Any
 ) -> nodes.Node:
-    from mrcore.engine.udf.program import BatchFunction
+    from mrcore.engine.python.program import BatchFunction
     from mrcore.engine.udf.trial_state import state_restored
     from mrcore.formats import arrow_types, record_batches
     from mrcore.formats.arrow_library import import_pyarrow

@@ -13,6 +13,7 @@ import itertools
 from typing import Any
 
 from mrcore.dataflow.terminal_table import fit_table, terminal_width
+from mrcore.engine.operators.text import Tokenize
 from mrcore.engine.scan.row_reader import MEMORY, Doubt, reader_of
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import MrcoreError, shown
@@ -21,8 +22,8 @@ from mrcore.formats.encodings import decoded_lines
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.row_form import Columnar, file_format
 from mrcore.plan.explain import show_chain
-from mrcore.plan.functions import TokensOf, is_ours
-from mrcore.plan.nodes import Apply, Distinct, Items, Limit, SampledTable, Scan, Table, Tokens
+from mrcore.plan.nodes import Distinct, Items, Limit, SampledTable, Scan, Table, Tokens
+from mrcore.plan.physical.operator_choice import operator_of
 from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.rewrite.rules import forget_times
@@ -35,6 +36,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 
+    from mrcore.engine.operators import Step
     from mrcore.formats.inputs import Input
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
@@ -175,13 +177,12 @@ def first_rows(plan: Node, count: int) -> list[Any] | None:
     """Returns the first elements, as far as the first bytes of a file have them; None if only a job can tell."""
     try:
         made = choose_tiers(place_samples(state_columns(forget_times(plan))), native=False)
-        steps = list[Apply | Limit]()
-        while isinstance(made, Apply | Limit) or (isinstance(made, Tokens) and not made.document):
-            made = Apply(made.input, "flat_map", TokensOf(made.keys)) if isinstance(made, Tokens) else made
-            if isinstance(made, Apply) and (not is_ours(made.code) or made.kind == "map_record"):
+        steps: list[Step | Limit] = []
+        while made.inputs:
+            if (step := _step_of(made)) is None:
                 return None
-            steps.insert(0, made)
-            made = made.input
+            steps.insert(0, step)
+            (made,) = made.inputs
         if isinstance(made, Items):
             return list(itertools.islice(_taken(made.items[:ITEMS], steps), count))
         if not isinstance(made, Table | Scan) or made.cut or (isinstance(made, Scan) and made.form is not None):
@@ -195,15 +196,28 @@ def first_rows(plan: Node, count: int) -> list[Any] | None:
         return None
 
 
-def _taken(elements: Iterable[Any], steps: Iterable[Apply | Limit]) -> Iterable[Any]:
+def _step_of(node: Node) -> Step | Limit | None:
+    """Returns what a node does to each element; None if it needs a shuffle, a task or a function of the user's."""
+    if isinstance(node, Limit):
+        return node
+    operator = Tokenize(node.keys) if isinstance(node, Tokens) and not node.document else operator_of(node)
+    if operator is None or operator.calls_user:
+        return None
+    step = operator.python_step()
+    return None if step[0] == "map_record" else step
+
+
+def _taken(elements: Iterable[Any], steps: Iterable[Step | Limit]) -> Iterable[Any]:
     for step in steps:
         if isinstance(step, Limit):
             elements = itertools.islice(elements, step.limit)
-        elif step.kind == "filter":
-            elements = filter(step.code, elements)
+            continue
+        kind, function = step
+        if kind == "filter":
+            elements = filter(function, elements)
         else:
-            made = map(step.code, elements)
-            elements = made if step.kind == "map" else itertools.chain.from_iterable(made)
+            results = map(function, elements)
+            elements = results if kind == "map" else itertools.chain.from_iterable(results)
     return elements
 
 

@@ -10,8 +10,8 @@ from mrcore.engine.row_spec import RowAggregate
 from mrcore.errors import BudgetError, JobCancelledError
 from mrcore.formats.inputs import find_inputs
 from mrcore.plan import nodes
-from mrcore.plan.functions import is_ours
 from mrcore.plan.physical.lower import graph_of
+from mrcore.plan.physical.operator_choice import operator_of
 from mrcore.plan.rewrite.caches import use_caches
 from mrcore.runtime.driver import run_ends
 from mrcore.runtime.job_control import JobControl
@@ -79,11 +79,13 @@ class _Limited(JobControl):
 def _calls_user(node: nodes.Node) -> bool:
     """Whether a step calls a function of the user's, which may be slow or have side effects."""
     if isinstance(node, nodes.Group) and node.aggregate is not None:
-        home = type(node.aggregate).__module__
-        if not home.startswith("mrcore.") or home.endswith(".function_aggregates"):
+        module = type(node.aggregate).__module__
+        if not module.startswith("mrcore.") or module.endswith(".function_aggregates"):
             return True
-    codes = [getattr(node, name, None) for name in ("code", "combine", "reduce", "partitioner")]
-    return any(code is not None and not is_ours(code) for code in codes)
+    if any(getattr(node, name, None) is not None for name in ("combine", "reduce", "partitioner")):
+        return True
+    operator = operator_of(node)
+    return operator is not None and operator.calls_user
 
 
 def _bytes_of(node: nodes.Node) -> float:

@@ -64,7 +64,7 @@ def _handle(job: Job, result_of: Callable[[JobResults], R], out: TextIO | None) 
 
 def _shown(graph: StageGraph, control: JobControl, out: TextIO | None) -> AbstractContextManager[object]:
     """Returns what shows the job's progress and log; it does nothing if nobody looks and no function can log."""
-    if out is None and not _may_log(graph):
+    if out is None and not graph.calls_user:
         return contextlib.nullcontext()
     from mrcore.runtime.display import Display
 
@@ -74,15 +74,6 @@ def _shown(graph: StageGraph, control: JobControl, out: TextIO | None) -> Abstra
         if (bar := bar_of_cell()) is not None:
             return Display(control, None, PROGRESS_AFTER_S, bar)
     return Display(control, out, PROGRESS_AFTER_S)
-
-
-def _may_log(graph: StageGraph) -> bool:
-    """Whether functions of the user's run, which may log."""
-    if all(stage.is_native for stage in graph.stages):  # most jobs, which need not load what answers this
-        return False
-    from mrcore.plan.physical.programs import calls_users_code
-
-    return calls_users_code(graph)
 
 
 def _watched_stream() -> TextIO | None:

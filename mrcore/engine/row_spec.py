@@ -1,4 +1,7 @@
-"""Plain data about rows, their groups and steps on them: a part of task specs (:mod:`mrcore.engine.spec`) and plans."""
+"""The operators that the row kernels run, called row steps, and plain data about groups of rows.
+
+They are a part of plans, of task specs (:mod:`mrcore.engine.spec`) and of the stored programs of streams.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +13,7 @@ import msgspec
 from xxhash import xxh3_64_intdigest
 
 from mrcore.engine.expr.expressions import Col, Expression, columns_in, is_native, show
+from mrcore.engine.operators import Operator
 from mrcore.errors import UsageError
 from mrcore.formats.paths import HELD
 from mrcore.formats.row_form import PLAIN_TYPES, Column
@@ -20,6 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence
 
     from mrcore.engine.aggregates.registry import Definition
+    from mrcore.engine.operators import Step
 
 
 class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
@@ -133,13 +138,35 @@ class Sampling(msgspec.Struct, frozen=True, array_like=True):
         return xxh3_64_intdigest(path.rpartition(HELD)[2], self.seed)
 
 
-class Where(msgspec.Struct, frozen=True, array_like=True, tag="where"):
+class Where(Operator, msgspec.Struct, frozen=True, array_like=True, tag="where"):
     """Keeps the rows for which the condition is true, and not null."""
 
     condition: Expression
 
+    @property
+    def method(self) -> str:
+        is_internal = isinstance(self.condition, Col) and self.condition.name.startswith(HIDDEN)
+        return "" if is_internal else "filter"
 
-class Select(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, repr_omit_defaults=True, tag="select"):
+    @property
+    def columns_read(self) -> Collection[str]:
+        return columns_in(self.condition)
+
+    def describe(self) -> str:
+        return f"filter({_show_expression(self.condition)})"
+
+    def native_step(self, columns: Mapping[str, Column]) -> Where | None:
+        return self if is_native_step(self) else None
+
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.row_functions import Condition
+
+        return "filter", Condition(self.condition)
+
+
+class Select(
+    Operator, msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, repr_omit_defaults=True, tag="select"
+):
     """Makes a row of new columns: pairs of a name and an expression of the columns before.
 
     With ``keeps``, the other columns stay without being named, so that a chain of such steps is no larger than what it
@@ -150,8 +177,48 @@ class Select(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, r
     columns: tuple[tuple[str, Expression], ...]
     keeps: bool = False
 
+    @property
+    def method(self) -> str:
+        if all(isinstance(value, Col) or name.startswith(HIDDEN) for name, value in self.columns):
+            return ""
+        copies = any(isinstance(value, Col) for _, value in self.columns)  # the last step of a chain names all columns
+        return "with_columns" if self.keeps or copies else "select"
 
-class Explode(msgspec.Struct, frozen=True, array_like=True, tag="explode"):
+    @property
+    def columns_read(self) -> Collection[str]:
+        return {name: None for _, value in self.columns for name in columns_in(value)}
+
+    @property
+    def keeps_columns(self) -> bool:
+        return self.keeps
+
+    def describe(self) -> str:
+        """Returns the columns that it computes or renames. The scan shows which ones are read."""
+        changed = [(name, value) for name, value in self.columns if value != Col(name)]
+        if not changed:
+            return ""
+        shown = ", ".join([f"{name.rpartition(HIDDEN)[2]}={_show_expression(value)}" for name, value in changed])
+        return f"{'with_columns' if self.keeps or len(changed) < len(self.columns) else 'select'}({shown})"
+
+    def native_step(self, columns: Mapping[str, Column]) -> Select | None:
+        return self if is_native_step(self) else None
+
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.row_functions import Computed
+
+        return "map", Computed(self.columns, self.keeps)
+
+
+def selection_of(columns: Iterable[Column]) -> Select:
+    """Returns the step that keeps these columns, in this order."""
+    return Select(tuple([(column.name, Col(column.name)) for column in columns]))
+
+
+def _show_expression(expression: Expression) -> str:
+    return show(expression).replace(HIDDEN, "")
+
+
+class Explode(Operator, msgspec.Struct, frozen=True, array_like=True, tag="explode"):
     """Makes a row of each element of the lists in some columns, which must have equal lengths in each row.
 
     Attributes:
@@ -172,8 +239,27 @@ class Explode(msgspec.Struct, frozen=True, array_like=True, tag="explode"):
         options = ", empty_as_null=True" * self.empty_as_null + ", keep_nulls=False" * (not self.keep_nulls)
         return f"explode({', '.join([f'{column.name} {column.type}' for column in self.columns])}{options})"
 
+    @property
+    def method(self) -> str:
+        return "explode"
 
-class Lookup(msgspec.Struct, frozen=True, array_like=True, tag="lookup"):
+    @property
+    def columns_read(self) -> Collection[str]:
+        return self.names
+
+    def describe(self) -> str:
+        return str(self)
+
+    def native_step(self, columns: Mapping[str, Column]) -> Explode:
+        return self
+
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.exploded import Exploded
+
+        return "flat_map", Exploded(self)
+
+
+class Lookup(Operator, msgspec.Struct, frozen=True, array_like=True, tag="lookup"):
     """Joins each row with the rows of a table in memory: a broadcast hash join, or a runtime filter.
 
     Attributes:
@@ -190,12 +276,51 @@ class Lookup(msgspec.Struct, frozen=True, array_like=True, tag="lookup"):
     how: str = "inner"
     taken: tuple[tuple[str, str], ...] = ()
 
+    @property
+    def method(self) -> str:
+        return "join"
+
+    @property
+    def columns_read(self) -> Collection[str]:
+        return [name for name, _ in self.on]
+
+    def describe(self) -> str:
+        return f"broadcast hash {show_join(self.how, self.on)}"
+
+    def native_step(self, columns: Mapping[str, Column]) -> Lookup:
+        return self
+
+    def python_step(self) -> Step:
+        from mrcore.kernels.lookup import FILTER
+        from mrcore.plan.functions.operator_functions import native_only, unfiltered
+
+        return ("filter", unfiltered) if self.how == FILTER else ("flat_map", native_only)
+
+
+def show_join(how: str, on: Iterable[tuple[str, str]]) -> str:
+    """Returns a join as text: ``join (inner on id=user)``."""
+    keys = [left if left == right else f"{left}={right}" for left, right in on]
+    return f"join ({how} on {', '.join(keys)})"
+
+
+class EventTimeStep(Operator):
+    """A step on event time. The kernels run it only inside an aggregation, so it has no native step by itself."""
+
+    __slots__ = ()
+
+    @property
+    def method(self) -> str:
+        return "window"
+
+    def describe(self) -> str:
+        return "assign windows"
+
 
 MAX_AHEAD = 15 * UNITS["h"]
 """Local times that are read as UTC are up to 14 hours ahead, and must still move the watermark."""
 
 
-class Clock(msgspec.Struct, frozen=True, array_like=True, tag="clock"):
+class Clock(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="clock"):
     """Adds the event time of each row, and how far time had come in its file before it; leaves out rows without a time.
 
     Attributes:
@@ -228,8 +353,20 @@ class Clock(msgspec.Struct, frozen=True, array_like=True, tag="clock"):
         """Whether a task must read whole files, because a row depends on those before it."""
         return self.disorder >= 0 or self.future >= 0 or bool(self.ids)
 
+    @property
+    def method(self) -> str:
+        return "with_time"
 
-class Windows(msgspec.Struct, frozen=True, array_like=True, tag="windows"):
+    def describe(self) -> str:
+        return f"with_time({self.time.rpartition(HIDDEN)[2]})"
+
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.window_functions import ClockOfRows
+
+        return "map_record", ClockOfRows(self)
+
+
+class Windows(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="windows"):
     """Puts rows that a :class:`Clock` gives into their windows, of which each gets a row with its start and end.
 
     Attributes:
@@ -245,6 +382,11 @@ class Windows(msgspec.Struct, frozen=True, array_like=True, tag="windows"):
     zone: str = ""
     early: int = 0
 
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.window_functions import RowsInWindows
+
+        return "map_record", RowsInWindows(self)
+
 
 class MonthWindows(Windows, frozen=True, array_like=True, tag="months"):
     """Windows whose ``size`` and ``every`` count months. They always have a ``zone``, which may be ``UTC``.
@@ -256,13 +398,21 @@ class MonthWindows(Windows, frozen=True, array_like=True, tag="months"):
     month: int = 0
 
 
-class TooLate(msgspec.Struct, frozen=True, array_like=True, tag="late"):
+class TooLate(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="late"):
     """Keeps those rows that a :class:`Clock` gives which come too late for their windows of calendar days."""
 
     windows: Windows | MonthWindows
 
+    def describe(self) -> str:
+        return "late rows"
 
-class Sessions(msgspec.Struct, frozen=True, array_like=True, tag="sessions"):
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.window_functions import IsLate
+
+        return "filter", IsLate(self.windows)
+
+
+class Sessions(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="sessions"):
     """Puts rows that a :class:`Clock` gives into the sessions of their key. Only groups by these and the key follow.
 
     A stage of its own finds them; see :mod:`mrcore.plan.physical.session_stages`.
@@ -278,7 +428,7 @@ class Sessions(msgspec.Struct, frozen=True, array_like=True, tag="sessions"):
     close_delay: int
 
 
-class Pieces(msgspec.Struct, frozen=True, array_like=True, tag="pieces"):
+class Pieces(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="pieces"):
     """Adds :data:`PIECES` to rows that a :class:`Clock` gives, by which they are grouped into pieces of sessions.
 
     Attributes:

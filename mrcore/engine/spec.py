@@ -139,7 +139,7 @@ SLOW_FUNCTION = "\0slow function\0"
 
 
 class Code(msgspec.Struct, frozen=True, array_like=True):
-    """A file with a user's functions, written by :mod:`mrcore.engine.udf.program`."""
+    """A file with a user's functions, written by :mod:`mrcore.engine.python.program`."""
 
     name: bytes  # file name in the job's folder
     size: int

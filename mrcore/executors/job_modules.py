@@ -85,7 +85,7 @@ def modules_of(
     from mrcore.engine.spec import REGEX
     from mrcore.formats.row_form import Columnar
     from mrcore.plan.physical.partitions import is_index
-    from mrcore.plan.physical.stages import Text
+    from mrcore.plan.physical.scans import Text
 
     names = [*EVERY_JOB]
     for packing in sorted(_DECOMPRESSORS.keys() & packings):
@@ -98,7 +98,7 @@ def modules_of(
         names += ["kernels.ngrams"]
     if any(map(is_index, graph.stages)):
         names += ["engine.text.indexer", "storage.documents"]
-    if any(stage.is_native and stage.is_sketched for stage in graph.stages):
+    if any(stage.is_fused and stage.is_sketched for stage in graph.stages):
         names += ["engine.text.sketch"]
     if any(read.form is not None for read in graph.inputs) or any(stage.grouping for stage in graph.stages):
         names += ROWS
@@ -108,10 +108,10 @@ def modules_of(
         names += [PYARROW, "engine.parts.table_part", "formats.parquet"]
     if any(stage.line_order is not None for stage in graph.stages):
         names += ["engine.text.sort_map"]
-    if not all(stage.is_native for stage in graph.stages):
+    if not all(stage.is_fused for stage in graph.stages):
         names += ROW_STAGES if ROWS[0] in names else FUNCTIONS
         names += PROGRAMS
-    if any(stage.after.operator or stage.sources[0].sides for stage in graph.stages):
+    if any(stage.merge or stage.sources[0].sides for stage in graph.stages):
         names += ["engine.rows.join_tasks"]
     if has_user_code:  # which needs pyarrow with NumPy, whose threads prevent cloning
         names = [name for name in names if name != PYARROW]

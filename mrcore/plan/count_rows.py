@@ -16,5 +16,10 @@ class CountRow(Named):
     def __init__(self, key: str) -> None:
         super().__init__((Column(key, "string"), Column("count", "int")))
 
+    @property
+    def key(self) -> str:
+        """The argument of that name."""
+        return self.columns[0].name
+
     def __reduce__(self) -> tuple[type[Named], tuple[Any, ...]]:
-        return CountRow, (self.columns[0].name,)
+        return CountRow, (self.key,)

@@ -9,6 +9,7 @@ import msgspec
 from xxhash import xxh3_128_digest
 
 from mrcore.engine.expr.expressions import Call, Col
+from mrcore.engine.operators.user_functions import UserObject
 from mrcore.formats.row_form import Column
 
 _PLAIN = (type(None), bool, int, float, str, bytes)
@@ -59,6 +60,8 @@ def _part(value: Any) -> bytes:
             return xxh3_128_digest(b"encoded " + msgspec.msgpack.encode(value))
     if isinstance(value, tuple):
         return xxh3_128_digest((kind.__name__ + getattr(value, "decoding", "")).encode() + digest_of(value))
+    if kind is UserObject:
+        return _part(value.value)
     if isinstance(value, msgspec.Struct):
         return digest_of([kind.__name__, *(one for one in msgspec.structs.astuple(value) if one is not msgspec.UNSET)])
     return xxh3_128_digest(b"object %d" % id(value.of if kind is Identity else value))

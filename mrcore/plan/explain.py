@@ -1,9 +1,7 @@
-"""Renders a plan as text: as the chain of calls that built it, as a tree, or as stages with their execution tiers.
+"""Renders a logical plan as text: as the chain of calls that built it, or as a tree.
 
 The text of :func:`show_chain` is a stored format: a stream saves it in ``program.json`` and compares it on resume. It
 includes every event-time argument that affects the result, and must not change.
-
-Every job with workers records its stages, so what a native stage does not need is imported where it is used.
 """
 
 from __future__ import annotations
@@ -12,45 +10,21 @@ import functools
 import os
 from typing import Any
 
-import msgspec
-
 from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Lit, columns_in, show
-from mrcore.engine.row_spec import HIDDEN, PIECE_KEY, Grouping, Lookup
-from mrcore.formats.line_order import LineOrder
+from mrcore.engine.operators.text import Tokenize
+from mrcore.engine.operators.user_functions import name_of
+from mrcore.engine.row_spec import HIDDEN
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import Csv, file_format
 from mrcore.plan import nodes
-from mrcore.plan.key_checks import show_stop_words
 from mrcore.plan.nodes import Node
-from mrcore.plan.physical.scan_conditions import conditions_on
-from mrcore.plan.physical.stages import (
-    Call,
-    Chain,
-    Different,
-    Elements,
-    Fold,
-    LeftRows,
-    Lines,
-    Number,
-    Objects,
-    Output,
-    Rows,
-    Runs,
-    Shuffled,
-    Source,
-    Stage,
-    StageGraph,
-    Stored,
-    Text,
-    Top,
-)
+from mrcore.plan.physical.reducers import LineSort
 from mrcore.windowing.times import UNITS, show_duration
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.row_spec import Clock, RowAggregate
-    from mrcore.engine.spec import KeyExtraction
 
 SHOWN_MAX = 200  # characters of a chain in one line
 EXPRESSION_MAX = 2000  # characters of an expression
@@ -58,7 +32,6 @@ PATHS_SHOWN = 2
 STEPS_SHOWN = 12
 DEPTH_MAX = 30  # nodes below this depth are not indented further
 
-_KINDS = {"map_record": "map", "batches": "map_batches"}  # the public names of these calls
 _TimeNode = (
     nodes.Changes | nodes.EventTime | nodes.Clocked | nodes.InWindows | nodes.InSessions | nodes.LateForDays
     | nodes.LateForSessions
@@ -152,6 +125,8 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return f"{'with_columns' if node.keeps else 'select'}({columns})"
     if isinstance(node, nodes.GroupBy):
         return f"group_by({', '.join(map(repr, node.by))}).agg({show_aggregates(node.aggregates)})"
+    if isinstance(node, nodes.Operate):
+        return node.operator.describe()
     if isinstance(node, nodes.Items):
         return f"from_items({len(node.items):,})"
     if isinstance(node, nodes.Cached):
@@ -159,7 +134,7 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     if isinstance(node, nodes.Union):
         return f"union({len(node.branches)})"
     if isinstance(node, nodes.Tokens):
-        return _show_tokens(node.keys)
+        return Tokenize(node.keys).describe()
     if isinstance(node, nodes.Apply) and isinstance(node.code, row_functions.ColumnOf):
         return f"field({node.code.name!r})"
     if isinstance(node, nodes.Apply) and isinstance(node.code, RowMaker):
@@ -176,7 +151,7 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     if isinstance(node, nodes.Sort):
         return f"top({node.limit})"
     if isinstance(node, nodes.SortLines):
-        return _show_line_order(node.order)
+        return LineSort(node.order).describe()
     if isinstance(node, nodes.Limit | nodes.Best | nodes.Sample):
         return _show_part(node)
     if isinstance(node, nodes.RowIndex):
@@ -286,208 +261,10 @@ def _show_paths(paths: tuple[str | bytes, ...]) -> str:
     return shown[0] if len(paths) == 1 else f"[{', '.join(shown)}]"
 
 
-def _show_tokens(keys: KeyExtraction) -> str:
-    options = [f"tokenizer={keys.tokenizer!r}"] if keys.tokenizer not in ("whitespace", "lines") else []
-    options += ["lower=True"] * keys.lower + ["cross_lines=True"] * keys.cross_lines
-    options += [f"stop_words={show_stop_words(keys.stop_words)}"] if keys.stop_words else []
-    if keys.ngrams or keys.cross_lines:
-        sizes = [str(keys.n_min)] + [str(keys.n_max)] * (keys.n_max != keys.n_min)
-        return f"ngrams({', '.join(sizes + options)})"
-    return f"{'lines' if keys.tokenizer == 'lines' else 'words'}({', '.join(options)})"
-
-
-def _show_line_order(order: LineOrder) -> str:
-    arguments = [repr(str(key)) for key in order.keys]
-    arguments += [] if order.separator is None else [f"separator={chr(order.separator)!r}"]
-    arguments += [f"{name}=True" for name in ("reverse", "stable", "unique") if getattr(order, name)]
-    return f"sort({', '.join(arguments)})"
-
-
 def show_code(code: Any) -> str:
     """Returns the name of a function, or the repr of an aggregate."""
-    from mrcore.engine.udf.program import BatchFunction
+    from mrcore.engine.python.program import BatchFunction
 
     if isinstance(code, functools.partial | BatchFunction):
         return show_code(code.func if isinstance(code, functools.partial) else code.function)
-    name = getattr(code, "__qualname__", None)
-    if name is None:
-        return repr(code)
-    return "lambda" if name.endswith("<lambda>") else str(name).rpartition("<locals>.")[2]
-
-
-def _show_name(code: Any) -> str:
-    """Like :func:`show_code`, but of a user's object it shows the class, because a repr may have a password."""
-    from mrcore.engine.udf.program import BatchFunction
-
-    while isinstance(code, functools.partial | BatchFunction):
-        code = code.func if isinstance(code, functools.partial) else code.function
-    if hasattr(code, "__qualname__") or not type(code).__module__.startswith("mrcore."):
-        return show_code(code if hasattr(code, "__qualname__") else type(code))
-    return repr(code)
-
-
-def show_stages(graph: StageGraph) -> str:
-    """Returns the physical plan: the tier of each stage, its map side and, after an exchange, its reduce side."""
-    lines = ["before     the corpus steps run as a job of their own, whose output is stored"] * bool(graph.prepare)
-    for index, stage in enumerate(graph.stages):
-        told = told_stage(stage)
-        lines += [f"stage {index}    {told['tier']}", *[f"  map      {text}" for text in told["maps"]]]
-        if told["reduce"] is not None:
-            lines.append(f"  reduce   {told['reduce']}")
-        lines[-1] += f" ▸ {told['emit']}"
-        if stage.join is not None:
-            from mrcore.plan.physical.adaptive_joins import show_choices
-
-            lines += [f"  {label:<9}{text}" for label, text in show_choices(graph, index)]
-        if stage.exchange is not None and stage.exchange.is_optional:
-            lines.append("  or       no shuffle after a broadcast join, because its input is partitioned by the key")
-        if opaque := _opaque_type(graph, index):
-            lines.append(f"  resume   reruns after any edit of your files: a {opaque} cannot be fingerprinted")
-    return "\n".join(lines)
-
-
-def told_stage(stage: Stage, sources_max: int | None = None) -> dict[str, Any]:
-    """Returns the texts of :func:`show_stages` for a stage, and the numbers of the stages that it reads."""
-    if stage.corpus is not None:
-        *names, end = stage.corpus.operators
-        return {"tier": "native", "maps": [" ▸ ".join(names)], "reduce": None, "emit": end, "reads": []}
-    return {
-        "tier": _show_tier(stage),
-        "maps": [_show_source(source, stage.fold) for source in stage.sources[:sources_max]],
-        "reduce": None if stage.exchange is None or isinstance(stage.emit, Runs) else _show_merge(stage),
-        "emit": _show_emit(stage),
-        "reads": sorted(stage.reads),
-    }
-
-
-def _opaque_type(graph: StageGraph, index: int) -> str:
-    """Returns the type of an object that cannot be fingerprinted, so that resuming compares files; or ``""``."""
-    from mrcore.plan.physical.programs import is_ours_alone, programs_of
-
-    stage = graph.stages[index]
-    if stage.is_native or is_ours_alone(stage):
-        return ""
-    from mrcore.engine.udf.fingerprint import opaque_type
-
-    return next(filter(None, map(opaque_type, programs_of(graph, index))), "")
-
-
-def _show_tier(stage: Stage) -> str:
-    if isinstance(stage.sources[0].read, Stored) and stage.sources[0].read.columns:
-        return "no tasks: the rows are already available"
-    if stage.is_native:
-        return "native"
-    from mrcore.plan.physical.native_rows import LEFT_ROWS
-
-    return f"native, and python: {LEFT_ROWS}" if stage.why_python == LEFT_ROWS else f"python: {stage.why_python}"
-
-
-def _show_source(source: Source, fold: Fold | None) -> str:
-    read = source.read
-    if isinstance(read, Shuffled):
-        return f"stage {read.stage}, already shuffled"
-    if isinstance(read, Rows) and source.chain.calls:
-        from mrcore.plan.physical.native_rows import columns_read
-
-        read = msgspec.structs.replace(read, columns=columns_read(source)[0])
-    words = [_show_read(read)]
-    if where := conditions_on(source):
-        words.append(f"predicate pushdown: {' and '.join(map(show, where))}")
-    steps = (*getattr(read, "steps", ()), *[call.join for call in source.chain.calls])
-    if joins := [step for step in steps if isinstance(step, Lookup)]:
-        from mrcore.plan.physical.operators import show_join
-
-        words += [f"broadcast hash {show_join(join)} with stage {source.sides[join.side].stage}" for join in joins]
-    words += _show_calls(source.chain)
-    if fold is not None and fold.early:
-        words.append(f"{_show_fold(fold).partition(' >=')[0]} in each task")
-    return " ▸ ".join(word for word in words if word)
-
-
-def _show_read(read: Text | Rows | Objects | Output | LeftRows | Stored) -> str:
-    if isinstance(read, Rows):
-        some = "" if read.sample is None else f" ▸ sample {read.sample.fraction}"
-        columns = ", ".join(f"{column.name.lstrip(HIDDEN)} {column.type}" for column in read.columns) or "no column"
-        if pattern := getattr(read.form, "pattern", ""):
-            from mrcore.formats.arrow_regex import show_scan
-
-            columns = f"{show_scan(pattern)} ▸ {columns}"
-        return f"{file_format(read.form).method or file_format(read.form).name} ▸ {columns}{some}"
-    if isinstance(read, Text):
-        return f"text ▸ {_show_tokens(read.keys)}"
-    if isinstance(read, Stored):
-        return "cached"
-    return f"{len(read.items):,} items" if isinstance(read, Objects) else f"stage {read.stage}"
-
-
-def _show_calls(chain: Chain) -> list[str]:
-    return [*filter(None, [str(chain.operator or ""), *map(_show_call, chain.calls)])]
-
-
-def _show_call(call: Call) -> str:
-    """Returns a step as text, or nothing for a step that only prepares elements for a shuffle."""
-    from mrcore.plan import functions
-    from mrcore.plan.functions.row_makers import RowMaker
-    from mrcore.plan.functions.sampled import ByContent, ByPlace
-
-    code = call.code
-    if isinstance(code, ByPlace | ByContent):
-        return f"sample {code.sample.fraction}"
-    if isinstance(code, functions.AtLeast):
-        return f"count >= {code.least}"
-    if isinstance(code, functions.TokensOf):
-        return _show_tokens(code.keys)
-    if isinstance(code, RowMaker):
-        return repr(code)
-    return "" if functions.is_ours(code) else f"{_KINDS.get(call.kind, call.kind)}({_show_name(code)})"
-
-
-def _show_merge(stage: Stage) -> str:
-    exchange, fold = stage.exchange, stage.fold
-    assert exchange is not None and fold is not None
-    many = "" if exchange.partitions is None else f" in {exchange.partitions}"
-    by = f"key {exchange.by}" if exchange.by in ("hash", "range") else f"{_show_name(exchange.partitioner)}()"
-    folded = [] if stage.after.operator is not None else [_show_fold(fold)]
-    return " ▸ ".join([f"by {by}{many}", *folded, *_show_calls(stage.after)])
-
-
-def _show_fold(fold: Fold) -> str:
-    if isinstance(fold.aggregate, nodes.Counting):
-        return "count" + (f" >= {fold.aggregate.least}" if fold.aggregate.least > 1 else "")
-    if isinstance(fold.aggregate, nodes.Postings):
-        return "files with counts" if fold.aggregate.counts else "files"
-    if isinstance(fold.aggregate, Grouping):
-        made, by = show_aggregates(fold.aggregate.aggregates), fold.aggregate.by
-        start = "group by "
-        if fold.aggregate.is_of_pieces:
-            by = by[: -len(PIECE_KEY)]
-            start = "session fragments" + (" by " if by else "")
-        return f"{start}{', '.join(by)}" + (f": {made}" if made else "")
-    if isinstance(fold.aggregate, LineOrder):
-        return _show_line_order(fold.aggregate)
-    if isinstance(fold.aggregate, Different):
-        return "approximate distinct" if fold.aggregate.approx else "distinct"
-    if fold.each:
-        return "pairs"
-    if fold.combine is not None or fold.reduce is not None:
-        return f"{_show_name(fold.combine)}, {_show_name(fold.reduce)}" if fold.combine else _show_name(fold.reduce)
-    return "all values" if fold.aggregate is None else _show_name(fold.aggregate)
-
-
-def _show_emit(stage: Stage) -> str:
-    emit = stage.emit
-    if isinstance(emit, Top):
-        return f"top {emit.limit}"
-    if isinstance(emit, Number):
-        return "number"
-    if isinstance(emit, Runs):
-        return "shuffled for other stages"
-    if isinstance(emit, Lines) and emit.grouped is not None:
-        return f"{_show_fold(Fold(emit.grouped.grouping))} in each task"
-    if isinstance(emit, Lines) and emit.limit is not None:
-        return f"first {emit.limit} ▸ column file"
-    if isinstance(emit, Lines) and emit.partition_by:
-        return f"column file, partitioned by {', '.join(emit.partition_by)}"
-    if isinstance(emit, Lines):
-        return "column file" if emit.format == "rows" else f"{emit.format} lines"
-    return "elements" if not isinstance(emit, Elements) or emit.limit is None else f"first {emit.limit}"
+    return name_of(code) if hasattr(code, "__qualname__") else repr(code)

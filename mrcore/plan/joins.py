@@ -17,8 +17,6 @@ if TYPE_CHECKING:
 
 HOWS = ("inner", "left", "right", "outer", "semi", "anti")
 JOINED_TYPES = ("json", "int", "float", "string", "bool")  # key types that can be joined with a json key
-RIGHT, LEFT = 0, 1  # the rows of a key arrive in this order
-SOURCES = ("right", "left")  # the order of a join stage's sources
 SPARED = {
     "inner": ("left", "right"), "left": ("right",), "right": ("left",), "outer": (), "semi": ("left", "right"),
     "anti": ("right",),

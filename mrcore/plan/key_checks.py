@@ -5,7 +5,6 @@ from __future__ import annotations
 import codecs
 
 import msgspec
-from xxhash import xxh3_64_hexdigest
 
 from mrcore.engine.spec import REGEX, UNICODE_REGEX, KeyExtraction
 from mrcore.errors import UsageError, did_you_mean
@@ -39,12 +38,6 @@ def word_keys(
 
         keys = msgspec.structs.replace(keys, matches_str=differs_on_str(tokenizer.removeprefix(REGEX)) or msgspec.UNSET)
     return keys
-
-
-def show_stop_words(words: tuple[bytes, ...]) -> str:
-    """Returns a short text that differs between lists."""
-    digest = xxh3_64_hexdigest(b"\n".join(words))
-    return f"<{len(words):,} #{digest}>"
 
 
 def check_across_lines(keys: KeyExtraction, encoding: str | None) -> None:

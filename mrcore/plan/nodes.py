@@ -35,12 +35,12 @@ if TYPE_CHECKING:
     from mrcore.connectors.listen.listener import Listener
     from mrcore.engine import row_spec
     from mrcore.engine.expr.expressions import Expression
+    from mrcore.engine.operators import Operator
+    from mrcore.engine.python.program import BatchFunction
     from mrcore.engine.row_spec import Clock, RowAggregate, RowStep, Sampling, TooLate, Windows
-    from mrcore.engine.udf.program import BatchFunction
     from mrcore.formats.line_order import LineOrder
     from mrcore.formats.row_form import Column, RowForm
     from mrcore.formats.text_options import TextOptions
-    from mrcore.plan.physical.operators import RowOperator, ShuffleKey
 
 T = TypeVar("T")
 
@@ -461,7 +461,7 @@ class Cache(Step, frozen=True, eq=False):
 class Cached(Node, frozen=True, eq=False):
     """Reads the elements that an earlier job has stored in a cache cell."""
 
-    stored: Any  # a mrcore.plan.physical.stages.Stored
+    stored: Any  # a mrcore.plan.physical.scans.Stored
     type: str | None = None  # of its elements, as mrcore.plan.properties.element_type() returns it
     has_numbers: bool = False
 
@@ -476,16 +476,10 @@ class InParts(Step, frozen=True, eq=False):
     parts: int | None
 
 
-class KeyRows(Step, frozen=True, eq=False):
-    """Turns rows into the shuffle records of a physical operator. Only lowering inserts it."""
+class Operate(Step, frozen=True, eq=False):
+    """Runs a physical operator on each element. No rewrite rule moves anything past it."""
 
-    key: ShuffleKey
-
-
-class MergeRows(Step, frozen=True, eq=False):
-    """Runs a physical operator on the shuffled records of each key. Only lowering inserts it."""
-
-    operator: RowOperator
+    operator: Operator
 
 
 # ---- event time

@@ -7,13 +7,11 @@ column files cannot hold, such as those with lists, go through them as pickles.
 
 from __future__ import annotations
 
-import pickle
-from typing import Any
-
+from mrcore.engine.operators.builtins import Builtin
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
 from mrcore.plan.functions.other_keys import unused_name
-from mrcore.plan.nodes import Apply, Node, RowIndex
+from mrcore.plan.nodes import Node, Operate, RowIndex
 from mrcore.plan.properties import schema_of
 
 OFFSET_MAX = 1 << 62  # so that no index leaves int64
@@ -46,24 +44,6 @@ def with_row_index(rows: Node, name: str = "index", offset: int = 0) -> Node:
 def through_pickles(node: RowIndex) -> Node:
     """Returns the same rows, of which only one binary column is numbered."""
     column = Column(unused_name("row", (node.name,)), "binary")
-    packed = Apply(node.input, "map", _Pack(column.name))
-    return Apply(RowIndex(packed, node.name, node.offset, (column,)), "map", _Unpack(column.name, node.name))
-
-
-class _Pack:
-    def __init__(self, column: str) -> None:
-        self.column = column
-
-    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
-        return {self.column: pickle.dumps(row, 5)}
-
-
-class _Unpack:
-    def __init__(self, column: str, index: str) -> None:
-        self.column, self.index = column, index
-
-    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
-        own = pickle.loads(row[self.column])
-        if self.index in own:  # a key of JSON that schema inference did not see
-            raise UsageError(f"with_row_index(): row {row[self.index]} has the key {self.index!r}: pass another name")
-        return {self.index: row[self.index], **own}
+    pickled = Operate(node.input, Builtin("map", "PickleRow", (column.name,)))
+    numbered = RowIndex(pickled, node.name, node.offset, (column,))
+    return Operate(numbered, Builtin("map", "UnpickleRow", (column.name, node.name)))

@@ -13,16 +13,16 @@ import os
 import threading
 
 from mrcore.errors import MrcoreError
-from mrcore.plan.physical.stages import Stored, StoredPart
+from mrcore.plan.physical.scans import Stored, StoredPart
 from mrcore.storage.files import publish
 from mrcore.storage.owned_folder import OwnedFolder
 from mrcore.storage.partfile import copy_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-    from typing import Any
+    from collections.abc import Sequence
 
+    from mrcore.engine.operators.text import ParseLines
     from mrcore.formats.inputs import Found
     from mrcore.formats.row_form import Column
     from mrcore.runtime.stages.left_parts import LeftPart
@@ -59,13 +59,13 @@ class CacheCell:
         return self._stored
 
     def fill(
-        self, parts: Sequence[LeftPart], read: Callable[[bytes], Any] | None, found: Sequence[Found], tmp: bytes,
+        self, parts: Sequence[LeftPart], parser: ParseLines | None, found: Sequence[Found], tmp: bytes,
         columns: tuple[Column, ...] = (),
     ) -> None:  # fmt: skip
         """Takes over the files of a job that is done. Does nothing if there is no room for them.
 
         Args:
-            read: makes an element from a line, if parts are text; None: parts are run files.
+            parser: None if the parts are no text.
             found: the inputs that the elements come from.
             tmp: the directory under which the cell keeps the files.
             columns: of rows in column files.
@@ -88,7 +88,7 @@ class CacheCell:
             except MrcoreError:
                 folder.remove()
                 return
-            self._stored = Stored(kept, read, folder, tuple(found), columns)
+            self._stored = Stored(kept, parser, folder, tuple(found), columns)
 
 
 def _moved(path: bytes, target: bytes) -> bytes:

@@ -6,8 +6,8 @@ stage left, and the driver removes it when no stage needs it any more. The outpu
 caller; sinks publish all results of a job or none. Records pass through this process only where several parts have to
 become one.
 
-:mod:`mrcore.plan` decides what the stages are and how large, :mod:`mrcore.runtime.stages.native_tasks` and
-:mod:`mrcore.runtime.stages.python_tasks` make the specs of their tasks, and an executor runs them.
+:mod:`mrcore.plan` decides what the stages are and how large, :mod:`mrcore.runtime.stages.runner` turns each into steps
+of tasks, and an executor runs these.
 """
 
 from __future__ import annotations
@@ -23,8 +23,9 @@ from mrcore.formats.json_words import are_words, note_json_inputs, note_json_pip
 from mrcore.gc_pause import PausedGC
 from mrcore.notes import note
 from mrcore.plan.physical.describe import describe, describe_folders, describe_inputs
+from mrcore.plan.physical.outputs import Runs
+from mrcore.plan.physical.scans import Files, Shuffled, Stored, Text
 from mrcore.plan.physical.sizing import LEGACY, size_for_cluster, size_graph
-from mrcore.plan.physical.stages import Files, Runs, Shuffled, Stored, Text
 from mrcore.runtime.finished import find_finished
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.job_scope import JobScope, earlier_identity
@@ -34,6 +35,7 @@ from mrcore.runtime.sinks.separation import check_apart
 from mrcore.runtime.sinks.single import DescriptorSink, DeviceSink
 from mrcore.runtime.sinks.skipped_file import SkippedFile
 from mrcore.runtime.skipped import read_skipped, skipped_of
+from mrcore.runtime.stages.runner import StageRunner
 from mrcore.runtime.stages.stage_steps import StageSteps
 
 TYPE_CHECKING = False
@@ -47,9 +49,6 @@ if TYPE_CHECKING:
     from mrcore.runtime.finished import Finished
     from mrcore.runtime.identity import Identity
     from mrcore.runtime.sinks.base import Sink
-    from mrcore.runtime.stages.group_stages import GroupStages
-    from mrcore.runtime.stages.native_stages import NativeStages
-    from mrcore.runtime.stages.python_stages import PythonStages
 
 RERUNS_MAX = 3  # each is for other files
 
@@ -156,7 +155,7 @@ def _run_ends(
             raise InputError(str(error)) from None
         counters = [steps.counters.counted(one.records, one.bytes) for one in steps.deliveries.values()]
         findings = [*steps.counters.findings.take()]
-        if any(stage.grouping is not None or not stage.is_native for stage in graph.stages):  # else it has no windows
+        if any(stage.grouping is not None or not stage.is_fused for stage in graph.stages):  # else it has no windows
             from mrcore.engine.rows.untimed import check_times, left_out_of_windows
 
             check_times(findings)
@@ -255,16 +254,14 @@ def _fill_caches(steps: StageSteps) -> None:
     """Moves the output of cached stages into their cells, now that the job is done."""
     if all(stage.cell is None for stage in steps.graph.stages):
         return
-    from mrcore.plan.functions.native_lines import reader_of
-
     found = _inputs_of(steps.graph, steps.sizing)
     for index, stage in enumerate(steps.graph.stages):
         if stage.cell is not None:
             columns = () if stage.lines is None else stage.lines.columns
-            read = reader_of(stage) if stage.is_native and not columns else None
+            parser = None if columns else stage.parser
             parts = steps.left.of(index)
             steps.executor.fetch([part.path for part in parts])
-            stage.cell.fill(parts, read, found, steps.execution.tmp, columns)
+            stage.cell.fill(parts, parser, found, steps.execution.tmp, columns)
 
 
 def _inputs_of(graph: StageGraph, sizing: Sizing) -> list[Found]:
@@ -293,7 +290,7 @@ def _located(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRec
         text = graph.stages[index].sources[number].read
         if not isinstance(text, Text) or not str(error).startswith(f"not {text.encoding}: "):
             continue
-        if not graph.stages[index].is_native:
+        if not graph.stages[index].is_fused:
             continue
         from mrcore.formats.encodings import find_undecodable
 
@@ -318,27 +315,18 @@ class _Driver:
 
     def run(self) -> None:
         """Runs all stages."""
-        stages, python, is_local = self._graph.stages, None, self.steps.options.cluster is None
+        stages = self._graph.stages
+        is_local = self.steps.options.cluster is None
         if not is_local:
             self._enter_cluster()
-        if not all(stage.is_native for stage in stages):
-            from mrcore.runtime.stages.python_stages import PythonStages
-
-            python = PythonStages(self.steps)
-        native = groups = None
-        if any(stage.is_native and stage.grouping is None and stage.corpus is None for stage in stages):
-            from mrcore.runtime.stages.native_stages import NativeStages
-
-            native = NativeStages(self.steps)
-        if any(stage.grouping is not None for stage in stages):
-            from mrcore.runtime.stages.group_stages import GroupStages
-
-            groups = GroupStages(self.steps)
+        runner = StageRunner(self.steps)
         if is_local:
-            sizing, most = self.steps.sizing, self._tasks_most(python)
-            places = None if python is None else python.tasks.places
+            sizing = self.steps.sizing
+            places = None if runner.plan_files is None else runner.plan_files.places
+            # Later stages have as many tasks as the output of earlier ones calls for.
+            tasks_most = runner.tasks(0).tasks_most() if len(stages) == 1 and stages[0].corpus is None else 1 << 20
             self.steps.enter(self._execution.executor(
-                sizing.workers, most, streams=sizing.has_streams, places=places, graph=self._graph,
+                sizing.workers, tasks_most, streams=sizing.has_streams, places=places, graph=self._graph,
                 needs_pyarrow=sizing.needs_pyarrow,
             ))  # fmt: skip
         self.steps.clock.lap("plan")
@@ -347,7 +335,7 @@ class _Driver:
         for index, stage in enumerate(stages):
             with self.steps.running(index):
                 if stage.corpus is None:
-                    self.parts.append(self._runner(stage, native, groups, python).run(index))
+                    self.parts.append(runner.run(index))
                 else:
                     self.parts.append(stage.corpus.run(self.steps))
             self.steps.left.let_go(index)
@@ -364,14 +352,6 @@ class _Driver:
             scope.record_slots(steps.sizing.slots)
         steps.enter(executor)
 
-    @staticmethod
-    def _runner(
-        stage: Stage, native: NativeStages | None, groups: GroupStages | None, python: PythonStages | None
-    ) -> NativeStages | GroupStages | PythonStages:
-        runner = groups if stage.grouping is not None else native if stage.is_native else python
-        assert runner is not None
-        return runner
-
     def _read_later(self) -> set[int]:
         """Returns the stages whose output this run needs: the ends, and what unfinished stages read."""
         stages = self._graph.stages
@@ -381,19 +361,10 @@ class _Driver:
                 read.update(stages[index].reads)
         return read
 
-    def _tasks_most(self, python: PythonStages | None) -> int:
-        """Returns the most tasks that can run at a time. The job needs no more processes than that."""
-        if len(self._graph.stages) > 1 or self._graph.stages[0].corpus is not None:
-            return 1 << 20
-        sizing = self.steps.sizing
-        maps = [len(splits.tasks) for splits in sizing.splits.values()]
-        most = max([1, *maps, *sizing.partitions.values()])
-        return most if python is None else max(most, python.tasks.tasks_most(0))
-
 
 def _halves(stage: Stage) -> int:
     """Returns 1 for a stage with map tasks or reduce tasks alone, and 2 for a stage with both."""
     if stage.corpus is not None:
         return int(stage.corpus.phases)
-    is_merge = stage.is_native and isinstance(stage.sources[0].read, Shuffled)
+    is_merge = stage.is_fused and isinstance(stage.sources[0].read, Shuffled)
     return 1 if is_merge or stage.is_sketched or isinstance(stage.emit, Runs) else 2

@@ -22,12 +22,16 @@ from typing import Any
 import msgspec
 from xxhash import xxh3_128_hexdigest
 
+from mrcore.engine.operators.pairs import GroupPairs
+from mrcore.engine.operators.text import ParseLines, Tokenize
+from mrcore.engine.operators.user_functions import PythonFunction
 from mrcore.errors import CorruptionError, InputError, plain_text, shown
 from mrcore.formats.growing import Snapshot
-from mrcore.plan.nodes import Hooks
 from mrcore.plan.physical.describe import describe
+from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.partitions import decides_parts
-from mrcore.plan.physical.stages import Earlier, Fold, LeftRows, Lines, Rows, Runs, Shuffled, Stored, Text
+from mrcore.plan.physical.reducers import Count, Distinct, Index, LineSort, Size
+from mrcore.plan.physical.scans import Earlier, LeftRows, Rows, Stored, Text
 from mrcore.storage.mapped import shown_name
 from mrcore.storage.partfile import file_check
 from mrcore.storage.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
@@ -40,6 +44,7 @@ if TYPE_CHECKING:
 
     from mrcore.formats.inputs import Input
     from mrcore.plan.options import Options
+    from mrcore.plan.physical.scans import Scan
     from mrcore.plan.physical.stages import Stage, StageGraph
 
 STREAM = -1
@@ -97,7 +102,7 @@ def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input], sl
     written = [graph.stages[end].lines for end in graph.ends]
     parts = [None if lines is None else lines.parts for lines in written]
     about |= {"reducers": parts if len(parts) > 1 else parts[0], "split": options.split}
-    if any(files.form is not None for files in graph.inputs) or not all(stage.is_native for stage in graph.stages):
+    if any(files.form is not None for files in graph.inputs) or not all(stage.is_fused for stage in graph.stages):
         about["skip_bad"] = options.retries.skip_bad
     if options.attachments is not None and options.attachments.files:
         about["files"] = options.attachments.checksums()
@@ -115,36 +120,60 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
         if any(revisions):
             parts.append(f"revisions {revisions}")
         parts += _strategies(graph, index)
-        if stage.is_native and stage.left_columns is not None and decides_parts(graph, index):
+        if stage.is_fused and stage.left_columns is not None and decides_parts(graph, index):
             parts.append("measures its rows")
         for source in stage.sources:
-            read = source.read
-            if isinstance(read, Text):
-                parts.append(repr((read.keys, read.encoding, read.raw, read.form, read.column)))
-            elif isinstance(read, Rows):
-                parts.append(repr((read.form, read.columns, read.raw, read.steps, read.sample)))
-            elif isinstance(read, Stored):
-                parts += [repr(file_check(part.path)) for part in read.parts]
-            elif isinstance(read, Earlier):
-                parts.append(made[read.stage])
-                if isinstance(read, LeftRows) and read.steps:
-                    parts.append(repr(read.steps))
-            else:
-                from mrcore.engine.udf.fingerprint import fingerprint_of
-
-                parts.append(fingerprint_of(read.items))
+            parts += _texts_of_scan(source.read, made)
             parts += [made[side.stage] for side in source.sides]
-        if stage.is_native:
-            parts.append(repr(stage.corpus or (stage.fold and stage.fold.aggregate)))
-        elif (text := _operators_text(stage)) is not None:
-            parts.append(text)
-        else:
-            from mrcore.engine.udf.fingerprint import fingerprint
-            from mrcore.plan.physical.programs import programs_of
-
-            parts += map(fingerprint, programs_of(graph, index))
+        parts += _texts_of_operators(graph, index)
         made.append(xxh3_128_hexdigest("\0".join(parts).encode("utf-8", "surrogatepass")))
     return tuple(made)
+
+
+def _texts_of_scan(read: Scan, digests: Sequence[str]) -> list[str]:
+    """Returns what a scan reads, without the paths of input files. ``digests`` are those of the earlier stages."""
+    if isinstance(read, Text):
+        return [repr((read.keys, read.encoding, read.raw, read.form, read.column))]
+    if isinstance(read, Rows):
+        return [repr((read.form, read.columns, read.raw, read.sample))]
+    if isinstance(read, Stored):
+        return [repr(file_check(part.path)) for part in read.parts]
+    if isinstance(read, LeftRows):
+        return [digests[read.stage], repr(read.columns)]
+    if isinstance(read, Earlier):
+        return [digests[read.stage]]
+    from mrcore.engine.udf.fingerprint import fingerprint_of
+
+    return [fingerprint_of(read.items)]
+
+
+def _texts_of_operators(graph: StageGraph, index: int) -> list[str]:
+    """Returns what a stage does between its scans and its output.
+
+    For stages without rows these are the texts of mrcore 0.9.0, so that its interrupted jobs keep their finished tasks.
+    """
+    stage = graph.stages[index]
+    if stage.corpus is not None:
+        return [repr(stage.corpus)]
+    if _has_rows(stage) and not stage.calls_user:
+        return [repr(([source.operators for source in stage.sources], stage.reducer, stage.after))]
+    match stage.reducer:
+        case Count(least):
+            return [f"Counting(least={least!r})"]
+        case Index(counts):
+            return [f"Postings(counts={counts!r})"]
+        case Distinct(approx):
+            return [f"Different(approx={approx!r})"]
+        case LineSort(order):
+            return [repr(order)]
+        case Size():
+            return ["None"]
+    from mrcore.engine.udf.fingerprint import fingerprint
+    from mrcore.plan.physical.task_plans import task_plans
+
+    # The steps before a function of batches are the scan's, and in no program.
+    scan_steps = [repr(source.leading_steps) for source in stage.sources if source.row_batches is not None]
+    return [*scan_steps, *[fingerprint(plan.compile()) for plan in task_plans(graph, index)]]
 
 
 def _strategies(graph: StageGraph, index: int) -> list[str]:
@@ -161,31 +190,6 @@ def _strategies(graph: StageGraph, index: int) -> list[str]:
     return [repr((found and (found.build_sides, found.filters), may_defer(graph, index)))]
 
 
-def _operators_text(stage: Stage) -> str | None:
-    """Returns all that a stage does if it has only expressions, joins and sorts; None: it needs a fingerprint."""
-    reads = [source.read for source in stage.sources]
-    if not all(isinstance(read, Rows | LeftRows | Shuffled) for read in reads) or stage.fold not in (None, Fold()):
-        return None
-    if not _has_rows(stage) or (stage.exchange is not None and stage.exchange.partitioner is not None):
-        return None
-    from mrcore.plan.functions.row_functions import Computed, Condition, CsvLine
-
-    found: list[object] = [read.columns for read in reads if isinstance(read, LeftRows)]
-    for chain in (*[source.chain for source in stage.sources], stage.after):
-        operator = chain.operator
-        found.append((str(operator), getattr(operator, "taken", ()), getattr(operator, "suffix", ""), chain.key))
-        for call in chain.calls:
-            if call.join is not None:
-                found.append(call.join)
-            elif type(call.code) in (Condition, Computed, CsvLine):
-                found.append({name: value for name, value in vars(call.code).items() if not name.startswith("_")})
-            else:
-                return None
-        if chain.hooks != Hooks():
-            return None
-    return repr(found)
-
-
 def _has_rows(stage: Stage) -> bool:
     """Whether a stage reads, computes or writes rows. Text, pairs and other objects of Python are no rows."""
     for read in [source.read for source in stage.sources]:
@@ -193,16 +197,20 @@ def _has_rows(stage: Stage) -> bool:
             return True
     if stage.lines is not None and stage.lines.format not in ("tsv", "text"):
         return True
-    if stage.is_native:
+    if stage.is_fused:
         return stage.grouping is not None
-    from mrcore.plan import functions
+    from mrcore.engine.operators.builtins import AGGREGATES, ELEMENTS, Builtin
 
-    chains = (*[source.chain for source in stage.sources], stage.after)
-    if any(chain.operator or chain.key for chain in chains):
-        return True
-    codes = [*[call.code for chain in chains for call in chain.calls], stage.fold and stage.fold.aggregate]
-    modules = [str(getattr(code, "__module__", "")) for code in codes]
-    return any(module.startswith("mrcore.plan.") and module != functions.__name__ for module in modules)
+    operators = [*[operator for source in stage.sources for operator in source.operators], *stage.after]
+    if isinstance(stage.reducer, GroupPairs) and stage.reducer.aggregate is not None:
+        operators.append(stage.reducer.aggregate)
+    for operator in operators:
+        if isinstance(operator, Builtin):
+            if operator.definition.module not in (ELEMENTS, AGGREGATES):
+                return True
+        elif not isinstance(operator, PythonFunction | Tokenize | ParseLines):
+            return True
+    return False
 
 
 def _text_of(value: object) -> str:

@@ -20,8 +20,9 @@ if TYPE_CHECKING:
 
     from mrcore.formats.row_form import Column, TableForm
     from mrcore.formats.text_options import TextOptions
+    from mrcore.plan.physical.outputs import Lines
     from mrcore.plan.physical.sizing import Sizing
-    from mrcore.plan.physical.stages import Lines, Stage
+    from mrcore.plan.physical.stages import Stage
 
     Reader = Callable[[str], Iterator[Any]]
 
@@ -135,7 +136,7 @@ def readers_of(stage: Stage, types: Iterable[tuple[str | None, ...]]) -> tuple[R
     if stage.lines is not None and stage.lines.columns:
         delimiter = "\t" if stage.lines.format == "tabs" else ","
         return tuple(functools.partial(_read_rows, stage.lines.columns, delimiter) for _ in types)
-    if stage.is_native:
+    if stage.is_fused:
         return tuple(functools.partial(_read_native, stage) for _ in types)
     return tuple(functools.partial(_read_typed, each) for each in types)
 
@@ -200,10 +201,13 @@ def _read_table(table: TableForm, path: str) -> Iterator[Any]:
 
 
 def _read_native(stage: Stage, path: str) -> Iterator[Any]:
-    from mrcore.plan.functions.native_lines import read_lines, reader_of
+    from mrcore.plan.functions.native_lines import read_lines
 
     is_json = stage.lines is not None and stage.lines.format == "jsonl"
-    parse: Callable[[bytes], Any] = msgspec.json.decode if is_json else reader_of(stage)
+    parse: Callable[[bytes], Any] = msgspec.json.decode
+    if not is_json:
+        assert stage.parser is not None
+        parse = stage.parser.parser()
     with open(path, "rb") as file:
         while lines := file.readlines(BYTES_AT_ONCE):
             try:

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from mrcore.config import MIB
 from mrcore.formats.inputs import Input, find_inputs
 from mrcore.formats.spool import Spool, name_of
-from mrcore.plan.physical.stages import Files, Source
+from mrcore.plan.physical.scans import Files
+from mrcore.plan.physical.stages import Source
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.storage.mapped import STDIN
 

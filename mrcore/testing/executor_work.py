@@ -9,6 +9,8 @@ import random
 import time
 from collections import Counter
 
+from mrcore.engine.operators.task_plan import TaskPlan, write_plan
+from mrcore.engine.operators.user_functions import PythonFunction, UserObject
 from mrcore.engine.spec import (
     CallFunctions,
     CountKeys,
@@ -20,7 +22,6 @@ from mrcore.engine.spec import (
     TaskSpec,
     TextSource,
 )
-from mrcore.engine.udf.program import Program, write_program
 from mrcore.executors.base import Merge, Step
 from mrcore.executors.job_events import Watcher
 
@@ -119,7 +120,8 @@ class Work:
 
     def python_specs(self, count: int, mapper: Callable[..., Any]) -> list[TaskSpec]:
         """Tasks that call a function for the lines of the text."""
-        code = write_program(os.path.join(self._place, b"code"), Program((("map_record", mapper),)))
+        plan = TaskPlan((PythonFunction("map_record", UserObject(mapper)),))
+        code = write_plan(os.path.join(self._place, b"code"), plan)
         size = len(self.text)
         source = TextSource((Span(self.path, 0, size, size),))
         return [

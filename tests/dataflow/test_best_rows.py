@@ -5,11 +5,10 @@ import random
 
 import pytest
 from rows_reference import best
+from task_programs import force_python
 
 import mrcore as mr
 from mrcore.engine.python import python_reduce
-from mrcore.plan.physical import native_rows
-from mrcore.runtime.stages import python_tasks
 
 HERE = mr.Inline()
 NAMES = ("g", "v", "t", "n")
@@ -42,8 +41,7 @@ def test_each_tier_finds_the_same(rows, by, order, limit, monkeypatch):
     assert found.collect(mr.Local(2, memory="64MiB")) == wanted
     assert read.map(dict).group_by(*by).top(limit, *names, descending=descending).collect(HERE) == wanted
     assert list(found.write_csv("native.csv", single=True, split=9000, executor=HERE).read()) == wanted
-    for module, name in ((native_rows, "doing_of"), (python_tasks, "doing_of"), (native_rows, "merging_of")):
-        monkeypatch.setattr(module, name, lambda *arguments: None)
+    force_python(monkeypatch)
     assert list(found.write_csv("functions.csv", single=True, executor=HERE).read()) == wanted
 
 

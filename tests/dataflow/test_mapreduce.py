@@ -8,12 +8,12 @@ import cloudpickle
 import pytest
 from each import each
 from plan_reference import interpret
+from task_programs import programs_of
 
 import mrcore as mr
 from mrcore.dataflow.mapreduce import plan_of
 from mrcore.plan.nodes import Verify, Write
 from mrcore.plan.physical.lower import graph_of
-from mrcore.plan.physical.programs import programs_of
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
 

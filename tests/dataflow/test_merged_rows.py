@@ -4,13 +4,12 @@ import random
 
 import pytest
 from each import some
+from task_programs import force_python
 
 import mrcore as mr
 from mrcore.engine.python import program_input, python_reduce
 from mrcore.engine.rows.spilled_rows import SpilledRows
 from mrcore.plan.joins import HOWS
-from mrcore.plan.physical import native_rows
-from mrcore.runtime.stages import python_tasks
 
 
 @pytest.fixture(scope="module")
@@ -50,8 +49,7 @@ def check(rows, folder, monkeypatch, merged, writers=("write_csv", "write_jsonl"
             made.append([path.read_bytes() for path in sorted((folder / way / writer).glob("part-*"))])
         if way == "native":
             assert sorted(merged) == [False] * odd + [True] * (3 * len(writers) - odd)
-            for module, name in ((native_rows, "doing_of"), (python_tasks, "doing_of"), (native_rows, "merging_of")):
-                monkeypatch.setattr(module, name, lambda *arguments: None)
+            force_python(monkeypatch)
     assert made[: len(writers)] == made[len(writers) :]
     assert len(merged) == 3 * len(writers)
     return made[0]

@@ -5,15 +5,14 @@ import random
 
 import pytest
 from each import some
+from task_programs import force_python
 
 import mrcore as mr
 from mrcore import col
 from mrcore.plan.functions import row_functions
 from mrcore.plan.joins import HOWS
 from mrcore.plan.nodes import Join, Where, walk
-from mrcore.plan.physical import native_rows
 from mrcore.plan.rewrite.early_conditions import place_conditions
-from mrcore.runtime.stages import python_tasks
 
 HERE = mr.Inline()
 STEPS = {
@@ -38,12 +37,6 @@ def rows(request, tmp_path_factory):
     return getattr(mr, f"read_{request.param}")(folder / "rows")
 
 
-def by_functions(monkeypatch):
-    for module in (native_rows, python_tasks):
-        monkeypatch.setattr(module, "doing_of", lambda stage, source: None)
-        monkeypatch.setattr(module, "feeding_of", lambda source: None)
-
-
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("steps", STEPS)
 def test_functions_get_what_native_code_leaves(rows, steps, monkeypatch):
@@ -57,7 +50,7 @@ def test_functions_get_what_native_code_leaves(rows, steps, monkeypatch):
         found, names = chain.collect(HERE), chain.map(lambda row: row["t"]).collect(HERE)
         number = chain.size(HERE)
     assert (names, number) == ([row["t"] for row in found], len(found))
-    by_functions(monkeypatch)
+    force_python(monkeypatch)
     assert repr(chain.collect(HERE)) == repr(found)
 
 
@@ -73,7 +66,7 @@ def test_an_error_behind_these_steps_names_the_row(rows, monkeypatch):
         return str(error.value)
 
     found = message()
-    by_functions(monkeypatch)
+    force_python(monkeypatch)
     assert message() == found
 
 
@@ -103,7 +96,7 @@ def test_steps_look_into_objects_that_stay_in_the_rows(tmp_path, steps, monkeypa
     chain = INSIDE[steps](mr.read_jsonl(tmp_path / "a.jsonl"))
     found = chain.collect(HERE)
     assert found and not any("user.age" in row or "\0user.age" in row for row in found)
-    by_functions(monkeypatch)
+    force_python(monkeypatch)
     assert chain.collect(HERE) == found
 
 

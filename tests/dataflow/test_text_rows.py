@@ -10,7 +10,6 @@ import pytest
 import mrcore as mr
 from mrcore.plan.nodes import ends_of
 from mrcore.plan.physical.lower import graph_of
-from mrcore.plan.physical.programs import calls_users_code
 
 INLINE = mr.Inline()
 ODD = ["", "a\tb", '"q"', "x,y", "back\\slash", "\\N", "é日本", "\r", "7"]
@@ -153,7 +152,7 @@ def test_other_pairs_and_values_have_fitting_columns(tmp_path):
 
 
 def test_rows_of_counts_call_no_code_of_the_user(corpus):
-    assert not calls_users_code(graph_of(corpus[0].words().count().select("word").collect(run=False).end))
+    assert not graph_of(corpus[0].words().count().select("word").collect(run=False).end).calls_user
 
 
 def test_one_job_reads_the_text_once_for_pairs_and_rows(corpus, tmp_path):

@@ -2,12 +2,12 @@
 
 import pytest
 from each import thinned
+from task_programs import force_python
 
 import mrcore as mr
 from mrcore.engine.python import python_reduce
 from mrcore.engine.rows.row_output import RowTaker, write_merged
-from mrcore.plan.physical import native_rows, partitions
-from mrcore.runtime.stages import python_tasks
+from mrcore.plan.physical import partitions
 
 ROWS = [
     {"k": -7, "v": 0.1, "t": "plain", "b": True},
@@ -39,12 +39,6 @@ def batches(monkeypatch):
     return found
 
 
-def by_functions(monkeypatch):
-    for module in (native_rows, python_tasks):
-        monkeypatch.setattr(module, "doing_of", lambda stage, source: None)
-        monkeypatch.setattr(module, "feeding_of", lambda source: None)
-
-
 def written(rows, writer, folder):
     getattr(rows, writer)(folder, split="file", executor=mr.Inline())
     return [path.read_bytes() for path in sorted(folder.glob("part-*"))]
@@ -63,7 +57,7 @@ def test_native_code_writes_what_functions_write(tmp_path, monkeypatch, batches,
     native = [written(STEPS[steps](read(source)), writer, tmp_path / writer) for writer in WRITERS]
     count = 1 if (steps, form) == ("nothing", "parquet") else 3  # the scan filters, except for Parquet output
     assert batches == [True] * count
-    by_functions(monkeypatch)
+    force_python(monkeypatch)
     assert [written(STEPS[steps](read(source)), writer, tmp_path / f"f{writer}") for writer in WRITERS] == native
     assert len(batches) == count
 

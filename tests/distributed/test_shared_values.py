@@ -15,7 +15,7 @@ from mrcore.executors.base import NOBODY
 from mrcore.executors.inline import Inline
 from mrcore.plan.physical import sizing
 from mrcore.runtime.job_scope import JobScope
-from mrcore.runtime.stages import python_tasks
+from mrcore.runtime.stages import operator_tasks
 
 FEW, MANY = 12, 36
 
@@ -97,7 +97,7 @@ def measure(job, folder, files, monkeypatch):
 
     monkeypatch.setattr(JobScope, "executor", executor)
     monkeypatch.setattr(sizing, "_local_slots", lambda *args, **how: files)
-    monkeypatch.setattr(python_tasks, "python_partitions", lambda *args, **how: files)
+    monkeypatch.setattr(operator_tasks, "python_partitions", lambda *args, **how: files)
     how = {"split": "file", "executor": mr.Inline()} | ({} if "dedup" in job else {"reducers": files})
     JOBS[job](write_inputs(folder / "in", files), folder / "out", how)
     return executors[-1]

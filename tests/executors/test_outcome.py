@@ -6,12 +6,13 @@ import msgspec
 import pytest
 import task_specs
 from each import each
+from task_programs import write_program
 from task_specs import python_map_spec, reduce_spec
 
 from mrcore import errors
+from mrcore.engine.python.program import Program
 from mrcore.engine.spec import RunSource, Span, TaskResult, encode_spec
 from mrcore.engine.task import run_task
-from mrcore.engine.udf.program import Program, write_program
 from mrcore.executors.attempt_runner import Runner, class_of
 from mrcore.ids import AttemptId, FailureClass, LossReason
 from mrcore.storage.partfile import file_check

@@ -8,11 +8,12 @@ import time
 
 import pytest
 import task_specs
+from task_programs import write_program
 from task_specs import python_map_spec, reduce_spec
 
 from mrcore.engine.interruption import INTERRUPT
+from mrcore.engine.python.program import Program
 from mrcore.engine.spec import RunSource, Span, encode_spec
-from mrcore.engine.udf.program import Program, write_program
 from mrcore.executors.attach import FREE, Attach
 from mrcore.executors.worker_process import WorkerProcess
 from mrcore.ids import AttemptId, CancelReason, FailureClass

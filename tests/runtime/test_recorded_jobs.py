@@ -12,7 +12,7 @@ import pytest
 import mrcore as mr
 from mrcore import col
 from mrcore.plan.physical.describe import describe_inputs
-from mrcore.plan.physical.stages import Text
+from mrcore.plan.physical.scans import Text
 from mrcore.runtime.display import progress_text
 from mrcore.runtime.progress import recorded_plan, usage
 from mrcore.runtime.progress.meter import Progress

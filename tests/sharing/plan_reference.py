@@ -13,6 +13,7 @@ from typing import Any
 import reference
 
 from mrcore.engine.context import Context
+from mrcore.engine.operators import Operator
 from mrcore.engine.spec import KeyExtraction
 from mrcore.plan import nodes
 from mrcore.plan.functions import with_file
@@ -81,6 +82,10 @@ def _apply(node: nodes.Apply, inputs: list[Any], texts: Texts) -> list[Any]:
     return made + list((node.hooks.teardown and node.hooks.teardown(ctx)) or ())
 
 
+def _operate(node: nodes.Operate, inputs: list[Any], texts: Texts) -> list[Any]:
+    return _apply(nodes.Apply(node.input, *node.operator.python_step()), inputs, texts)
+
+
 def called(kind: str, code: Any, element: Any, ctx: Context) -> list[Any]:
     """What comes of an element."""
     if kind == "map":
@@ -123,6 +128,8 @@ def _first(values: list[Any]) -> Any:
 
 def aggregated(aggregate: Any, values: list[Any]) -> Any:
     """The aggregate of some values."""
+    if isinstance(aggregate, Operator):
+        aggregate = aggregate.python_step()[1]
     plain: dict[str, Any] = {"Sum": sum, "Count": len, "Min": min, "Max": max, "First": _first, "Collect": list}
     if type(aggregate).__name__ in plain:
         return plain[type(aggregate).__name__](values)
@@ -145,7 +152,7 @@ def _write(node: nodes.Write, inputs: list[Any], _: Texts) -> bytes:
 
 _MEANINGS: dict[type[nodes.Node], Any] = {
     nodes.Scan: _scan, nodes.Tokens: _tokens, nodes.Apply: _apply, nodes.Group: _group,
-    nodes.Repartition: _repartition, nodes.Write: _write,
+    nodes.Operate: _operate, nodes.Repartition: _repartition, nodes.Write: _write,
     nodes.Items: lambda node, inputs, texts: list(node.items),
     nodes.Sort: lambda node, inputs, texts: sorted(inputs[0], key=lambda pair: (-pair[1], pair[0]))[: node.limit],
     nodes.Distinct: lambda node, inputs, texts: sorted(set(inputs[0])),

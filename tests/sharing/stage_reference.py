@@ -12,24 +12,13 @@ import plan_reference
 from plan_reference import Texts, aggregated, called
 
 from mrcore.engine.context import Context
+from mrcore.engine.operators.builtins import Builtin
+from mrcore.engine.operators.text import ParseLines
 from mrcore.plan import nodes
-from mrcore.plan.functions import with_file
-from mrcore.plan.physical.stages import (
-    Chain,
-    Different,
-    Elements,
-    Lines,
-    Number,
-    Objects,
-    Output,
-    Runs,
-    Shuffled,
-    Source,
-    Stage,
-    StageGraph,
-    Text,
-    Top,
-)  # fmt: skip
+from mrcore.plan.physical import reducers
+from mrcore.plan.physical.outputs import Elements, Lines, Number, Runs, Top
+from mrcore.plan.physical.scans import Objects, Output, Shuffled, Text
+from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
 
 def run(graph: StageGraph, texts: Texts, tasks: int = 1) -> Any:
@@ -47,11 +36,11 @@ def _run(stage: Stage, outputs: list[Any], texts: Texts, tasks: int) -> Any:
         if isinstance(source.read, Shuffled):
             made += outputs[source.read.stage]
             continue
-        with_files = [call.code is with_file for call in source.chain.calls[:1]] == [True]
-        documents = with_files or isinstance(stage.fold and stage.fold.aggregate, nodes.Postings)
+        with_files = source.operators[:1] == (Builtin("map_record", "with_file"),)
+        documents = with_files or isinstance(stage.reducer, reducers.Index)
         elements = _read(source, outputs, texts, documents)
         size = max(1, -(-len(elements) // tasks))
-        chain = Chain(source.chain.calls[with_files:])
+        chain = source.operators[with_files:]
         made += [_chained(chain, elements[at : at + size]) for at in range(0, len(elements), size) or [0]]
     if isinstance(stage.emit, Runs):
         return made
@@ -71,30 +60,37 @@ def _read(source: Source, outputs: list[Any], texts: Texts, documents: bool) -> 
     return found
 
 
-def _chained(chain: Chain, elements: list[Any]) -> list[Any]:
+def _chained(operators: tuple[Any, ...], elements: list[Any]) -> list[Any]:
     ctx = Context(0, "map", lambda kind, text: None)
-    for call in chain.calls:
-        elements = [one for element in elements for one in called(call.kind, call.code, element, ctx)]
+    for operator in operators:
+        if not isinstance(operator, ParseLines):  # here a fused stage leaves elements, and no lines
+            kind, function = operator.python_step()
+            elements = [one for element in elements for one in called(kind, function, element, ctx)]
     return elements
 
 
 def _shuffled(stage: Stage, made: list[list[Any]]) -> list[Any]:
-    fold = stage.fold
-    assert fold is not None and stage.exchange is not None
-    if fold.each:
+    reducer, elements = stage.reducer, [element for task in made for element in task]
+    if isinstance(reducer, reducers.Distinct):
+        return sorted(set(elements))
+    if isinstance(reducer, reducers.Count):
+        return [(key, many) for key, many in sorted(Counter(elements).items()) if many >= reducer.least]
+    if isinstance(reducer, reducers.Index):
+        listed = (lambda files: sorted(Counter(files).items())) if reducer.counts else (lambda files: sorted({*files}))
+        return [(key, listed(files)) for key, files in sorted(_grouped(elements).items())]
+    if reducer.is_ungrouped:
         place, many = stage.exchange.partitioner, stage.exchange.partitions or 1
-        pairs = [pair for task in made for pair in task]
-        return sorted(pairs, key=lambda pair: (place(pair[0], many) % many if place else 0, pair[0]))
-    if isinstance(fold.aggregate, Different):
-        return sorted({element for task in made for element in task})
-    if isinstance(fold.aggregate, nodes.Counting):
-        counts = sum((Counter(task) for task in made), Counter[Any]())
-        return [(key, many) for key, many in sorted(counts.items()) if many >= fold.aggregate.least]
-    groups: dict[Any, list[Any]] = defaultdict(list)
+        return sorted(elements, key=lambda pair: (place.value(pair[0], many) % many if place else 0, pair[0]))
+    if reducer.aggregate is None:
+        return sorted(_grouped(elements).items())
+    aggregate = reducer.aggregate.python_step()[1]
+    if not reducer.combines or getattr(aggregate, "native", None):  # native ones add up values in any grouping
+        return [(key, aggregated(aggregate, values)) for key, values in sorted(_grouped(elements).items())]
+    states: dict[Any, list[Any]] = defaultdict(list)
     for task in made:
-        for key, states in _grouped(task).items():
-            groups[key] += fold.aggregate.fold(states) if _folds(fold) else states
-    return [one for key in sorted(groups) for one in _finished(fold, key, groups[key])]
+        for key, values in _grouped(task).items():
+            states[key] += aggregate.fold(values)
+    return [(key, aggregate.finish(states[key])) for key in sorted(states)]
 
 
 def _grouped(pairs: list[Any]) -> dict[Any, list[Any]]:
@@ -104,24 +100,10 @@ def _grouped(pairs: list[Any]) -> dict[Any, list[Any]]:
     return groups
 
 
-def _folds(fold: Any) -> bool:
-    """Is it an aggregate whose states Python makes? The native ones add up what they are given, in any grouping."""
-    native = isinstance(fold.aggregate, nodes.Postings) or getattr(fold.aggregate, "native", None)
-    return fold.early and fold.aggregate is not None and not native
-
-
-def _finished(fold: Any, key: Any, values: list[Any]) -> list[Any]:
-    if isinstance(fold.aggregate, nodes.Postings):
-        return [(key, sorted(Counter(values).items()) if fold.aggregate.counts else sorted(set(values)))]
-    if _folds(fold):
-        return [(key, fold.aggregate.finish(values))]
-    return [(key, values if fold.aggregate is None else aggregated(fold.aggregate, values))]
-
-
 def _emitted(stage: Stage, found: list[Any]) -> Any:
     emit = stage.emit
     if isinstance(emit, Number):
-        return len(found) if stage.is_native else sum(found)
+        return len(found) if stage.is_fused else sum(found)
     if isinstance(emit, Top):
         found, emit = sorted(found, key=lambda pair: (-pair[1], pair[0]))[: emit.limit], emit.then
     if isinstance(emit, Lines):

@@ -92,7 +92,7 @@ def test_a_native_dataset_loads_nothing_heavy(tmp_path: Path) -> None:
     ask = "import mrcore as mr; mr.read_text('text').words().count().top(1).collect(mr.Inline())"
     modules = loaded_by(ask, tmp_path)
     assert tops(modules) & HEAVY == set()
-    assert not {"mrcore.runtime.stages.python_tasks", "mrcore.plan.explain", "mrcore.plan.physical.programs"} & modules
+    assert not {"mrcore.runtime.stages.plan_files", "mrcore.plan.explain", "mrcore.plan.physical.fusion"} & modules
 
 
 def test_a_worker_loads_nothing_heavy(tmp_path: Path) -> None:

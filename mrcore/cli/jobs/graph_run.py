@@ -165,8 +165,8 @@ def report(graph: StageGraph, options: Options, arguments: argparse.Namespace, r
         from mrcore.plan.physical.estimate import show_sizing
         from mrcore.plan.physical.sizing import size_graph
 
-        if not all(stage.is_native for stage in graph.stages):
-            from mrcore.plan.explain import show_stages
+        if not all(stage.is_fused for stage in graph.stages):
+            from mrcore.plan.physical.explain import show_stages
 
             write_out(show_stages(graph) + "\n")
         write_out(show_sizing(graph, size_graph(graph, options), is_elsewhere=options.cluster is not None))

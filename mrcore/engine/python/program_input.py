@@ -7,7 +7,6 @@ import sys
 
 from mrcore.engine.rows.spilled_rows import HELD_SHARE, SpilledRows
 from mrcore.engine.shuffle.reduce_input import open_merge
-from mrcore.engine.udf.program import RowShuffle
 from mrcore.kernels.flat_rows import RowLayout, ShuffledRows, tagged_blocks
 
 TYPE_CHECKING = False
@@ -15,9 +14,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.python.program import RowMerging, RowShuffle
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
-    from mrcore.engine.udf.program import Program, RowMerging
 
 
 class ProgramInput:
@@ -28,11 +27,10 @@ class ProgramInput:
         spill, held_max: for the right rows of a join's key, beyond so many bytes.
     """
 
-    def __init__(self, merging: Merging, program: Program, held_max: int) -> None:
-        shuffle = program.shuffle
-        self._layouts = [RowLayout(*one) for one in shuffle.layouts] if isinstance(shuffle, RowShuffle) else []
+    def __init__(self, merging: Merging, shuffle: RowShuffle | None, held_max: int) -> None:
+        self._layouts = [RowLayout(*one) for one in shuffle.layouts] if shuffle is not None else []
         self._buckets = merging.sorted_buckets() if merging.kind == "buckets" else None
-        if self._buckets is not None and isinstance(shuffle, RowShuffle) and shuffle.best:
+        if self._buckets is not None and shuffle is not None and shuffle.best:
             from mrcore.kernels.top_rows import TopRecords
 
             self._buckets = TopRecords(self._buckets, self._layouts, min(shuffle.best, sys.maxsize))
@@ -61,10 +59,10 @@ class ProgramInput:
 
 
 @contextlib.contextmanager
-def open_input(spec: TaskSpec, env: TaskEnv, memory: int, program: Program) -> Iterator[ProgramInput]:
+def open_input(spec: TaskSpec, env: TaskEnv, memory: int, shuffle: RowShuffle | None) -> Iterator[ProgramInput]:
     """Returns the input of a reduce task that runs a program. It holds at most ``memory`` bytes."""
-    is_of_rows, held_max = isinstance(program.shuffle, RowShuffle), memory // HELD_SHARE
+    is_of_rows, held_max = shuffle is not None, memory // HELD_SHARE
     with open_merge(spec, env, memory - held_max * is_of_rows, "buckets" if is_of_rows else "values") as merging:
-        opened = ProgramInput(merging, program, held_max)
+        opened = ProgramInput(merging, shuffle, held_max)
         with opened.spill:
             yield opened

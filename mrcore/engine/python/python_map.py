@@ -1,8 +1,13 @@
-"""A map task with users' functions: runs records or elements through a chain, and writes runs or a part file."""
+"""A map task of a stage that is not fused: runs what it reads through operators, and writes runs or a part file.
+
+The row kernels take what the plan gives them. Everything else goes through a chain of Python functions, which the task
+builds when the first element needs it.
+"""
 
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import sys
 from typing import cast
@@ -10,7 +15,9 @@ from typing import cast
 import msgspec
 
 from mrcore.engine.context import Context
+from mrcore.engine.operators.task_plan import read_plan
 from mrcore.engine.parts import open_part
+from mrcore.engine.python.program import BatchFunction
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.python.record_progress import RecordProgress, SteppedElementFeed, SteppedKeyFeed, row_places
 from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, plain
@@ -29,7 +36,6 @@ from mrcore.engine.spec import (
 from mrcore.engine.text.combiner import WINDOW
 from mrcore.engine.text.keys import KeyFeed, is_plain, table_keys
 from mrcore.engine.udf.pickling import dumps, loads
-from mrcore.engine.udf.program import BatchFunction, RowFeeding, RowPairing, RowShuffle, RowWriting, read_program
 from mrcore.engine.udf.record_page import RecordPage, offsets_of
 from mrcore.engine.udf.user_code import Enough, UserCode, UserErrors, leave_if_forked, raised_by_us, set_up
 from mrcore.errors import BadRecordError, shown
@@ -47,13 +53,14 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.operators import Step
     from mrcore.engine.python.batches import BatchFeed
+    from mrcore.engine.python.program import Program, RowPairing, RowShuffle, RowWriting
     from mrcore.engine.python.row_batches import RowBatches
     from mrcore.engine.python.row_feed import RowFeed
     from mrcore.engine.rows.row_output import RowTaker
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.spec import KeyExtraction, Span, TaskSpec
-    from mrcore.engine.udf.program import Program, Step
     from mrcore.kernels.chain import Sink
     from mrcore.kernels.lookup import LookupTable
     from mrcore.kernels.top_rows import TopPacker
@@ -109,20 +116,27 @@ class _Task:
     """One map task while it runs."""
 
     def __init__(self, spec: TaskSpec, env: TaskEnv) -> None:
-        self.spec, self.env = spec, env
         assert spec.code is not None
-        self.program = read_program(spec.code, env.file(spec.code.name), env.definitions)
+        self.spec = spec
+        self.env = env
+        self.plan = read_plan(spec.code, env.file(spec.code.name), env.definitions)
         env.contain(spec.code)
         self.ctx = Context(spec.task, "map", env.note, env.traceparent)
         self.page = env.page or RecordPage.private()
-        self.skipped = self.pruned = 0
+        self.skipped = 0
+        self.pruned = 0
         self.rows: RowTaker | None = None  # takes rows in place of the functions
-        self.progress = RecordProgress(env, spec, has_batches=self.program.batches is not None)
+        self.progress = RecordProgress(env, spec, has_batches=self.plan.has_batches)
+
+    @functools.cached_property
+    def program(self) -> Program:
+        """The Python functions of the operators."""
+        return self.plan.compile()
 
     def native_rows(self) -> RowSource | None:
         """Returns what describes the rows that native code may take: those of files, or those that batches make."""
-        if isinstance(self.program.batches, BatchFunction):
-            return RowSource((), Csv(), self.program.batches.made)
+        if self.plan.row_batches is not None:
+            return RowSource((), Csv(), self.plan.row_batches.columns)
         return self.spec.source if isinstance(self.spec.source, RowSource) else None
 
     def where(self) -> str:
@@ -164,8 +178,8 @@ def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         if isinstance(spec.target, PartWrite):
             return _run_part(task, spec.target)
         assert isinstance(spec.target, ShuffleWrite)
-        if isinstance(task.program.shuffle, RowShuffle):
-            return _run_flat(task, spec.target, task.program.shuffle)
+        if task.plan.row_shuffle is not None:
+            return _run_flat(task, spec.target, task.plan.row_shuffle)
         return _run_pairs(task, spec.target)
     finally:
         # The context and the feed refer to each other, which would keep the buffers until a garbage collection.
@@ -175,14 +189,14 @@ def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 def _run_part(task: _Task, target: PartWrite) -> TaskResult:
     spec, env = task.spec, task.env
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
-        output = PythonOutput(part, task.program.columns)
+        output = PythonOutput(part, task.plan.columns)
         sink = output.sink
-        if isinstance(task.program.rows, RowWriting) and (rows := task.native_rows()):
+        if (writing := task.plan.writing) is not None and (rows := task.native_rows()):
             from mrcore.engine.rows.row_output import RowTaker, writer_to
 
-            take = writer_to(task.program.rows, output)
-            ctx = task.ctx if task.program.rows.leaves_keys else None
-            task.rows = RowTaker(task.program.rows, rows, take, env, _tables(task, task.program.rows), ctx)
+            take = writer_to(writing, output)
+            ctx = task.ctx if writing.leaves_keys else None
+            task.rows = RowTaker(writing, rows, take, env, _tables(task, writing), ctx)
         bytes_in, records_in = 0, 0
         with contextlib.suppress(Enough):
             bytes_in, records_in = _run_source(task, sink)
@@ -234,9 +248,9 @@ def _run_flat(task: _Task, target: ShuffleWrite, shuffle: RowShuffle) -> TaskRes
     from mrcore.kernels.codec import ValueCodec
     from mrcore.kernels.flat_rows import PairPacker, RowLayout, RowPacker
 
-    spec, env, pairing = task.spec, task.env, task.program.rows
+    spec, env, pairing = task.spec, task.env, task.plan.pairing
     packer: RowPacker | TopPacker | None = None
-    tables = _tables(task, pairing) if isinstance(pairing, RowPairing) else ()
+    tables = () if pairing is None else _tables(task, pairing)
     memory = spec.memory - _held_by_input(spec) - sum(table.memory_bytes for table in tables)
     top_bytes = min(TOP_BYTES, memory // 3) if shuffle.best else 0
     writer = env.take(BucketWriter, (target.partitions, memory - memory // 16 - top_bytes))
@@ -247,7 +261,7 @@ def _run_flat(task: _Task, target: ShuffleWrite, shuffle: RowShuffle) -> TaskRes
     with run:
         run.pid = os.getpid()
         writer.begin(run)
-        if isinstance(pairing, RowPairing) and (rows := task.native_rows()):
+        if pairing is not None and (rows := task.native_rows()):
             layout, limit = RowLayout(*shuffle.layouts[shuffle.own]), min(pairing.first, sys.maxsize)
             if shuffle.best:
                 from mrcore.kernels import top_rows
@@ -280,16 +294,22 @@ def _tables(task: _Task, doing: RowPairing | RowWriting) -> Sequence[LookupTable
 
 def _run_source(task: _Task, sink: Sink) -> tuple[int, int]:
     """Runs everything that the task reads through its functions; returns the bytes and the records that it read."""
-    program, ctx = task.program, task.ctx
+    source, ctx = task.spec.source, task.ctx
+    if isinstance(source, RowSource) and task.rows is not None and task.plan.row_batches is None:
+        with contextlib.closing(task.page):
+            feed = SteppedElementFeed(_fallback(task, sink), task.progress, cell=task.page.cell)
+            return _run_rows(task, source, feed)
+    program = task.program
     chain = Chain(record_steps(program, ctx), sink, ctx)
     with UserCode(task.where):
         set_up(program.setup, ctx)
     try:
-        source = task.spec.source
         if isinstance(source, TextSource):
             read = _run_text(task, source, chain)
+        elif isinstance(source, RowSource):
+            read = _run_rows(task, source, _feed_behind(task, source, chain, sink) or _row_feed(task, chain))
         else:
-            read = _run_rows(task, source, chain, sink) if isinstance(source, RowSource) else _run_elements(task, chain)
+            read = _run_elements(task, chain)
     finally:
         task.page.close()
     if program.teardown is not None:
@@ -298,6 +318,17 @@ def _run_source(task: _Task, sink: Sink) -> tuple[int, int]:
             if made is not None:
                 Chain((), sink, ctx).push_all(made, "teardown")  # its elements go to the sink, not through map()
     return read
+
+
+def _fallback(task: _Task, sink: Sink) -> Chain:
+    """Returns the chain for the rows that the kernels turn down. It loads the functions only if there is such a row."""
+
+    @functools.cache
+    def functions() -> Chain:
+        return Chain(task.program.steps, sink, task.ctx)
+
+    # push() returns None, so nothing passes this filter.
+    return Chain([("filter", lambda row: functions().push(row))], sink, task.ctx)
 
 
 def _run_text(task: _Task, source: TextSource, chain: Chain) -> tuple[int, int]:
@@ -373,20 +404,18 @@ def _run_span(task: _Task, feed: RecordFeed | BatchFeed, keys: KeyFeed, span: Sp
     return size
 
 
-def _run_rows(task: _Task, source: RowSource, chain: Chain, sink: Sink) -> tuple[int, int]:
+def _run_rows(task: _Task, source: RowSource, feed: ElementFeed | RowBatches | RowFeed) -> tuple[int, int]:
     from mrcore.engine.scan.row_reader import reader_of
 
-    feed = _feed_behind(task, source, chain, sink) or _row_feed(task, chain)
     if isinstance(task.spec.target, PartWrite) and task.spec.target.table:
         source = msgspec.structs.replace(source, to_table=True)
     # Rows may wait for their batch to be full after the reader has counted them.
-    on_read = task.progress.on_processed if task.program.batches is None else task.progress.on_read_ahead
+    on_read = task.progress.on_read_ahead if task.plan.has_batches else task.progress.on_processed
     reader = reader_of(source, task.spec.memory, on_read, task.env.left_out, task.env.folder)
     task.ctx.open(None, lambda: feed.offset)
     bytes_in, errors = 0, UserErrors(task.where, task.spec.memory, task.page.read)
     native = task.rows if isinstance(feed, ElementFeed) else None
-    is_feeding = isinstance(task.program.rows, RowFeeding)
-    taker = native or (cast("RowFeed", feed) if is_feeding else None)
+    taker = native or (None if task.plan.feeding is None else cast("RowFeed", feed))
     is_filtered = isinstance(source.form, Parquet) and not source.to_table
     if is_filtered and taker is not None:
         taker.push_down(reader)
@@ -434,17 +463,16 @@ def _row_feed(task: _Task, chain: Chain) -> ElementFeed | RowBatches:
 
 def _feed_behind(task: _Task, source: RowSource, chain: Chain, sink: Sink) -> RowFeed | None:
     """Returns what takes the rows of a task if native code takes the first steps, else None."""
-    program = task.program
-    if not isinstance(program.rows, RowFeeding):
+    if (feeding := task.plan.feeding) is None:
         return None
     from mrcore.engine.python.row_feed import RowFeed
 
-    rest = Chain(program.steps[len(program.rows.steps) :], sink, task.ctx)
-    return RowFeed(program.rows, source, chain, rest, task.page.cell, task.progress)
+    rest = Chain(task.program.steps[len(feeding.steps) :], sink, task.ctx)
+    return RowFeed(feeding, source, chain, rest, task.page.cell, task.progress)
 
 
 def _finish(task: _Task, feed: ElementFeed | RowBatches | RowFeed) -> None:
-    if isinstance(task.program.batches, BatchFunction):
+    if task.plan.row_batches is not None:
         with task.guard():
             cast("RowBatches", feed).finish()
 

@@ -1,14 +1,18 @@
-"""A reduce task with users' functions: merges one partition of every run, reduces its groups, and writes the result."""
+"""A reduce task of a stage that is not fused: merges one partition of every run, runs operators, and writes a part."""
 
 from __future__ import annotations
 
 import contextlib
 from typing import Any, cast
 
+from msgspec.structs import replace
+
 from mrcore.engine.aggregates import folder_of
 from mrcore.engine.aggregates.verification import is_tried, tried_again
 from mrcore.engine.context import Context
+from mrcore.engine.operators.task_plan import read_plan
 from mrcore.engine.parts import open_part
+from mrcore.engine.python.program import Shuffle
 from mrcore.engine.python.program_input import open_input
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.rows.folder_parts import FolderRow
@@ -16,7 +20,6 @@ from mrcore.engine.rows.row_output import write_merged
 from mrcore.engine.rows.spilled_rows import HeldRows, HoldsRows
 from mrcore.engine.spec import PartWrite, RunSource, TaskResult
 from mrcore.engine.udf.pickling import dumps, loads
-from mrcore.engine.udf.program import Shuffle, read_program
 from mrcore.engine.udf.record_page import RecordPage
 from mrcore.engine.udf.user_code import Enough, UserCode, set_up, shown_value
 from mrcore.kernels.chain import Chain
@@ -30,9 +33,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.operators.task_plan import TaskPlan
+    from mrcore.engine.python.program import Program
     from mrcore.engine.python.program_input import ProgramInput
     from mrcore.engine.spec import TaskSpec
-    from mrcore.engine.udf.program import Program
 
 GROUPS_A_CALL = 1000
 
@@ -41,18 +45,18 @@ def run_python_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a reduce task with users' functions; see :func:`mrcore.engine.task.run_task`."""
     env.drop()
     assert spec.code is not None and isinstance(spec.target, PartWrite)
-    program = read_program(spec.code, env.file(spec.code.name), env.definitions)
+    plan = read_plan(spec.code, env.file(spec.code.name), env.definitions)
     env.contain(spec.code)
-    if program.merging is not None and spec.target.form == "lines" and not env.skip:
+    if plan.merging is not None and spec.target.form == "lines" and not env.skip:
         with contextlib.suppress(NotRows):
-            return write_rows(spec, spec.target, program, env)
-    return write_rows(spec, spec.target, program._replace(merging=None), env)
+            return write_rows(spec, spec.target, plan, env)
+    return write_rows(spec, spec.target, replace(plan, merging=None), env)
 
 
 def write_rows(
-    spec: TaskSpec, target: PartWrite, program: Program, env: TaskEnv, path: bytes | None = None
+    spec: TaskSpec, target: PartWrite, plan: TaskPlan, env: TaskEnv, path: bytes | None = None
 ) -> TaskResult:
-    """Runs native code, if the program says how, else its functions.
+    """Runs native code, if the plan says how, else the functions of its operators.
 
     Args:
         path: of the file to write; None: that of the attempt.
@@ -62,16 +66,16 @@ def write_rows(
     """
     ctx = Context(spec.task, "reduce", env.note, env.traceparent)
     with (
-        open_input(spec, env, spec.memory, program) as records,
+        open_input(spec, env, spec.memory, plan.row_shuffle) as records,
         open_part(path or env.output, target, sync=spec.sync, disk=env.disk) as part,
     ):
-        output = PythonOutput(part, program.columns)
+        output = PythonOutput(part, plan.columns)
         skipped = 0
-        if program.merging is None:
-            skipped = _reduce(spec, program, ctx, env, records, output)
+        if plan.merging is None:
+            skipped = _reduce(spec, plan.compile(), ctx, env, records, output)
         else:
             with contextlib.suppress(Enough):
-                write_merged(records.rows(program.merging[0]), program.merging[1], output, env.progress, target.folders)
+                write_merged(records.rows(plan.merging[0]), plan.merging[1], output, env.progress, target.folders)
         output.finish()
     merging = records.merging
     return TaskResult(

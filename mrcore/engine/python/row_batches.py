@@ -24,11 +24,11 @@ if TYPE_CHECKING:
     from collections.abc import Set
 
     from mrcore.engine.context import Context
+    from mrcore.engine.python.program import BatchFunction
     from mrcore.engine.python.record_progress import RecordProgress
     from mrcore.engine.rows.row_output import RowTaker
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
-    from mrcore.engine.udf.program import BatchFunction
     from mrcore.formats.arrow_arrays import Batch
     from mrcore.kernels.chain import Chain
 

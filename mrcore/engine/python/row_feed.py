@@ -21,10 +21,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Set
 
+    from mrcore.engine.python.program import RowFeeding
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
-    from mrcore.engine.udf.program import RowFeeding
     from mrcore.kernels.chain import Chain
     from mrcore.kernels.columns import Columns
 

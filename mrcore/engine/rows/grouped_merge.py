@@ -9,25 +9,24 @@ import os
 
 import msgspec
 
-from mrcore.engine.expr.expressions import Col
 from mrcore.engine.least_memory import GROUPS_SHARE
+from mrcore.engine.operators.task_plan import read_plan
 from mrcore.engine.python.program_input import open_input
 from mrcore.engine.python.python_reduce import write_rows
-from mrcore.engine.row_spec import Select, columns_after
+from mrcore.engine.row_spec import columns_after, selection_of
 from mrcore.engine.rows.group_layout import overlap_of
 from mrcore.engine.rows.group_tasks import open_runs, run_group_map, take_grouper
 from mrcore.engine.rows.grouper import GroupScheme
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.engine.spec import GroupRows, PartWrite, RowSource, ShuffleWrite, Span, TaskResult
-from mrcore.engine.udf.program import read_program
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.kernels.rows import NotRows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.operators.task_plan import TaskPlan
     from mrcore.engine.spec import TaskSpec
-    from mrcore.engine.udf.program import Program
 
 _ROWS = b".merge-999999999"  # the name of the file with rows, behind that of the attempt
 
@@ -37,17 +36,17 @@ def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     env.drop()
     groups, target = spec.operators[1], spec.target
     assert spec.code is not None and isinstance(groups, GroupRows) and isinstance(target, ShuffleWrite)
-    program = read_program(spec.code, env.file(spec.code.name), env.definitions)
-    assert program.merging is not None
-    writing = program.merging[1]
+    plan = read_plan(spec.code, env.file(spec.code.name), env.definitions)
+    assert plan.merging is not None
+    writing = plan.merging[1]
     try:
-        return _group(spec, groups, target, program, env)
+        return _group(spec, groups, target, plan, env)
     except (NotRows, OverflowError):  # functions make the rows, or the better error
         env.drop()
     path = env.output + _ROWS
     try:
         rows = PartWrite(columns=columns_after(writing.columns, writing.steps))
-        made = write_rows(spec, rows, program._replace(merging=None), env, path)
+        made = write_rows(spec, rows, msgspec.structs.replace(plan, merging=None), env, path)
         span = Span(path, 0, made.bytes_out, made.bytes_out, raw=True)
         source = RowSource((span,), ColumnFiles(), groups.columns, steps=groups.steps)
         operators = (GroupRows(groups.grouping),)
@@ -59,16 +58,19 @@ def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def _group(
-    spec: TaskSpec, groups: GroupRows, target: ShuffleWrite, made: Program, env: TaskEnv
+    spec: TaskSpec, groups: GroupRows, target: ShuffleWrite, plan: TaskPlan, env: TaskEnv
 ) -> TaskResult:  # fmt: skip
-    assert made.merging is not None
-    rows, writing = made.merging
-    taken = Select(tuple([(column.name, Col(column.name)) for column in groups.columns]))
+    assert plan.merging is not None
+    rows, writing = plan.merging
+    taken = selection_of(groups.columns)
     windows = overlap_of(groups.steps, groups.grouping)  # as in a map task, so that all runs are of one kind
     pipeline = RowPipeline(writing.columns, (*writing.steps, taken, *groups.steps), together=windows != (0, 0))
     memory = spec.memory // GROUPS_SHARE
     groups_of = take_grouper(env, GroupScheme(groups.grouping, target.partitions, target.splitters, memory, windows))
-    with open_input(spec, env, spec.memory - memory, made) as records, open_runs(spec, env, groups_of.scheme) as run:
+    with (
+        open_input(spec, env, spec.memory - memory, plan.row_shuffle) as records,
+        open_runs(spec, env, groups_of.scheme) as run,
+    ):
         groups_of.begin(run, spec.task)
         read, merged = records.rows(rows), records.merging
         while read.read():

@@ -9,9 +9,9 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.engine.expr.expressions import Call, Col, literal_of
+from mrcore.engine.python.program import RowWriting
 from mrcore.engine.row_spec import Lookup, Select, Where, columns_after
 from mrcore.engine.rows.row_pipeline import RowPipeline, pipeline_of
-from mrcore.engine.udf.program import RowWriting
 from mrcore.errors import MrcoreError
 from mrcore.formats.folders import folder_of
 from mrcore.formats.row_form import CARRIED_KEYS, Column, JsonLines
@@ -25,10 +25,10 @@ if TYPE_CHECKING:
     from mrcore.engine.context import Context
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.expr.expressions import Expression
+    from mrcore.engine.python.program import RowPairing
     from mrcore.engine.python.python_output import PythonOutput
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
-    from mrcore.engine.udf.program import RowPairing
     from mrcore.kernels.columns import Columns
     from mrcore.kernels.flat_rows import ShuffledRows
     from mrcore.kernels.lookup import LookupTable

@@ -16,9 +16,9 @@ from mrcore.engine.aggregates import folder_of
 from mrcore.engine.aggregates.list_aggregates import Collect
 from mrcore.engine.aggregates.value_aggregates import Quantile
 from mrcore.engine.aggregates.verification import is_tried, tried
+from mrcore.engine.python.program import Shuffle
 from mrcore.engine.text.combiner import BUFFER_BYTES, BYPASS_RATIO, TABLE_BYTES
 from mrcore.engine.udf.pickling import dumps, loads
-from mrcore.engine.udf.program import Shuffle
 from mrcore.engine.udf.user_code import UserErrors, leave_if_forked, shown_value
 from mrcore.errors import UserCodeError
 from mrcore.kernels.adder import AccumulatorTable, FloatAdder
@@ -37,8 +37,8 @@ if TYPE_CHECKING:
     from typing import TypeAlias
 
     from mrcore.engine.context import Context
+    from mrcore.engine.python.program import Program
     from mrcore.engine.text.combiner import Runs
-    from mrcore.engine.udf.program import Program
 
     Fold: TypeAlias = Folder | Callable[[bytes, Iterable[Any]], Iterable[Any]]
 

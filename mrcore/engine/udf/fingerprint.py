@@ -52,7 +52,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from mrcore.engine.udf.program import Program
+    from mrcore.engine.python.program import Program
 
 OBJECTS_MAX = 20_000_000  # objects that are examined at most, because the pickle of one may have ever new ones
 

@@ -15,6 +15,7 @@ from xxhash import xxh3_128_hexdigest
 from mrcore.engine.udf.beside import with_own_imports
 from mrcore.engine.udf.installed import is_installed
 from mrcore.errors import InputError, SerializationError, shown
+from mrcore.storage.files import absolute_place
 from mrcore.storage.source_file import read_source
 
 TYPE_CHECKING = False
@@ -106,3 +107,15 @@ def checks_of_modules() -> dict[str, str]:
             except InputError:  # the file is gone, so no worker will find it
                 continue
     return found
+
+
+def places_of_modules() -> tuple[bytes, ...]:
+    """Returns this process's ``sys.path``, for :func:`find_modules` in another one."""
+    return tuple([os.fsencode(absolute_place(place)) for place in sys.path])  # "": where we are
+
+
+def find_modules(places: tuple[bytes, ...]) -> None:
+    """Has this process import the modules that the caller's process would; no places: as it is."""
+    found = [os.fsdecode(place) for place in places]
+    if found and found not in (sys.path, [absolute_place(place) for place in sys.path]):
+        sys.path[:] = found

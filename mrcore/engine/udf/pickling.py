@@ -82,11 +82,6 @@ def dump_program(program: object) -> bytes:
     return ProgramPickler([program]).dump(program)
 
 
-def dump_own_program(program: object) -> bytes:
-    """Returns the same as :func:`dump_program` for a program without users' functions: it refers to our own by name."""
-    return pickle.dumps((b"", b"", pickle.dumps(program, 5)), 5)
-
-
 def _changes(module: types.ModuleType) -> bytes:
     from mrcore.engine.udf.job_file import changes
 
@@ -109,7 +104,7 @@ def load_program(data: bytes, definitions: LoadedDefinitions | None = None) -> A
     definitions = definitions or LoadedDefinitions()
     try:
         digest, shared, program = pickle.loads(data)
-        if digest and digest != definitions.digest:
+        if digest != definitions.digest:
             _load_shared(shared, definitions)
             definitions.digest = digest
         return definitions.load_program(program)

@@ -15,7 +15,7 @@ import msgspec
 
 from mrcore.config import SMALL_INPUT
 from mrcore.errors import MrcoreError
-from mrcore.formats.arrow_library import NeedsArrow, NumPy
+from mrcore.formats.arrow_library import NeedsArrow
 from mrcore.formats.row_form import Columnar, Parquet, open_columnar
 from mrcore.gc_pause import PausedGC
 from mrcore.urls import is_url
@@ -33,7 +33,7 @@ QUESTION_BYTES = 64 << 10
 """The limit for a question. The thread that sends it cannot wait, and a socket has room for so many bytes at once."""
 _LOOK_S = 1.0
 _LATER = (
-    "plan.tables", "dataflow.dataset", "runtime.driver", "runtime.stages.group_stages", "executors.local.executor",
+    "plan.tables", "dataflow.dataset", "runtime.driver", "runtime.stages.aggregate_tasks", "executors.local.executor",
     "plan.physical.lower", "runtime.sinks.places", "runtime.progress.history_writer", "storage.history",
     "engine.aggregates.column_aggregates", "plan.rewrite.early_conditions", "plan.rewrite.wanted_columns",
 )  # fmt: skip
@@ -46,8 +46,8 @@ def find_columns(
     """Returns the columns of files; see :func:`mrcore.formats.table_columns.find_table_columns`.
 
     The footers of most Parquet files tell all. For other files, this process looks itself if it has pyarrow already, if
-    it is a worker, or if no job with workers will follow. So does a process that can load pyarrow without NumPy, if the
-    files are so small that it can run the job itself.
+    it is a worker, or if no job with workers will follow. So it does if the files are so small that it can run the job
+    itself.
     """
     from mrcore.formats.table_columns import find_table_columns
 
@@ -56,7 +56,7 @@ def find_columns(
 
         with contextlib.suppress(NeedsArrow):
             return find_table_columns(inputs, functools.partial(open_footer, form=form), stated)
-    is_small = not NumPy.is_wanted and sum(source.size or 0 for source in inputs) <= SMALL_INPUT
+    is_small = sum(source.size or 0 for source in inputs) <= SMALL_INPUT
     if has_workers and not is_small and _may_ask() and not any(source.copy for source in inputs):
         from mrcore.executors.questions import Question
 

@@ -1,7 +1,7 @@
 """Python functions that do what native code does for text. Workers call them like a user's own functions.
 
-:func:`mrcore.plan.rewrite.python_tier.in_python` puts them into a plan. They and their objects are pickled by name, so
-this module must define them at its top level.
+Plans name them through :mod:`mrcore.engine.operators.builtins`. The states of streams have their pickles, so their
+names and attributes are a stored format.
 """
 
 from __future__ import annotations
@@ -73,6 +73,9 @@ class AtLeast:
 
     def __call__(self, pair: tuple[Any, int]) -> bool:
         return pair[1] >= self.least
+
+    def __repr__(self) -> str:
+        return f"count >= {self.least}"
 
 
 class TokensOf:
@@ -206,9 +209,3 @@ class Estimate(Several):
 
     def __repr__(self) -> str:
         return "estimate"
-
-
-def is_ours(code: Any) -> bool:
-    """Whether this is a function of ours that calls none of the user's."""
-    homes = ("mrcore.plan.", "mrcore.streaming.planner.", "mrcore.engine.rows.folder_parts")
-    return str(getattr(code, "__module__", "")).startswith(homes) and not getattr(code, "calls_users", False)

@@ -23,6 +23,11 @@ class TextRow(RowMaker):
     def __init__(self, parts: tuple[Column, ...], is_typed: bool = True) -> None:
         self.parts, self.columns = parts, parts if is_typed else None
 
+    @property
+    def is_typed(self) -> bool:
+        """The argument of that name."""
+        return self.columns is not None
+
     def __repr__(self) -> str:
         return f"rows of {', '.join(column.name for column in self.parts)}"
 

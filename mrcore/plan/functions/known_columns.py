@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 class KnownColumns(RowMaker):
     """Yields rows of these columns alone. The task notes the first key that it leaves out, and where that is."""
 
+    columns: tuple[Column, ...]
+
     def __init__(self, columns: tuple[Column, ...]) -> None:
         self.columns = columns
         self.names = tuple([column.name for column in columns])

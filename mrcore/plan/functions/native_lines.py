@@ -1,7 +1,7 @@
 """Turns lines that native code wrote back into elements: ``key TAB number``, or ``key TAB file,file,...``.
 
-A Python stage that reads a native one reads its output as text. Its first step is the function that :func:`reader_of`
-returns for the native stage.
+A Python stage that reads a native one reads its output as text. Its first operator is a
+:class:`mrcore.engine.operators.text.ParseLines`.
 """
 
 from __future__ import annotations
@@ -17,15 +17,11 @@ from typing import Any, cast
 
 from mrcore.errors import BadRecordError
 from mrcore.kernels.value import DECIMALS, dicts_of, read_value
-from mrcore.plan.nodes import Postings
-from mrcore.plan.physical.stages import Different, Number
 from mrcore.storage.documents import unescape
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
-
-    from mrcore.plan.physical.stages import Stage
 
     Columns = tuple[tuple[str, str], ...]  # names and types
 
@@ -33,27 +29,6 @@ OTHER_ENCODING = "give another encoding, or omit it to read bytes, or pass error
 NULL = rb"\N"
 LINES_AT_ONCE = 8192
 _FILE = rb"(?s)(?:[^\\,]|\\.)+"
-
-
-def reader_of(stage: Stage) -> Callable[[bytes], Any]:
-    """Returns a function that makes an element of a line, without its LF, of a native stage. It can be pickled."""
-    if isinstance(stage.emit, Number):
-        return int
-    if stage.grouping is not None:
-        kinds = [(column.name, column.type) for column in stage.grouping.results]
-        for index, one in enumerate(stage.grouping.aggregates, len(stage.grouping.by)):
-            if kinds[index][1] == "json":
-                kinds[index] = (one.name, f"list of {stage.grouping.type_of(one.column)}")
-        return functools.partial(read_row, tuple(kinds))
-    aggregate, text = stage.fold and stage.fold.aggregate, stage.text
-    read: Callable[[bytes], Any] = read_count
-    if stage.line_order is not None:
-        read = bytes
-    elif isinstance(aggregate, Different):
-        read = read_key
-    elif isinstance(aggregate, Postings):
-        read = read_counted_files if aggregate.counts else read_files
-    return read if text.encoding is None else functools.partial(decoded, read, text.encoding)
 
 
 def read_count(line: bytes) -> tuple[bytes, int]:
@@ -72,7 +47,7 @@ def read_row(columns: Columns, line: bytes) -> dict[str, Any]:
 
 
 def read_lines(read: Callable[[bytes], Any], lines: Iterable[bytes]) -> list[Any]:
-    """Returns the element of each line, which may end with LF; ``read`` is that of :func:`reader_of`."""
+    """Returns the element of each line, which may end with LF; ``read`` makes one of them."""
     if isinstance(read, functools.partial) and read.func is read_row:
         found, lines, columns = list[Any](), iter(lines), cast("Columns", read.args[0])
         while some := list(itertools.islice(lines, LINES_AT_ONCE)):
@@ -159,3 +134,13 @@ def decoded(read: Callable[[bytes], Any], encoding: str, line: bytes) -> Any:
     except UnicodeDecodeError as error:
         raise BadRecordError(f"not {encoding}: {key!r}: {OTHER_ENCODING}") from error
     return (text, found[1]) if isinstance(found, tuple) else text
+
+
+PARSERS: dict[str, Callable[[bytes], Any]] = {
+    "line": bytes,
+    "key": read_key,
+    "count": read_count,
+    "files": read_files,
+    "counted files": read_counted_files,
+}
+"""By what a line holds."""

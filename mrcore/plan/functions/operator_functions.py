@@ -1,7 +1,6 @@
-"""The Python implementations of :mod:`mrcore.plan.physical.operators`.
+"""The Python implementations of :mod:`mrcore.engine.operators.row_shuffles`.
 
-A shuffle record is a pair of an order-preserving key and a packed row. An operator binds a function's leading arguments
-to plain values, so that a worker can load its program without importing the planner's operators.
+A shuffle record is a pair of an order-preserving key and a packed row.
 """
 
 from __future__ import annotations
@@ -12,18 +11,18 @@ from typing import Any, NoReturn
 
 from mrcore.engine.aggregates import Several
 from mrcore.engine.expr.wide_values import key_of
+from mrcore.engine.operators.row_shuffles import RIGHT
 from mrcore.engine.rows.spilled_rows import BLOCK_ROWS, HoldsRows
 from mrcore.plan.functions.row_functions import Packed, value_of_column
-from mrcore.plan.joins import RIGHT
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator
 
+    from mrcore.engine.operators.row_shuffles import HashJoin
     from mrcore.engine.shuffle.least_keys import LeastKeys
     from mrcore.kernels.codec import ValueCodec
     from mrcore.kernels.fold import Folder
-    from mrcore.plan.physical.operators import HashJoin
 
 Row = dict[str, Any]
 Ordering = tuple[tuple[str, bool], ...]  # column names, each with whether it descends

@@ -17,6 +17,7 @@ from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.python.literals import literal
 from mrcore.engine.rows.group_layout import has_series
 from mrcore.engine.udf.pickling import dumps, loads
+from mrcore.errors import UsageError
 from mrcore.formats.arrow_types import PLAIN, TEXT, has_own_type, is_text_if_plain
 from mrcore.formats.csv_header import encode_below_header
 from mrcore.formats.json_text import json_encoder, text_in_json
@@ -132,6 +133,30 @@ class Packed:
     def unpack(self, packed: Any) -> dict[str, Any]:
         """Returns the row."""
         return dict(zip(self.names, packed, strict=True)) if type(packed) is tuple else packed
+
+
+class PickleRow:
+    """Returns a row whose only column has the pickle of the row, so that a column file can hold any row."""
+
+    def __init__(self, column: str) -> None:
+        self.column = column
+
+    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
+        return {self.column: pickle.dumps(row, 5)}
+
+
+class UnpickleRow:
+    """Undoes :class:`PickleRow` for a row that has got the column ``index`` meanwhile, which comes first."""
+
+    def __init__(self, column: str, index: str) -> None:
+        self.column = column
+        self.index = index
+
+    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
+        own = pickle.loads(row[self.column])
+        if self.index in own:  # a key of JSON that schema inference did not see
+            raise UsageError(f"with_row_index(): row {row[self.index]} has the key {self.index!r}: pass another name")
+        return {self.index: row[self.index], **own}
 
 
 class CsvLine:

@@ -46,11 +46,14 @@ class ByPlace:
         self._offset = offset
         return (element,) if draw(self._salt, offset, self._number) < self.sample.fraction else ()
 
+    def __repr__(self) -> str:
+        return f"sample {self.sample.fraction}"
+
 
 class ByContent:
     """Tests whether the sample has an element, by what it is. Of pairs with distinct keys, the keys are enough."""
 
-    def __init__(self, sample: Sampling, *, by_key: bool) -> None:
+    def __init__(self, sample: Sampling, by_key: bool) -> None:
         self.sample, self.by_key = sample, by_key
 
     def __call__(self, element: Any) -> bool:
@@ -60,6 +63,9 @@ class ByContent:
         except (OverflowError, TypeError, ValueError):  # a large int, or a key of a dict that is no plain value
             data = dumps(found)
         return draw(xxh3_64_intdigest(data, self.sample.seed), 0) < self.sample.fraction
+
+    def __repr__(self) -> str:
+        return f"sample {self.sample.fraction}"
 
 
 class Apart:

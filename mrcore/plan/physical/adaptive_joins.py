@@ -1,27 +1,28 @@
-"""What the plan says about a join whose strategy is chosen at run time (:mod:`mrcore.runtime.stages.join_stages`).
+"""What the plan says about a join whose strategy is chosen at run time (:mod:`mrcore.runtime.stages.join_strategy`).
 
 Such a join is planned as a stage that shuffles both inputs. The functions here say what else it may do, and express it
-as native steps on one of its inputs. Inputs are numbered as in :data:`mrcore.plan.joins.SOURCES`.
+as native steps on one of its inputs. Inputs are numbered as in ``JOIN_INPUTS``: the right one is the first.
 """
 
 from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import Lookup, Select, columns_after
-from mrcore.engine.udf.program import RowPairing
+from mrcore.engine.operators.row_shuffles import JOIN_INPUTS, LEFT, RIGHT
+from mrcore.engine.row_spec import Lookup, Select, columns_after, selection_of
 from mrcore.formats.row_form import CARRIED_KEYS, Column, JsonLines
 from mrcore.kernels.lookup import FILTER
-from mrcore.plan.joins import LEFT, RIGHT, SOURCES, SPARED
-from mrcore.plan.physical.native_rows import batches_of, columns_read, doing_of, merging_of
-from mrcore.plan.physical.stages import LeftRows, Lines, Rows, Runs, Shuffled
+from mrcore.plan.joins import SPARED
+from mrcore.plan.physical.fusion import native_reduce, pairing_of, scanned
+from mrcore.plan.physical.outputs import Lines, Runs
+from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
 from mrcore.plan.physical.task_bounds import has_visible_parts
 from mrcore.plan.properties import can_be_left
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.engine.operators.row_shuffles import HashJoin
     from mrcore.engine.row_spec import RowStep
-    from mrcore.plan.physical.operators import HashJoin
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
 BUILD_SIDES = {"inner": (RIGHT, LEFT), "left": (RIGHT,), "semi": (RIGHT,), "anti": (RIGHT,), "right": (LEFT,)}
@@ -66,7 +67,7 @@ class AdaptiveJoin(NamedTuple):
         """Whether the keys of an input may filter the other one."""
         names = {name for _, name in self._on(number)}
         keys = [column for column in self.inputs[number].columns if column.name in names]
-        return can_be_left(keys) and SOURCES[1 - number] in SPARED[self.join.how]
+        return can_be_left(keys) and JOIN_INPUTS[1 - number] in SPARED[self.join.how]
 
     def runtime_filter(self, number: int) -> Lookup:
         """Returns the step that filters the other input by the keys of one. Its side is 0."""
@@ -94,7 +95,7 @@ def adaptive_join(graph: StageGraph, index: int) -> AdaptiveJoin | None:
     """Returns the choices of a stage; None if it is no join, or can only shuffle its inputs as they are."""
     stage = graph.stages[index]
     join = stage.join
-    if join is None or not (join.build or join.is_unordered) or len(stage.sources) != len(SOURCES):
+    if join is None or not (join.build or join.is_unordered) or len(stage.sources) != len(JOIN_INPUTS):
         return None
     right, left = [join_input(stage, source) for source in stage.sources]
     if right is None or left is None:
@@ -106,8 +107,8 @@ def adaptive_join(graph: StageGraph, index: int) -> AdaptiveJoin | None:
     is_free = join.is_unordered and join.how in BUILD_SIDES and left.is_native and right.is_native and not has_floats
     made = AdaptiveJoin(join, (right, left), _steps_after(graph, index) if is_free else None, None)
     is_shared = any(isinstance(source.read, Shuffled) for source in stage.sources)
-    if join.build and not is_shared and made.can_filter(SOURCES.index(join.build)):
-        made = made._replace(filters=SOURCES.index(join.build))
+    if join.build and not is_shared and made.can_filter(JOIN_INPUTS.index(join.build)):
+        made = made._replace(filters=JOIN_INPUTS.index(join.build))
     return None if made.after is None and made.filters is None else made
 
 
@@ -115,16 +116,16 @@ def join_input(stage: Stage, source: Source) -> JoinInput | None:
     """Returns an input of a join stage, or of a shuffle that joins share; None if only functions can make its rows."""
     if isinstance(source.read, Shuffled) and source.read.source is not None:
         source = source.read.source
-    read, doing = source.read, doing_of(stage, source)
-    if not isinstance(read, Rows | LeftRows) or batches_of(source) or not isinstance(doing, RowPairing):
+    read = source.read
+    if not isinstance(read, Rows | LeftRows) or source.row_batches is not None:
         return None
-    if read.steps or (isinstance(read, Rows) and read.sample is not None):
+    if (pairing := pairing_of(stage, source)) is None or (isinstance(read, Rows) and read.sample is not None):
         return None
-    made = columns_after(doing.columns, doing.steps)
+    made = columns_after(pairing.columns, pairing.steps)
     columns, is_native = tuple([Column(one.name, one.type, unseen=one.unseen) for one in made]), can_be_left(made)
-    if isinstance(read.form, JsonLines) and not read.form.is_closed and columns_read(source)[1]:
+    if isinstance(read.form, JsonLines) and not read.form.is_closed and scanned(source).is_whole:
         is_native = False  # a row may have keys that no column has
-    return JoinInput(doing.steps, columns, is_native and CARRIED_KEYS not in read.columns)
+    return JoinInput(pairing.steps, columns, is_native and CARRIED_KEYS not in read.columns)
 
 
 def _steps_after(graph: StageGraph, index: int) -> tuple[RowStep, ...] | None:
@@ -132,16 +133,11 @@ def _steps_after(graph: StageGraph, index: int) -> tuple[RowStep, ...] | None:
     emit = stage.emit
     if not isinstance(emit, Lines) or emit.format != "rows" or stage.ordered or stage.kept or stage.limit is not None:
         return None
-    if has_visible_parts(graph, index) or (merging := merging_of(stage)) is None:
+    if has_visible_parts(graph, index) or (merging := native_reduce(stage)) is None:
         return None
     if emit.grouped is None:
         return merging[1].steps
     return (*merging[1].steps, selection_of(emit.grouped.columns), *emit.grouped.steps)
-
-
-def selection_of(columns: tuple[Column, ...]) -> Select:
-    """Returns the step that keeps these columns, in this order."""
-    return Select(tuple([(column.name, Col(column.name)) for column in columns]))
 
 
 def may_defer(graph: StageGraph, index: int) -> bool:
@@ -165,10 +161,10 @@ def show_choices(graph: StageGraph, index: int) -> list[tuple[str, str]]:
     if found is None:
         return []
     if found.filters is not None:
-        side = SOURCES[found.filters]
+        side = JOIN_INPUTS[found.filters]
         lines.append(("filter", f"the keys of the {side} input filter the other before its shuffle"))
     if found.build_sides:
-        side = "smaller" if len(found.build_sides) > 1 else SOURCES[found.build_sides[0]]
+        side = "smaller" if len(found.build_sides) > 1 else JOIN_INPUTS[found.build_sides[0]]
         text = f"broadcast hash join if its build side, the {side} input, fits in memory at run time"
         lines.append(("or", text + (f"; stage {graph.readers[index][0]} probes" if may_defer(graph, index) else "")))
     return lines

@@ -4,24 +4,21 @@ from __future__ import annotations
 
 import itertools
 
-import msgspec
-
-from mrcore.engine.expr.expressions import Col
+from mrcore.engine.operators.text import show_stop_words
 from mrcore.engine.row_spec import HIDDEN
-from mrcore.formats.row_form import ROW_NUMBER, file_format
-from mrcore.plan.key_checks import show_stop_words
-from mrcore.plan.nodes import Counting, Postings
-from mrcore.plan.physical.stages import Different, Number, Objects, Rows, Stored, Text, Top
+from mrcore.plan.physical.outputs import Number, Top
+from mrcore.plan.physical.reducers import Count, Distinct, Index
+from mrcore.plan.physical.scans import Rows, Text
 from mrcore.urls import without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-    from typing import Any
+    from collections.abc import Iterable
 
+    from mrcore.engine.operators import Operator
     from mrcore.engine.spec import KeyExtraction
     from mrcore.formats.line_order import LineOrder
-    from mrcore.plan.physical.stages import Call, Source, Stage, StageGraph
+    from mrcore.plan.physical.stages import Stage, StageGraph
 
 PATHS_MAX = 5
 
@@ -29,11 +26,11 @@ PATHS_MAX = 5
 def describe(graph: StageGraph) -> dict[str, object]:
     """Returns what determines the answer besides the input.
 
-    For a single native stage this is complete; other jobs are described by their name and number of stages.
+    For a single fused stage this is complete; other jobs are described by their name and number of stages.
     """
-    if len(graph.stages) > 1 or not graph.stages[0].is_native:
+    if len(graph.stages) > 1 or not graph.stages[0].is_fused:
         return {"verb": "run", "name": graph.name, "stages": len(graph.stages)}
-    return _describe_native(graph.stages[0])
+    return _describe_fused(graph.stages[0])
 
 
 def describe_inputs(reads: Iterable[object]) -> list[str]:
@@ -53,7 +50,7 @@ def describe_folders(stage: Stage) -> dict[str, object]:
     return {"partition_by": listed} if listed else {}
 
 
-def _describe_native(stage: Stage) -> dict[str, object]:
+def _describe_fused(stage: Stage) -> dict[str, object]:
     if stage.corpus is not None:
         return dict(stage.corpus.describe())
     (source,) = stage.sources
@@ -86,14 +83,14 @@ def _named(column: str) -> str:
 
 
 def _describe_text(keys: KeyExtraction, stage: Stage) -> dict[str, object]:
-    aggregate = None if stage.fold is None else stage.fold.aggregate
-    if isinstance(aggregate, Postings):
-        return {"verb": "index", **_describe_keys(keys), "counts": aggregate.counts}
-    if isinstance(aggregate, Counting):
+    reducer = stage.reducer
+    if isinstance(reducer, Index):
+        return {"verb": "index", **_describe_keys(keys), "counts": reducer.counts}
+    if isinstance(reducer, Count):
         top = stage.emit.limit if isinstance(stage.emit, Top) else None
-        return {"verb": verb_of(keys), **_describe_keys(keys), "min_count": aggregate.least, "top": top}
-    if isinstance(aggregate, Different):
-        return {"verb": "distinct", **_describe_keys(keys), "approx": aggregate.approx}
+        return {"verb": verb_of(keys), **_describe_keys(keys), "min_count": reducer.least, "top": top}
+    if isinstance(reducer, Distinct):
+        return {"verb": "distinct", **_describe_keys(keys), "approx": reducer.approx}
     return {"verb": "size", **_describe_keys(keys)}
 
 
@@ -116,15 +113,6 @@ def _describe_keys(keys: KeyExtraction) -> dict[str, object]:
 # ---- operators
 
 OPERATORS_MAX = 8  # in one name
-_CALLED = {
-    "where": "filter", "lookup": "join", "clock": "with_time", "windows": "window", "sessions": "window",
-    "pieces": "window", "map_record": "map", "batches": "map_batches", "sorted": "sort", "grouped": "top",
-    "left": "join", "right": "join", "RowSort": "sort", "GroupTopN": "top", "HashJoin": "join", "Condition": "filter",
-    "AtLeast": "filter", "ByPlace": "sample", "ByContent": "sample", "ColumnOf": "field", "RowsInSessions": "window",
-    "Counting": "count", "Count": "count", "Postings": "index", "Files": "index", "Grouping": "group_by",
-    "RowOfGroup": "group_by", "LineOrder": "sort", "Different": "distinct", "Estimate": "distinct", "Largest": "top",
-}  # fmt: skip
-"""The methods behind tags of row steps, kinds of calls, roles of keys, and classes. Names spare the imports."""
 
 
 def operators_of(graph: StageGraph, index: int, phase: str = "") -> str:
@@ -135,10 +123,12 @@ def operators_of(graph: StageGraph, index: int, phase: str = "") -> str:
     stage = graph.stages[index]
     if stage.corpus is not None:
         return ", ".join(stage.corpus.operators)
-    sources = dict.fromkeys([tuple(_of_source(source)) for source in stage.sources[:: -1 if stage.join else 1]])
-    before = [name for names in sources for name in names]
+    sources = reversed(stage.sources) if stage.join else stage.sources  # the left input of a join is its last source
+    unkeyed = [(source.read, *source.operators[: -1 if source.key else None]) for source in sources]
+    distinct = dict.fromkeys([tuple(filter(None, _methods(operators))) for operators in unkeyed])
+    before = [name for names in distinct for name in names]
     shuffle, emit = _of_shuffle(stage), _of_emit(stage, is_end=index in graph.ends)
-    after = [shuffle, *map(_of_call, stage.after.calls), *emit]
+    after = [shuffle, *_methods(stage.after), *emit]
     if phase == "scan":
         names = before[:1]
     elif phase == "build":
@@ -150,80 +140,22 @@ def operators_of(graph: StageGraph, index: int, phase: str = "") -> str:
     elif not phase or stage.exchange is None:
         names = before + after
     else:
-        names = [*before, shuffle if shuffle != "reduce" else "combine" * bool(stage.fold and stage.fold.early)]
+        combines = stage.reducer is not None and stage.reducer.combines
+        names = [*before, shuffle if shuffle != "reduce" else "combine" if combines else ""]
     names = [name for name, _ in itertools.groupby(filter(None, names))]
     if len(names) > OPERATORS_MAX:
         names[OPERATORS_MAX - 3 : -2] = ["..."]
     return ", ".join(names) or "copy"
 
 
-def _of_source(source: Source) -> Iterator[str]:
-    read = source.read
-    if isinstance(read, Text | Rows):
-        reader = "read_text" if read.form is None else f"read_{file_format(read.form).method or 'files'}"
-        yield getattr(read.paths, "origin", "").partition("(")[0] or reader
-        yield "extract" if getattr(read.form, "pattern", "") else ""
-    if isinstance(read, Text):
-        yield _of_keys(read.keys)
-    elif isinstance(read, Rows) and read.sample is not None:
-        yield "sample"
-    elif isinstance(read, Objects | Stored):
-        yield "from_items" if isinstance(read, Objects) else "cache"
-    yield "with_row_index" if ROW_NUMBER in getattr(read, "columns", ()) else ""
-    yield from map(_of_step, getattr(read, "steps", ()))
-    yield _CALLED.get(type(source.chain.operator).__name__, "")
-    yield from map(_of_call, source.chain.calls)
-
-
-def _of_keys(keys: KeyExtraction) -> str:
-    return "ngrams" if verb_of(keys) == "ngrams" else "" if keys.tokenizer == "lines" else "words"
-
-
-def _of_step(step: Any) -> str:
-    """Names a row step by its tag. The planner's own filters and projections have none."""
-    condition = getattr(step, "condition", None) or getattr(step, "expression", None)
-    if isinstance(condition, Col) and condition.name.startswith(HIDDEN):
-        return ""
-    if hasattr(step, "keeps") and hasattr(step, "columns"):
-        computes = any(not isinstance(one, Col) and not name.startswith(HIDDEN) for name, one in step.columns)
-        keeps = step.keeps or any(isinstance(one, Col) for _, one in step.columns)  # the last step names all columns
-        return "" if not computes else "with_columns" if keeps else "select"
-    tag = str(step.__struct_config__.tag or "") if isinstance(step, msgspec.Struct) else type(step).__name__
-    return _CALLED.get(tag, tag)
-
-
-def _of_call(call: Call) -> str:
-    """Names a user's function by the method that took it, and one of ours by its row step, its class or its repr."""
-    from mrcore.plan.functions import TokensOf, is_ours
-
-    code: Any = call.code
-    kind = type(code)
-    if call.join is not None:
-        return "join"
-    if isinstance(code, TokensOf):
-        return _of_keys(code.keys)
-    if not kind.__module__.startswith("mrcore.plan."):
-        return "" if is_ours(code) else _CALLED.get(call.kind, call.kind)
-    if kind.__name__ in ("Computed", "Condition"):
-        return _of_step(code)
-    if isinstance(getattr(code, "step", None), msgspec.Struct):
-        return _of_step(code.step)
-    name = repr(code).partition("(")[0]
-    return _CALLED.get(kind.__name__, name if name.isidentifier() and name.islower() else "")
+def _methods(operators: Iterable[Operator]) -> list[str]:
+    return [name for operator in operators for name in operator.method.split(", ")]
 
 
 def _of_shuffle(stage: Stage) -> str:
-    fold, key = stage.fold, stage.sources[0].chain.key
-    if stage.after.operator is not None or key is not None:
-        return _CALLED.get(type(stage.after.operator).__name__ if key is None else key.role, "")
-    if fold is None:
-        return ""
-    if fold.reduce is not None or fold.combine is not None:
-        return "reduce"
-    if fold.aggregate is None:
-        return "partition_by" if fold.each else "group_by_key"
-    kind = type(fold.aggregate)
-    return _CALLED.get(kind.__name__ if kind.__module__.startswith("mrcore.") else "", "reduce_by_key")
+    """Names a shuffle. That of a sort or join has a reducer that only brings the records of a key together."""
+    operator = stage.sources[0].key or stage.merge or stage.reducer
+    return "" if operator is None else operator.method
 
 
 def _of_emit(stage: Stage, *, is_end: bool) -> list[str]:
@@ -232,7 +164,7 @@ def _of_emit(stage: Stage, *, is_end: bool) -> list[str]:
     if lines is not None and lines.grouped is not None:
         return [*names, "group_by"]
     if isinstance(emit, Number):
-        return ["size" if stage.is_native else "sum"]
+        return ["size" if stage.is_fused else "sum"]
     if is_end and lines is not None and lines.format != "rows":
         return [*names, "write_" + {"tabs": "tsv", "arrow": "ipc"}.get(lines.format, lines.format)]
     return [*names, "collect" * is_end]

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from mrcore.config import show_size
-from mrcore.plan.nodes import Counting, Postings
-from mrcore.plan.physical.native_rows import columns_read
-from mrcore.plan.physical.stages import LeftRows, Number, Objects, Rows, Runs, Shuffled, Text, Top
+from mrcore.plan.physical.fusion import scanned
+from mrcore.plan.physical.outputs import Number, Runs, Top
+from mrcore.plan.physical.reducers import Count, Index
+from mrcore.plan.physical.scans import Objects, Shuffled, Text
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -25,8 +26,8 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
     for index, stage in enumerate(graph.stages):
         if stage.corpus is not None:
             lines += stage.corpus.explain()
-        elif stage.is_native:
-            lines += _show_native(graph, index, sizing)
+        elif stage.is_fused:
+            lines += _show_fused(graph, index, sizing)
     here = f"{sizing.workers or 'none: in this process'}"
     there = f"those of the cluster; the tasks above assume {sizing.slots}"
     lines.append(f"workers    {there if is_elsewhere else here}")
@@ -76,24 +77,25 @@ def _show_files(source: Source) -> str:
     read = source.read
     if isinstance(read, Text):
         return _show_keys(read.keys) + ("" if read.column is None else f" of column {read.column.name}")
-    return "rows of " + (", ".join(f"{column.name} {column.type}" for column in columns_read(source)[0]) or "no column")
+    columns = [f"{column.name} {column.type}" for column in scanned(source).columns]
+    return f"rows of {', '.join(columns) or 'no column'}"
 
 
 def _show_made(stage: Stage) -> str:
-    if not stage.is_native:
+    if not stage.is_fused:
         return ""
     if stage.grouping is not None:
         return ", grouped"
     if stage.line_order is not None:
         return ", partitioned"
-    if stage.exchange is None or stage.fold is None:
+    if stage.exchange is None:
         return ", only their number"
     if stage.is_sketched:
         return ", sketched (HyperLogLog)"
-    return ", with the files they are in" if isinstance(stage.fold.aggregate, Postings) else ", counted"
+    return ", with the files they are in" if isinstance(stage.reducer, Index) else ", counted"
 
 
-def _show_native(graph: StageGraph, index: int, sizing: Sizing) -> list[str]:
+def _show_fused(graph: StageGraph, index: int, sizing: Sizing) -> list[str]:
     stage = graph.stages[index]
     if stage.is_sketched:
         return []
@@ -126,8 +128,7 @@ def _has_group_buckets(graph: StageGraph, stage: Stage) -> bool:
         assert writer.lines is not None and writer.lines.grouped is not None
         steps = writer.lines.grouped.steps
     else:
-        assert isinstance(read, Rows | LeftRows)
-        steps = read.steps
+        steps = stage.sources[0].leading_steps
     return is_distributed(stage.grouping, overlap_of(steps, stage.grouping))
 
 
@@ -146,7 +147,6 @@ def _tasks(count: int) -> str:
 
 
 def _show_reduce(stage: Stage) -> str:
-    aggregate = None if stage.fold is None else stage.fold.aggregate
     if isinstance(stage.emit, Number):
         return "merge, count keys"
     if stage.line_order is not None:
@@ -154,9 +154,9 @@ def _show_reduce(stage: Stage) -> str:
         return f"sort by {keys}{', drop duplicates' * stage.line_order.unique}"
     if stage.grouping is not None:
         return "merge, find sessions" if stage.grouping.is_of_pieces else "merge, fold states"
-    if isinstance(aggregate, Postings):
+    if isinstance(stage.reducer, Index):
         return "merge, join lists of files"
     if isinstance(stage.emit, Top):
         return f"merge, add, top {stage.emit.limit}"
-    least = aggregate.least if isinstance(aggregate, Counting) else 1
+    least = stage.reducer.least if isinstance(stage.reducer, Count) else 1
     return f"merge, add, {f'count >= {least}' if least > 1 else 'all'}"

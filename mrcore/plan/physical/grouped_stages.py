@@ -9,7 +9,9 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.spec import GroupRows
-from mrcore.plan.physical.stages import LeftRows, Lines, Shuffled, Source
+from mrcore.plan.physical.outputs import Lines
+from mrcore.plan.physical.scans import LeftRows, Shuffled
+from mrcore.plan.physical.stages import Source
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,7 +29,8 @@ def group_where_made(graph: StageGraph) -> StageGraph:
         if graph.readers[read.stage] != [index] or read.stage in graph.ends or not _can_group(maker):
             continue
         assert isinstance(maker.emit, Lines)
-        emit = msgspec.structs.replace(maker.emit, grouped=GroupRows(stage.grouping, read.columns, read.steps))
+        groups = GroupRows(stage.grouping, read.columns, stage.sources[0].leading_steps)
+        emit = msgspec.structs.replace(maker.emit, grouped=groups)
         stages[read.stage] = msgspec.structs.replace(maker, emit=emit)
         stages[index] = msgspec.structs.replace(stage, sources=(Source(Shuffled(read.stage)),))
     return msgspec.structs.replace(graph, stages=tuple(stages))
@@ -35,8 +38,10 @@ def group_where_made(graph: StageGraph) -> StageGraph:
 
 def _can_group(stage: Stage) -> bool:
     """Whether native code makes the rows that the reduce tasks of a stage leave."""
-    if stage.is_native or stage.ordered or stage.kept or not isinstance(stage.emit, Lines) or stage.emit.grouped:
+    if stage.merge is None or stage.ordered or stage.kept:
         return False
-    from mrcore.plan.physical.native_rows import merging_of
+    if not isinstance(stage.emit, Lines) or stage.emit.grouped is not None:
+        return False
+    from mrcore.plan.physical.fusion import native_reduce
 
-    return merging_of(stage) is not None
+    return native_reduce(stage) is not None

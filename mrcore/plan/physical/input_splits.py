@@ -17,7 +17,7 @@ from mrcore.formats.content import check_rows_are_text, packing_of_rows
 from mrcore.formats.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs, partial_record
 from mrcore.formats.paths import Operands, options_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet, file_format
-from mrcore.plan.physical.stages import LeftRows, Rows, Text
+from mrcore.plan.physical.scans import LeftRows, Rows, Text
 from mrcore.storage import streams
 from mrcore.storage.mapped import FileState, shown_name
 from mrcore.tuples import NamedTuple
@@ -89,11 +89,11 @@ def equal_count(input_bytes: int, slots: int, *, is_native: bool, is_grouped: bo
 
 def is_read_natively(stage: Stage, source: Source) -> bool:
     """Whether map tasks run no Python function for each record of a source."""
-    if stage.is_native or not isinstance(source.read, Rows | LeftRows):
-        return stage.is_native
-    from mrcore.plan.physical.native_rows import batches_of, doing_of
+    if stage.is_fused or not isinstance(source.read, Rows | LeftRows):
+        return stage.is_fused
+    from mrcore.plan.physical.fusion import native_map
 
-    return doing_of(stage, source) is not None and batches_of(source) is None
+    return source.row_batches is None and native_map(stage, source) is not None
 
 
 def find_source(
@@ -147,14 +147,14 @@ def find_source(
     return Splits(inputs, [], 0, size, is_known, found, density=density, logs=tuple(logs))
 
 
-def with_scan(found: Splits, source: Source, *, is_native: bool = True) -> Splits:
+def with_scan(found: Splits, stage: Stage, source: Source) -> Splits:
     """Adds to the inputs of a source how they are read, if they are columnar."""
     assert isinstance(source.read, Text | Rows)
-    if not (is_native and isinstance(source.read.form, Parquet)):
+    if stage.corpus is not None or not isinstance(source.read.form, Parquet):
         return found._replace(needs_pyarrow=isinstance(source.read.form, Columnar))
     from mrcore.plan.physical.parquet_scans import plan_scan
 
-    scan = plan_scan(source, found.inputs)
+    scan = plan_scan(source, found.inputs, is_fused=stage.is_fused)
     return found._replace(scan=scan, needs_pyarrow=scan.by_pyarrow > 0)
 
 

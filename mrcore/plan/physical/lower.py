@@ -1,72 +1,66 @@
 """Lowers a rewritten plan to stages. A stage ends at a shuffle, or at a node with several consumers.
 
-Transformations after an exchange run in the reduce tasks of the same stage. After native code they start a new stage
-instead, which reads the native stage's output, so that the longest possible part of a chain stays native.
+Each node is lowered once, to an operator. Operators after an exchange run in the reduce tasks of the same stage. After
+a fused reducer they start a new stage instead, which reads the output of the fused one.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from typing import Any
 
 import msgspec
 
-from mrcore.engine.expr.expressions import Call as Operation
-from mrcore.engine.expr.expressions import Col, Lit
-from mrcore.engine.row_spec import Grouping, columns_after, columns_used, prune
+from mrcore.engine.expr.expressions import Call, Col, Lit
+from mrcore.engine.operators import Operator
+from mrcore.engine.operators.pairs import GroupPairs
+from mrcore.engine.operators.user_functions import PythonFunction, wrap
+from mrcore.engine.row_spec import Grouping, Select, columns_after, columns_used, prune, selection_of
 from mrcore.errors import UsageError
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
+from mrcore.plan.physical import reducers
 from mrcore.plan.physical.grouped_stages import group_where_made
+from mrcore.plan.physical.operator_choice import operator_for, operator_of
 from mrcore.plan.physical.orders import SHUFFLES, below_clocks, in_order, part_orders
+from mrcore.plan.physical.outputs import Elements, Lines, Number, Top
+from mrcore.plan.physical.scans import LeftRows, Objects, Output, Rows, Text
 from mrcore.plan.physical.session_stages import find_sessions
 from mrcore.plan.physical.shared_shuffles import share_shuffles
-from mrcore.plan.physical.stages import (
-    Call,
-    Chain,
-    Different,
-    Elements,
-    Exchange,
-    Fold,
-    LeftRows,
-    Lines,
-    Number,
-    Objects,
-    Output,
-    Rows,
-    Source,
-    Stage,
-    StageGraph,
-    Text,
-    Top,
-)
+from mrcore.plan.physical.stages import Exchange, Source, Stage, StageGraph
 from mrcore.plan.properties import ROW_FORMATS, can_be_left, columns_of, fields_of, is_native
 from mrcore.plan.rewrite import prepare
 from mrcore.plan.rewrite.caches import choose_cells
 from mrcore.plan.rewrite.rules import share
 from mrcore.plan.rewrite.tiers import choose_tiers
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
+    from mrcore.engine.operators.row_shuffles import ShuffleKey
     from mrcore.engine.spec import KeyExtraction
-    from mrcore.plan.physical.operators import ShuffleKey
-    from mrcore.plan.physical.stages import Emit
+    from mrcore.plan.physical.outputs import Emit
+    from mrcore.plan.physical.stages import Cell
     from mrcore.storage.attachments import Attachments
+
+Columns = tuple[Column, ...]
+
+FLAT_MAPS_MAX = 5000  # in one task: each takes some hundred bytes of the stack
+BROADCAST_JOINS_MAX = 32  # in one stage; each also takes a batch of all columns
+TOP_ROWS_MAX = 10_000  # that a sort leaves in one column file; more may be divided among part files
+NESTED_UNIONS_MAX = 32  # with steps between them in one stage, whose size is the square of that
+_REREAD = (nodes.Scan, nodes.Table, nodes.Items, nodes.Tokens, nodes.Cached, nodes.Limit)
+"""Several stages can read these as they are."""
 
 
 def graph_of(
     plan: Node, name: str = "", memory: int | None = None, attachments: Attachments | None = None
-) -> StageGraph:  # fmt: skip
+) -> StageGraph:
     """Rewrites a plan and returns its stages.
 
     Args:
         plan: its root is an action or a sink.
-        name: the job's display name if it runs UDFs; by default the names of its transformations.
+        name: the job's display name, unless it is one fused stage; by default the names of its transformations.
         memory: the user's limit in bytes; None if not given.
         attachments: the job's variables and data files, on which cached elements may depend.
     """
@@ -74,7 +68,7 @@ def graph_of(
         if isinstance(node, nodes.Curate | nodes.CorpusEnd):
             return node.lower(plan, name, memory, attachments)  # type: ignore[no-any-return]
     graph = lower(prepare(choose_cells(plan, attachments), memory))
-    if not name and (len(graph.stages) > 1 or not graph.stages[0].is_native):
+    if not name and (len(graph.stages) > 1 or not graph.stages[0].is_fused):
         from mrcore.plan.explain import show_steps
 
         name = show_steps(plan.inputs[0] if isinstance(plan, nodes.Ends) else plan)
@@ -86,404 +80,23 @@ def lower(plan: Node, *, native: bool = True) -> StageGraph:
 
     Args:
         plan: as :func:`mrcore.plan.rewrite.rewrite` returns it.
-        native: if False, all stages run Python functions, even where native code could do the work.
+        native: if False, no stage is fused, and no join is a broadcast hash join.
     """
-    lowering = _Lowering(part_orders(share(choose_tiers(plan, native=native))))
-    graph = StageGraph(tuple(lowering.stages), tuple(lowering.ends), lowering.verify)
+    graph = _Lowering(part_orders(share(choose_tiers(plan, native=native)))).run()
     return group_where_made(share_shuffles(find_sessions(graph)))
 
 
-FLAT_MAPS_MAX = 5000  # in one chain: each takes some hundred bytes of the stack
-HELD_MAX = 32  # broadcast joins in one stage; each also takes a batch of all columns
-TOP_ROWS_MAX = 10_000  # that a sort leaves in one column file; more may be divided among part files
-NESTED_MAX = 32  # unions with steps between them in one stage, whose size is the square of that
-_NOT_CLOSED = (nodes.Scan, nodes.Table, nodes.Items, nodes.Tokens, nodes.Cached, nodes.Limit)
-"""Several stages can read these as they are."""
-
-
-class OpenStage(NamedTuple):
-    """A stage under construction, which the next node may extend."""
-
-    sources: tuple[Source, ...]
-    exchange: Exchange | None = None
-    fold: Fold | None = None
-    after: Chain = Chain()
-    native: bool = False
-    top: int | None = None
-
-    @property
-    def grouping(self) -> Grouping | None:
-        """The native row aggregation, if any; see :attr:`mrcore.plan.physical.stages.Stage.grouping`."""
-        found = self.fold and self.fold.aggregate
-        return found if isinstance(found, Grouping) else None
-
-    @property
-    def is_materialized(self) -> bool:
-        """Whether it only reads the rows that an earlier stage has left."""
-        read = self.sources[0].read
-        return isinstance(read, LeftRows) and self == OpenStage((Source(read),))
-
-    def add(self, call: Call, hooks: nodes.Hooks) -> OpenStage:
-        """Returns the stage with a call appended."""
-        return self.with_chains(lambda chain: _with_call(chain, call, hooks))
-
-    def with_chains(self, change: Callable[[Chain], Chain]) -> OpenStage:
-        """Returns the stage with its last chains changed: the one after the exchange, or else that of each source."""
-        if self.exchange is not None:
-            return self._replace(after=change(self.after))
-        each = (msgspec.structs.replace(one, chain=change(one.chain)) for one in self.sources)
-        return self._replace(sources=tuple(each))
-
-
-def _with_call(chain: Chain, call: Call, hooks: nodes.Hooks) -> Chain:
-    """Returns the chain with a call appended."""
-    return Chain((*chain.calls, call), chain.hooks if hooks == nodes.Hooks() else hooks, chain.operator)
-
-
-class _Lowering:
-    """Visits the nodes of a plan in topological order, and collects its stages."""
-
-    def __init__(self, plan: Node) -> None:
-        self.stages: list[Stage] = []
-        self.ends: list[int] = []
-        self.verify = False
-        found = walk(plan)
-        self._nodes = found
-        self._consumers = Counter(one.digest for node in found for one in node.inputs)
-        self._ordered = in_order(found)
-        self._timed = below_clocks(found)
-        self._has_pipe = any(isinstance(node, nodes.Table) and node.size is None for node in found)
-        self._found: dict[bytes, OpenStage] = {}
-        self._closed: dict[tuple[bytes, bool, int | None], OpenStage] = {}
-        for node in found:
-            made = self._lower(node, [self._input(one, node) for one in node.inputs])
-            # Joins with a common input share its shuffle instead; see share_shuffles().
-            stays_open = isinstance(node, _NOT_CLOSED) or (isinstance(node, nodes.KeyRows) and node.key.is_of_join)
-            is_shared = self._consumers[node.digest] > 1 and not stays_open and not made.is_materialized
-            if is_shared and not made.native and node.digest not in self._timed and not self._is_repeated(node, made):
-                made = self._close(made, ordered=node.digest in self._ordered)
-            self._found[node.digest] = made
-
-    def _is_repeated(self, node: Node, stage: OpenStage) -> bool:
-        """Whether each of several joins of the same inputs reads them itself. Shared groups would be Python objects."""
-        keys = [source.chain.key for source in stage.sources]
-        if self._has_pipe or not isinstance(node, nodes.Group) or stage.after != Chain():
-            return False
-        from mrcore.plan.physical.native_rows import is_taken
-
-        return all(key and key.is_of_join and key.columns for key in keys) and all(map(is_taken, stage.sources))
-
-    def _input(self, node: Node, consumer: Node) -> OpenStage:
-        """Returns the stage that a node reads.
-
-        A native stage with several consumers stays open, because each native consumer gets its own copy.
-        """
-        if self._consumers[node.digest] == 1:
-            return self._found.pop(node.digest)  # so that a long chain does not retain all of its prefixes
-        found = self._found[node.digest]
-        if not found.native or is_native(consumer) or _leaves_keys(consumer):
-            return found
-        parts = consumer.parts if isinstance(consumer, nodes.InParts) else None
-        at = node.digest, self._takes_in_order(consumer), parts
-        if at not in self._closed:
-            self._closed[at] = self._finish(found, ordered=at[1])
-        return self._closed[at]
-
-    def _takes_in_order(self, node: Node) -> bool:
-        return node.digest in self._ordered and not isinstance(node, SHUFFLES)
-
-    def _close(
-        self, stage: OpenStage, emit: Emit | None = None, *, ordered: bool, kept: bool = False, cell: Any = None
-    ) -> OpenStage:  # fmt: skip
-        """Completes a stage, and returns a new one that reads its output.
-
-        Args:
-            ordered: the concatenation of its partitions must be sorted by key.
-        """
-        emit, exchange = emit or Elements(), stage.exchange
-        if stage.top is not None:
-            assert isinstance(emit, Elements | Lines)
-            emit = Top(stage.top, emit)
-        elif ordered and stage.native and exchange is not None:
-            exchange = Exchange("range")
-        made = Stage(stage.sources, exchange, stage.fold, stage.after, emit, ordered, kept, cell)
-        if not stage.native:
-            from mrcore.plan.physical.native_rows import why_python
-
-            _check_depth(made)
-            made = msgspec.structs.replace(made, why_python=why_python(made))
-        self.stages.append(made)
-        return OpenStage((Source(Output(len(self.stages) - 1)),))
-
-    def _lower(self, node: Node, inputs: list[OpenStage]) -> OpenStage:
-        if isinstance(node, nodes.Scan):
-            how: dict[str, Any] = {"encoding": node.encoding, "raw": node.raw, "cut": node.cut}
-            text = Text(node.paths, decoded_keys(nodes.LINES, node.paths), form=node.form, column=node.column, **how)
-            return OpenStage((Source(text),))
-        if isinstance(node, nodes.Table):
-            columns = (*node.columns, *node.inner) if node.steps else node.columns
-            sample = node.sample if isinstance(node, nodes.SampledTable) else None
-            inner = () if node.steps else node.inner
-            rows = Rows(node.paths, node.form, columns, node.raw, node.steps, sample, inner, node.cut)
-            return OpenStage((Source(rows),))
-        if isinstance(node, nodes.Items):
-            return OpenStage((Source(Objects(node.items)),))
-        if isinstance(node, nodes.Cached):
-            stored = OpenStage((Source(node.stored),))
-            columns = node.stored.columns
-            return self._close_as_rows(stored, columns, ordered=True, kept=True) if columns else stored
-        ordered = self._takes_in_order(node)
-        if isinstance(node, nodes.Union):
-            # A branch that ends in a shuffle becomes a stage of its own; the others become sources of this one.
-            is_open = [one.exchange is None and (node.digest in self._timed or not _is_nested(one)) for one in inputs]
-            pairs = zip(inputs, is_open, strict=True)
-            opened = [one if stays else self._finish(one, ordered=ordered) for one, stays in pairs]
-            return OpenStage(tuple(source for one in opened for source in one.sources))
-        stage = inputs[0]
-        if isinstance(node, nodes.Join):
-            return self._broadcast_join(node, *inputs)
-        if isinstance(node, nodes.Tokens):
-            (source,) = stage.sources
-            assert isinstance(source.read, Text)
-            keys = decoded_keys(node.keys, source.read.paths)
-            return OpenStage((Source(msgspec.structs.replace(source.read, keys=keys)),))
-        if isinstance(node, nodes.Verify | nodes.Ends | nodes.InOrder | nodes.InParts):
-            self.verify |= isinstance(node, nodes.Verify)
-            return stage
-        if isinstance(node, nodes.Limit):
-            return self._limit(stage, node)
-        if isinstance(node, nodes.RowIndex):
-            return self._numbered(stage, node)
-        if isinstance(node, nodes.Materialized):
-            if node.partition_by and stage.exchange is not None:  # only map tasks partition their rows
-                stage = self._materialize(stage, node.columns)
-            return self._materialize(stage, node.columns, ordered=ordered, partition_by=node.partition_by)
-        if isinstance(node, nodes.Checkpoint | nodes.Cache):
-            cell, ordered = (node.cell, True) if isinstance(node, nodes.Cache) else (None, ordered)
-            if node.columns and can_be_left(node.columns):
-                return self._materialize(stage, node.columns, ordered=ordered, kept=True, cell=cell)
-            if isinstance(node, nodes.SortedRows):  # only a stage without a shuffle reads elements in their order
-                stage = self._close(stage, ordered=True)
-            return self._close(stage, ordered=ordered, kept=True, cell=cell)
-        if isinstance(node, nodes.End):
-            return self._sink(node, stage, ordered=ordered)
-        if isinstance(node, nodes.RowBatches):
-            return self._batches(node, stage, ordered=ordered)
-        if isinstance(node, nodes.KeyRows):
-            return self._keyed(node.key, stage)
-        if isinstance(node, nodes.MergeRows):
-            return stage.with_chains(lambda chain: msgspec.structs.replace(chain, operator=node.operator))
-        if isinstance(node, nodes.Apply | nodes.Batches):
-            if stage.native and _leaves_keys(node):
-                return self._close_as_rows(stage, columns_of(node) or (), ordered=ordered)
-            if stage.native and stage.grouping is not None and not can_be_left(stage.grouping.results):
-                from mrcore.plan.physical.native_rows import leaves_lists
-
-                if leaves_lists(stage.grouping, self._nodes):
-                    stage = self._close_as_rows(stage, stage.grouping.results, ordered=ordered)
-            if stage.native:  # it stays native, because the function gets a stage of its own
-                stage = self._finish(stage, ordered=ordered)
-            kind = node.kind if isinstance(node, nodes.Apply) else "batches"
-            return stage.add(Call(kind, node.code), node.hooks)
-        return self._shuffle(node, stage)
-
-    def _finish(self, stage: OpenStage, *, ordered: bool, kept: bool = False, cell: Any = None) -> OpenStage:
-        """Like :meth:`_close`, but the output of a native aggregation is read as rows."""
-        columns = () if stage.grouping is None else stage.grouping.results
-        if columns and can_be_left(columns):
-            return self._close_as_rows(stage, columns, ordered=ordered, kept=kept, cell=cell)
-        return self._close(stage, ordered=ordered, kept=kept, cell=cell)
-
-    def _limit(self, stage: OpenStage, node: nodes.Limit) -> OpenStage:
-        """Lowers a limit. Rows of a scan and groups stay rows. So do the first ones of a sort, in one reduce task."""
-        limit = node.limit
-        if node.columns and (stage.exchange is None or stage.grouping is not None):
-            stage = self._finish(stage, ordered=True) if stage.native else stage
-            return self._limited(self._written(stage, node.columns, ordered=True), limit)
-        if stage.after.operator is not None and limit <= TOP_ROWS_MAX:
-            from mrcore.plan.physical.native_rows import merged_columns
-            from mrcore.plan.physical.operators import RowSort
-
-            if isinstance(stage.after.operator, RowSort) and stage.after.operator.key.columns:
-                columns = merged_columns(Stage(stage.sources, stage.exchange, stage.fold, stage.after))
-                if columns and can_be_left(columns):
-                    stage = stage._replace(exchange=Exchange(partitions=1))
-                    return self._limited(self._materialize(stage, columns, ordered=True), limit)
-        return self._close(stage, Elements(limit), ordered=True)
-
-    def _limited(self, reader: OpenStage, limit: int) -> OpenStage:
-        """Gives the last stage a limit, and returns its reader."""
-        replace, made = msgspec.structs.replace, self.stages[-1]
-        self.stages[-1] = replace(made, emit=replace(made.emit, limit=limit))
-        return reader
-
-    def _numbered(self, stage: OpenStage, node: nodes.RowIndex) -> OpenStage:
-        """Lowers a row index: the rows are left in order, and their reader counts them."""
-        from mrcore.plan.functions.row_functions import Computed
-
-        read = self._materialize(stage, node.columns, ordered=True).sources[0].read
-        assert isinstance(read, LeftRows)
-        index = Operation("add", (Col(ROW_NUMBER.name), Lit(node.offset))) if node.offset else Col(ROW_NUMBER.name)
-        made = Computed(((node.name, index), *[(one.name, Col(one.name)) for one in node.columns]), keeps=False)
-        counted = Source(msgspec.structs.replace(read, columns=(*read.columns, ROW_NUMBER)))
-        return OpenStage((counted,)).add(Call("map", made), nodes.Hooks())
-
-    def _keyed(self, key: ShuffleKey, stage: OpenStage) -> OpenStage:
-        """Lowers the map side of an operator. Rows from a shuffle are materialized, so that native code keys them."""
-        from mrcore.plan.functions.row_functions import CsvLine
-
-        is_scan = stage.exchange is None and not isinstance(stage.sources[0].read, Output)
-        if stage.native:
-            stage = self._finish(stage, ordered=False)
-        elif not is_scan and key.columns and can_be_left(key.columns):
-            stage = self._close_as_rows(stage.add(Call("map", CsvLine(key.names)), nodes.Hooks()), key.columns)
-        return stage.with_chains(lambda chain: msgspec.structs.replace(chain, key=key))
-
-    def _broadcast_join(self, node: nodes.Join, stage: OpenStage, side: OpenStage) -> OpenStage:
-        """Lowers a broadcast hash join: each process holds the rows of ``side`` in memory."""
-        from mrcore.plan.functions.operator_functions import native_only
-        from mrcore.plan.physical.native_rows import is_taken
-        from mrcore.plan.physical.operators import hash_join_of
-
-        assert node.columns is not None
-        side = self._materialize(side, node.columns[1])
-        is_full = any(len(source.sides) >= HELD_MAX for source in stage.sources)
-        if stage.native or stage.exchange is not None or is_full or not all(map(is_taken, stage.sources)):
-            stage = self._materialize(stage, node.columns[0])
-        held = side.sources[0].read
-        assert isinstance(held, LeftRows)
-        made = []
-        for source in stage.sources:
-            call = Call("flat_map", native_only, hash_join_of(node).broadcast(len(source.sides), node.columns[1]))
-            chain = _with_call(source.chain, call, nodes.Hooks())
-            made.append(msgspec.structs.replace(source, chain=chain, sides=(*source.sides, held)))
-        return stage._replace(sources=tuple(made))
-
-    def _batches(self, node: nodes.RowBatches, stage: OpenStage, *, ordered: bool) -> OpenStage:
-        """Lowers a vectorized UDF. It runs where its rows are scanned: from files, or from an earlier stage."""
-        given = node.code.given
-        are_read = [isinstance(one.read, Rows | LeftRows) and not one.chain.calls for one in stage.sources]
-        if stage.exchange is not None or not all(are_read):
-            if can_be_left(given):
-                stage = self._materialize(stage, given, ordered=ordered)
-            else:
-                if stage.native:  # it writes lines, which another stage converts to rows
-                    stage = self._close(stage, ordered=ordered)
-                stage = self._close(stage, ordered=ordered)
-        sources = []
-        for source in stage.sources:
-            read = source.read
-            if isinstance(read, Rows) and read.steps:
-                steps, needed = prune(read.steps, [column.name for column in given])
-                columns = tuple([column for column in read.columns if column.name in needed])
-                source = Source(msgspec.structs.replace(read, columns=columns, steps=steps))
-            sources.append(source)
-        stage = stage._replace(sources=tuple(sources))
-        return stage.add(Call("batches", node.code), nodes.Hooks())  # type: ignore[arg-type]
-
-    def _materialize(
-        self, stage: OpenStage, columns: tuple[Column, ...], *, ordered: bool = False, kept: bool = False,
-        cell: Any = None, partition_by: tuple[str, ...] = (),
-    ) -> OpenStage:  # fmt: skip
-        """Makes a stage write rows with these columns, and returns a new one that reads them."""
-        if stage.native:
-            stage = self._finish(stage, ordered=ordered, kept=kept, cell=cell)
-            kept = False
-        if stage.is_materialized and not kept and not partition_by:
-            return OpenStage((Source(msgspec.structs.replace(stage.sources[0].read, columns=columns)),))
-        return self._written(stage, columns, ordered=ordered, kept=kept, cell=cell, partition_by=partition_by)
-
-    def _written(self, stage: OpenStage, columns: tuple[Column, ...], **how: Any) -> OpenStage:
-        """Like :meth:`_materialize` for a stage that is not native, but always with files of its own."""
-        from mrcore.plan.functions.row_functions import Computed, CsvLine
-
-        names = tuple([column.name for column in columns])
-        columns_only = Computed(tuple([(name, Col(name)) for name in names]), keeps=False)
-        stage = stage.add(Call("map", columns_only), nodes.Hooks())
-        stage = stage.add(Call("map", CsvLine(names)), nodes.Hooks())
-        return self._close_as_rows(stage, columns, **how)
-
-    def _close_as_rows(
-        self, stage: OpenStage, columns: tuple[Column, ...], *, ordered: bool = False, kept: bool = False,
-        cell: Any = None, partition_by: tuple[str, ...] = (),
-    ) -> OpenStage:  # fmt: skip
-        """Completes a stage that leaves rows in column files, and returns a new one that reads them."""
-        columns = tuple([Column(column.name, column.type) for column in columns])  # drop file-specific details
-        emit = Lines("rows", columns=columns, partition_by=partition_by)
-        self._close(stage, emit, ordered=ordered, kept=kept, cell=cell)
-        return OpenStage((Source(LeftRows(len(self.stages) - 1, ColumnFiles(), columns)),))
-
-    def _rows_of(self, node: nodes.GroupBy, stage: OpenStage) -> OpenStage:
-        """Returns a stage that scans the input of an aggregation, with the steps that can run natively."""
-        used = columns_used(node.by, node.aggregates)
-        columns = tuple([Column(column.name, column.type) for column in node.columns if column.name in used])
-        (source, *others) = stage.sources
-        if not stage.native and stage.exchange is None and not others and isinstance(source.read, Rows | LeftRows):
-            from mrcore.plan.physical.native_rows import steps_of
-
-            found = steps_of(source) if source.chain.calls else None
-            if found is not None:
-                read = msgspec.structs.replace(source.read, columns=found[0], steps=found[1])
-                return OpenStage((Source(read, sides=source.sides),))
-        return self._materialize(stage, columns)
-
-    def _shuffle(self, node: Any, stage: OpenStage) -> OpenStage:
-        if isinstance(node, nodes.GroupBy) and not isinstance(node.input, nodes.Table):
-            stage = self._rows_of(node, stage)
-        if isinstance(node, nodes.Sort):
-            assert stage.native
-            return stage._replace(top=node.limit)
-        if stage.exchange is not None:
-            stage = self._close(stage, ordered=False)
-        if isinstance(node, nodes.Distinct):
-            return stage._replace(exchange=Exchange(), fold=Fold(Different(node.approx), early=True), native=True)
-        if isinstance(node, nodes.SortLines):
-            return stage._replace(exchange=Exchange("range"), fold=Fold(node.order), native=True)
-        if isinstance(node, nodes.GroupBy):
-            return _grouped(node, stage)
-        exchange = Exchange("hash" if node.partitioner is None else "function", node.partitions, node.partitioner)
-        after = Chain(hooks=node.hooks)
-        if isinstance(node, nodes.Repartition):
-            return stage._replace(exchange=exchange, fold=Fold(each=True), after=after)
-        assert isinstance(node, nodes.Group)
-        fold = Fold(node.aggregate, node.combine, node.reduce, early=node.early)
-        native = isinstance(node.aggregate, nodes.Counting | nodes.Postings)  # else choose_tiers() replaces them
-        return stage._replace(exchange=exchange, fold=fold, after=after, native=native)
-
-    def _sink(self, node: nodes.End, stage: OpenStage, *, ordered: bool) -> OpenStage:
-        emit: Emit = Number()
-        if isinstance(node, nodes.Size | nodes.Total):
-            stage = stage._replace(native=isinstance(node, nodes.Size))
-        elif isinstance(node, nodes.Collect):
-            emit = Elements(node.limit)
-            if node.limit is None and not stage.native and node.columns:
-                from mrcore.plan.physical.native_rows import leaves_merged
-
-                tried = Stage(stage.sources, stage.exchange, stage.fold, stage.after)
-                if leaves_merged(tried, node.columns):  # so that Python only builds the result objects
-                    stage = self._materialize(stage, node.columns, ordered=ordered)
-        else:
-            assert isinstance(node, nodes.Write)
-            emit = Lines(node.format, node.partitions, node.columns, node.folders, text=node.text)
-            if node.format in ROW_FORMATS and not is_native(node):
-                from mrcore.plan.functions.row_functions import line_of
-
-                code = line_of(node.format, node.columns)
-                stage = self._finish(stage, ordered=ordered) if stage.native else stage
-                is_table = node.single and node.format in COLUMNAR and can_be_left(node.columns)
-                if stage.exchange is not None and is_table:  # else the driver would merge lines, and convert them
-                    stage = self._materialize(stage, node.columns, ordered=ordered)
-                if node.folders:
-                    from mrcore.engine.rows.folder_parts import FolderRow
-
-                    in_folders = FolderRow(tuple([column.name for column in node.folders]))
-                    stage = stage.add(Call("map", in_folders), nodes.Hooks())
-                stage = stage.add(Call("map", code), nodes.Hooks())
-            elif stage.native and not is_native(node):  # native code can only write keys with their numbers
-                stage = self._finish(stage, ordered=ordered)
-        made = self._close(stage, emit, ordered=ordered)
-        self.ends.append(len(self.stages) - 1)
-        return made
+def scan_of(node: Node) -> Source | None:
+    """Returns the source that reads the files or objects of a node; None if the node has none."""
+    if isinstance(node, nodes.Scan):
+        keys = decoded_keys(nodes.LINES, node.paths)
+        return Source(Text(node.paths, keys, node.encoding, node.raw, node.form, node.column, node.cut))
+    if isinstance(node, nodes.Table):
+        sample = node.sample if isinstance(node, nodes.SampledTable) else None
+        # Steps that a rewrite has fused into the scan read the fields inside objects as columns.
+        columns, inner = ((*node.columns, *node.inner), ()) if node.steps else (node.columns, node.inner)
+        return Source(Rows(node.paths, node.form, columns, node.raw, sample, inner, node.cut), node.steps)
+    return Source(Objects(node.items)) if isinstance(node, nodes.Items) else None
 
 
 def decoded_keys(keys: KeyExtraction, paths: tuple[str | bytes, ...]) -> KeyExtraction:
@@ -492,8 +105,424 @@ def decoded_keys(keys: KeyExtraction, paths: tuple[str | bytes, ...]) -> KeyExtr
     return msgspec.structs.replace(keys, decoding=decoding) if decoding else keys
 
 
-def _leaves_keys(node: Node) -> bool:
-    """Whether a node makes rows of counts or an index, which the native stage below it writes itself."""
+class _Lowering:
+    """Visits the nodes of a plan in topological order, and collects its stages.
+
+    Each node has an *open* stage, which gives its elements and which its consumer may extend. Closing a stage adds it
+    to the graph, and opens one that scans its output.
+    """
+
+    def __init__(self, plan: Node) -> None:
+        self._nodes = walk(plan)
+        self._consumers = Counter(below.digest for node in self._nodes for below in node.inputs)
+        self._ordered = in_order(self._nodes)
+        self._timed = below_clocks(self._nodes)
+        self._has_pipe = any(isinstance(node, nodes.Table) and node.size is None for node in self._nodes)
+        self._stages: list[Stage] = []
+        self._ends: list[int] = []
+        self._open: dict[bytes, Stage] = {}  # by the digests of nodes
+        self._readers: dict[tuple[bytes, bool, int | None], Stage] = {}  # of shared fused stages; see _input()
+
+    def run(self) -> StageGraph:
+        for node in self._nodes:
+            stage = self._lower(node, [self._input(below, node) for below in node.inputs])
+            if self._consumers[node.digest] > 1 and not self._is_computed_again(node, stage):
+                stage = self._close(stage, ordered=node.digest in self._ordered)
+            self._open[node.digest] = stage
+        verify = any(isinstance(node, nodes.Verify) for node in self._nodes)
+        return StageGraph(tuple(self._stages), tuple(self._ends), verify)
+
+    def _lower(self, node: Node, inputs: list[Stage]) -> Stage:
+        """Returns the open stage of a node, given those of its inputs."""
+        if (source := scan_of(node)) is not None:
+            return Stage((source,))
+        if isinstance(node, nodes.Cached):
+            return self._cached(node)
+        ordered = self._takes_in_order(node)
+        if isinstance(node, nodes.Union):
+            return self._union(node, inputs, ordered=ordered)
+        if isinstance(node, nodes.Join):
+            return self._broadcast_join(node, *inputs)
+        stage = inputs[0]
+        match node:
+            case nodes.Verify() | nodes.Ends() | nodes.InOrder() | nodes.InParts():
+                return stage
+            case nodes.Tokens():
+                return _tokenized(stage, node.keys)
+            case nodes.Limit():
+                return self._limit(node, stage)
+            case nodes.RowIndex():
+                return self._row_index(node, stage)
+            case nodes.Checkpoint() | nodes.Cache():
+                return self._checkpoint(node, stage, ordered=ordered)
+            case nodes.End():
+                return self._end(node, stage, ordered=ordered)
+            case nodes.RowBatches():
+                stage = self._before_batches(node, stage, ordered=ordered)
+            case _ if (key := _shuffle_key_of(node)) is not None:
+                stage = self._before_key(key.columns, stage)
+            case _ if isinstance(node, SHUFFLES):
+                return self._shuffle(node, stage)
+            case _ if stage.is_fused and _is_written_by_kernel(node):
+                return self._close_as_rows(stage, columns_of(node) or (), ordered=ordered)
+            case _ if stage.is_fused:
+                stage = self._close_fused(self._with_lists_as_rows(stage, ordered=ordered), ordered=ordered)
+        operator = operator_of(node)
+        assert operator is not None, node
+        return _then(stage, operator)
+
+    # ---- nodes with several consumers
+
+    def _is_computed_again(self, node: Node, stage: Stage) -> bool:
+        """Whether each consumer of a node gets its open stage, instead of reading one output."""
+        if isinstance(node, _REREAD) or stage.is_fused or _only_scans_rows(stage) or node.digest in self._timed:
+            return True
+        if (key := _shuffle_key_of(node)) is not None:
+            return key.is_of_join  # joins with a common input share its shuffle instead; see share_shuffles()
+        if not isinstance(node, nodes.Group) or self._has_pipe:
+            return False
+        # Several joins may have the same inputs. Shared groups would be Python objects, so each reads them itself.
+        keys = [source.key for source in stage.sources]
+        are_whole_rows = all(key is not None and key.is_of_join and key.columns for key in keys)
+        return are_whole_rows and all(map(_never_falls_back, stage.sources))
+
+    def _input(self, node: Node, consumer: Node) -> Stage:
+        """Returns the open stage that a node reads. Each consumer that is fused with it gets a copy of a fused one."""
+        if self._consumers[node.digest] == 1:
+            return self._open.pop(node.digest)  # so that a long chain does not retain all of its prefixes
+        stage = self._open[node.digest]
+        if not stage.is_fused or is_native(consumer) or _is_written_by_kernel(consumer):
+            return stage
+        ordered = self._takes_in_order(consumer)
+        use = node.digest, ordered, consumer.parts if isinstance(consumer, nodes.InParts) else None
+        if use not in self._readers:
+            self._readers[use] = self._close_fused(stage, ordered=ordered)
+        return self._readers[use]
+
+    def _takes_in_order(self, node: Node) -> bool:
+        return node.digest in self._ordered and not isinstance(node, SHUFFLES)
+
+    # ---- closing stages
+
+    def _close(
+        self, stage: Stage, emit: Emit | None = None, *, ordered: bool, kept: bool = False, cell: Cell | None = None
+    ) -> Stage:
+        """Adds a stage to the graph, and returns an open one that reads its elements.
+
+        Args:
+            ordered, kept, cell: as of :class:`Stage`.
+        """
+        emit = emit or Elements()
+        exchange = stage.exchange
+        if isinstance(stage.emit, Top):
+            assert isinstance(emit, Elements | Lines)
+            emit = Top(stage.emit.limit, emit)
+        elif ordered and stage.is_fused and exchange is not None:
+            exchange = Exchange("range")
+        if not stage.is_fused:
+            if isinstance(emit, Lines) and emit.format in (*ROW_FORMATS, "rows"):
+                stage = _encoded(stage, emit)
+            _check_depth(stage)
+        stage = msgspec.structs.replace(stage, exchange=exchange, emit=emit, ordered=ordered, kept=kept, cell=cell)
+        self._stages.append(stage)
+        parser = stage.parser if isinstance(emit, Elements | Top) else None
+        return Stage((Source(Output(len(self._stages) - 1), () if parser is None else (parser,)),))
+
+    def _close_as_rows(
+        self, stage: Stage, columns: Columns, *, ordered: bool = False, kept: bool = False, cell: Cell | None = None,
+        partition_by: tuple[str, ...] = (), limit: int | None = None,
+    ) -> Stage:  # fmt: skip
+        """Like :meth:`_close` for a stage that has rows of these columns, and leaves them in column files."""
+        columns = tuple([Column(column.name, column.type) for column in columns])  # without how a file has them
+        emit = Lines("rows", columns=columns, limit=limit, partition_by=partition_by)
+        self._close(stage, emit, ordered=ordered, kept=kept, cell=cell)
+        return Stage((Source(LeftRows(len(self._stages) - 1, ColumnFiles(), columns)),))
+
+    def _close_fused(self, stage: Stage, *, ordered: bool, kept: bool = False, cell: Cell | None = None) -> Stage:
+        """Closes a stage if it is fused: as rows if column files can hold its groups, else as lines."""
+        if not stage.is_fused:
+            return stage
+        if stage.grouping is not None and stage.grouping.results and can_be_left(stage.grouping.results):
+            return self._close_as_rows(stage, stage.grouping.results, ordered=ordered, kept=kept, cell=cell)
+        return self._close(stage, ordered=ordered, kept=kept, cell=cell)
+
+    def _materialize(
+        self, stage: Stage, columns: Columns, *, ordered: bool = False, kept: bool = False, cell: Cell | None = None,
+        partition_by: tuple[str, ...] = (),
+    ) -> Stage:  # fmt: skip
+        """Returns a stage that only scans some columns of another one's rows, which may be in column files already."""
+        if stage.is_fused:
+            stage = self._close_fused(stage, ordered=ordered, kept=kept, cell=cell)
+            kept = False
+        if _only_scans_rows(stage) and not kept and not partition_by:
+            return Stage((Source(msgspec.structs.replace(stage.sources[0].read, columns=columns)),))
+        stage = _then(stage, selection_of(columns))
+        return self._close_as_rows(stage, columns, ordered=ordered, kept=kept, cell=cell, partition_by=partition_by)
+
+    def _with_lists_as_rows(self, stage: Stage, *, ordered: bool) -> Stage:
+        """Closes an aggregation with lists as rows, if a later step takes lists apart and JSON has their elements."""
+        grouping = stage.grouping
+        if grouping is None or can_be_left(grouping.results):
+            return stage
+        from mrcore.plan.lists import takes_lists_apart
+
+        lists = [aggregate for aggregate in grouping.aggregates if aggregate.definition.returns == "list"]
+        list_names = {aggregate.name for aggregate in lists}
+        is_plain = can_be_left([column for column in grouping.results if column.name not in list_names])
+        is_json = all(grouping.type_of(aggregate.column) in ("string", "int", "float", "bool") for aggregate in lists)
+        if is_plain and is_json and any(map(takes_lists_apart, self._nodes)):
+            return self._close_as_rows(stage, grouping.results, ordered=ordered)
+        return stage
+
+    # ---- nodes without a shuffle
+
+    def _cached(self, node: nodes.Cached) -> Stage:
+        stored = node.stored
+        stage = Stage((Source(stored, () if stored.parser is None else (stored.parser,)),))
+        return self._close_as_rows(stage, stored.columns, ordered=True, kept=True) if stored.columns else stage
+
+    def _union(self, node: nodes.Union, branches: list[Stage], *, ordered: bool) -> Stage:
+        """A branch that ends in a shuffle becomes a stage of its own. The others become the sources of one stage."""
+        sources: list[Source] = []
+        for branch in branches:
+            # Each source has a copy of all later operators, so nested unions grow with the square of their depth.
+            is_nested = len({len(source.operators) for source in branch.sources}) > NESTED_UNIONS_MAX
+            if branch.is_fused:
+                branch = self._close_fused(branch, ordered=ordered)
+            elif branch.exchange is not None or (is_nested and node.digest not in self._timed):
+                branch = self._close(branch, ordered=ordered)
+            sources += branch.sources
+        return Stage(tuple(sources))
+
+    def _broadcast_join(self, node: nodes.Join, probe: Stage, build: Stage) -> Stage:
+        """Each process holds the rows of ``build`` in memory. Only the kernels can look rows up in them."""
+        from mrcore.plan.physical.row_shuffles import hash_join_of
+
+        assert node.columns is not None
+        probe_columns, build_columns = node.columns
+        side = self._materialize(build, build_columns).sources[0].read
+        assert isinstance(side, LeftRows)
+        is_full = any(len(source.sides) >= BROADCAST_JOINS_MAX for source in probe.sources)
+        if probe.reducer is not None or is_full or not all(map(_never_falls_back, probe.sources)):
+            probe = self._materialize(probe, probe_columns)
+        join = hash_join_of(node)
+        sources = []
+        for source in probe.sources:
+            lookup = join.broadcast(len(source.sides), build_columns)
+            sources.append(Source(source.read, (*source.operators, lookup), (*source.sides, side)))
+        return Stage(tuple(sources))
+
+    def _limit(self, node: nodes.Limit, stage: Stage) -> Stage:
+        """Rows of a scan and groups stay rows. So do the first ones of a sort, in one reduce task."""
+        columns = node.columns if stage.exchange is None or stage.grouping is not None else ()
+        if not columns and node.limit <= TOP_ROWS_MAX and (columns := _sorted_columns(stage)):
+            stage = msgspec.structs.replace(stage, exchange=Exchange(partitions=1))
+        if not columns:
+            return self._close(stage, Elements(node.limit), ordered=True)
+        stage = _then(self._close_fused(stage, ordered=True), selection_of(columns))
+        return self._close_as_rows(stage, columns, ordered=True, limit=node.limit)
+
+    def _row_index(self, node: nodes.RowIndex, stage: Stage) -> Stage:
+        """The rows are left in order, and their scan counts them."""
+        read = self._materialize(stage, node.columns, ordered=True).sources[0].read
+        assert isinstance(read, LeftRows)
+        index = Call("add", (Col(ROW_NUMBER.name), Lit(node.offset))) if node.offset else Col(ROW_NUMBER.name)
+        numbered = Select(((node.name, index), *selection_of(node.columns).columns))
+        return Stage((Source(msgspec.structs.replace(read, columns=(*read.columns, ROW_NUMBER)), (numbered,)),))
+
+    def _checkpoint(self, node: nodes.Checkpoint | nodes.Cache, stage: Stage, *, ordered: bool) -> Stage:
+        if isinstance(node, nodes.Materialized):
+            if node.partition_by and stage.exchange is not None:  # only map tasks partition their rows
+                stage = self._materialize(stage, node.columns)
+            return self._materialize(stage, node.columns, ordered=ordered, partition_by=node.partition_by)
+        cell = node.cell if isinstance(node, nodes.Cache) else None
+        ordered = ordered or isinstance(node, nodes.Cache)
+        if node.columns and can_be_left(node.columns):
+            return self._materialize(stage, node.columns, ordered=ordered, kept=True, cell=cell)
+        if isinstance(node, nodes.SortedRows):  # only a stage without a shuffle reads elements in their order
+            stage = self._close(stage, ordered=True)
+        return self._close(stage, ordered=ordered, kept=True, cell=cell)
+
+    def _before_batches(self, node: nodes.RowBatches, stage: Stage, *, ordered: bool) -> Stage:
+        """Returns a stage that scans the rows for a function of record batches: in files, or of an earlier stage."""
+        given = node.code.given
+        if isinstance(node.input, nodes.Table):
+            (source,) = stage.sources
+            if not source.operators:
+                return stage
+            assert isinstance(source.read, Rows)
+            steps, needed = prune(source.leading_steps, [column.name for column in given])
+            columns = tuple([column for column in source.read.columns if column.name in needed])
+            return Stage((Source(msgspec.structs.replace(source.read, columns=columns), steps),))
+        are_scanned = [isinstance(source.read, Rows | LeftRows) and not source.operators for source in stage.sources]
+        if stage.exchange is None and all(are_scanned):
+            return stage
+        if can_be_left(given):
+            return self._materialize(stage, given, ordered=ordered)
+        if stage.is_fused:  # it writes lines, which another stage converts to rows
+            stage = self._close(stage, ordered=ordered)
+        return self._close(stage, ordered=ordered)
+
+    def _before_key(self, columns: Columns, stage: Stage) -> Stage:
+        """Returns the input of a sort or join. Rows from a shuffle are materialized, so that the kernels key them."""
+        is_scan = stage.exchange is None and not isinstance(stage.sources[0].read, Output)
+        if not stage.is_fused and not is_scan and columns and can_be_left(columns):
+            return self._close_as_rows(stage, columns)
+        return self._close_fused(stage, ordered=False)
+
+    def _end(self, node: nodes.End, stage: Stage, *, ordered: bool) -> Stage:
+        emit: Emit = Number()
+        if isinstance(node, nodes.Size) and stage.reducer is None:
+            stage = msgspec.structs.replace(stage, reducer=reducers.Size())
+        elif isinstance(node, nodes.Collect):
+            emit = Elements(node.limit)
+            if node.limit is None and _is_reduced_natively(stage, node.columns):
+                stage = self._materialize(stage, node.columns, ordered=ordered)  # Python only builds the objects
+        elif isinstance(node, nodes.Write):
+            emit = Lines(node.format, node.partitions, node.columns, node.folders, text=node.text)
+            if not is_native(node):
+                stage = self._close_fused(stage, ordered=ordered)
+                is_table = node.single and node.format in COLUMNAR and can_be_left(node.columns)
+                if stage.exchange is not None and is_table:  # else the driver would merge lines, and convert them
+                    stage = self._materialize(stage, node.columns, ordered=ordered)
+        reader = self._close(stage, emit, ordered=ordered)
+        self._ends.append(len(self._stages) - 1)
+        return reader
+
+    # ---- shuffles
+
+    def _shuffle(self, node: Node, stage: Stage) -> Stage:
+        if isinstance(node, nodes.GroupBy):
+            return _aggregated(node, self._before_aggregation(node, stage))
+        if isinstance(node, nodes.Sort):
+            assert stage.is_fused
+            return msgspec.structs.replace(stage, emit=Top(node.limit))
+        if stage.exchange is not None:
+            stage = self._close(stage, ordered=False)
+        if isinstance(node, nodes.Distinct):
+            return Stage(stage.sources, Exchange(), reducers.Distinct(node.approx))
+        if isinstance(node, nodes.SortLines):
+            return Stage(stage.sources, Exchange("range"), reducers.LineSort(node.order))
+        assert isinstance(node, nodes.Group | nodes.Repartition)
+        exchange = Exchange("hash" if node.partitioner is None else "function", node.partitions, wrap(node.partitioner))
+        return Stage(stage.sources, exchange, _reducer_of(node))
+
+    def _before_aggregation(self, node: nodes.GroupBy, stage: Stage) -> Source:
+        """Returns the scan of an aggregation's input, with row steps alone behind it."""
+        (source, *others) = stage.sources
+        if isinstance(node.input, nodes.Table):
+            return source
+        if stage.reducer is None and not others and source.operators:
+            from mrcore.plan.physical.fusion import scanned, steps_without_fallback
+
+            if (steps := steps_without_fallback(source)) is not None:
+                read = msgspec.structs.replace(source.read, columns=scanned(source).columns)
+                return Source(read, steps, source.sides)
+        used = columns_used(node.by, node.aggregates)
+        columns = tuple([Column(column.name, column.type) for column in node.columns if column.name in used])
+        return self._materialize(stage, columns).sources[0]
+
+
+def _then(stage: Stage, *operators: Operator) -> Stage:
+    """Returns an open stage with further operators: behind its reducer, or else in each of its sources."""
+    if stage.exchange is not None:
+        return msgspec.structs.replace(stage, after=(*stage.after, *operators))
+    return msgspec.structs.replace(stage, sources=tuple([source.then(*operators) for source in stage.sources]))
+
+
+def _tokenized(stage: Stage, keys: KeyExtraction) -> Stage:
+    (source,) = stage.sources
+    assert isinstance(source.read, Text)
+    return Stage((Source(msgspec.structs.replace(source.read, keys=decoded_keys(keys, source.read.paths))),))
+
+
+def _encoded(stage: Stage, lines: Lines) -> Stage:
+    """Returns a stage with the operators that prepare its rows for their files."""
+    from mrcore.engine.operators.row_conversions import DivideIntoFolders, EncodeRows
+
+    if lines.folders:
+        stage = _then(stage, DivideIntoFolders(tuple([column.name for column in lines.folders])))
+    return _then(stage, EncodeRows(lines.format, lines.columns))
+
+
+def _reducer_of(node: nodes.Group | nodes.Repartition) -> reducers.FusedReducer | GroupPairs:
+    # choose_tiers() has replaced counts and indexes that the kernels cannot make.
+    if isinstance(node, nodes.Group) and isinstance(node.aggregate, nodes.Counting):
+        return reducers.Count(node.aggregate.least)
+    if isinstance(node, nodes.Group) and isinstance(node.aggregate, nodes.Postings):
+        return reducers.Index(node.aggregate.counts)
+    setup = wrap(node.hooks.setup)
+    teardown = wrap(node.hooks.teardown)
+    if isinstance(node, nodes.Repartition):
+        return GroupPairs(setup=setup, teardown=teardown, is_ungrouped=True)
+    aggregate = node.aggregate
+    if aggregate is not None and not isinstance(aggregate, Operator):
+        aggregate = operator_for("aggregate", aggregate)
+    return GroupPairs(aggregate, wrap(node.combine), wrap(node.reduce), setup, teardown, combines=node.early)
+
+
+def _aggregated(node: nodes.GroupBy, source: Source) -> Stage:
+    """Returns the stage that aggregates the rows of a source, which reads and computes only what the groups need."""
+    from mrcore.plan.physical.bucket_steps import with_buckets
+
+    read = source.read
+    assert isinstance(read, Rows | LeftRows)
+    is_table = isinstance(node.input, nodes.Table) and not source.operators
+    known = (fields_of(node.input) or ()) if is_table else read.columns
+    steps, needed = prune(*with_buckets(known, source.leading_steps, node))
+    columns = tuple([column for column in known if column.name in needed])
+    # The columns of a group are those of the batches that come out of the steps, in their order.
+    grouping = Grouping(columns_after(columns, steps), node.by, node.aggregates, node.shown)
+    source = Source(msgspec.structs.replace(read, columns=columns), steps, source.sides)
+    exchange = Exchange(is_optional=isinstance(node, nodes.UnorderedGroupBy))
+    return Stage((source,), exchange, reducers.HashAggregate(grouping))
+
+
+def _shuffle_key_of(node: Node) -> ShuffleKey | None:
+    if not isinstance(node, nodes.Operate):
+        return None
+    from mrcore.engine.operators.row_shuffles import ShuffleKey
+
+    return node.operator if isinstance(node.operator, ShuffleKey) else None
+
+
+def _only_scans_rows(stage: Stage) -> bool:
+    """Whether an open stage does nothing but read the column files of an earlier one."""
+    read = stage.sources[0].read
+    return isinstance(read, LeftRows) and stage == Stage((Source(read),))
+
+
+def _never_falls_back(source: Source) -> bool:
+    from mrcore.plan.physical.fusion import steps_without_fallback
+
+    if source.key is not None:
+        source = msgspec.structs.replace(source, operators=source.operators[:-1])
+    return steps_without_fallback(source) is not None
+
+
+def _sorted_columns(stage: Stage) -> Columns:
+    """Returns the columns of a stage that sorts rows natively, if column files can hold them; else none."""
+    if stage.merge is None:
+        return ()
+    from mrcore.engine.operators.row_shuffles import RowSort
+    from mrcore.plan.physical.fusion import reduced_columns
+
+    columns = reduced_columns(stage) if isinstance(stage.merge, RowSort) and stage.merge.key.columns else ()
+    return columns if can_be_left(columns) else ()
+
+
+def _is_reduced_natively(stage: Stage, columns: Columns) -> bool:
+    """Whether the kernels could write the rows of a sort, top-N or join to column files."""
+    if stage.merge is None or not columns or not can_be_left(columns):
+        return False
+    from mrcore.plan.physical.fusion import native_reduce
+
+    rows = Lines("rows", columns=columns)
+    return native_reduce(msgspec.structs.replace(_encoded(stage, rows), emit=rows)) is not None
+
+
+def _is_written_by_kernel(node: Node) -> bool:
+    """Whether a node makes rows of counts or of an index, which the fused stage below it can write itself."""
     if not isinstance(node, nodes.Apply) or not getattr(node.code, "is_implied", False):
         return False
     from mrcore.plan.text_rows import is_left_natively
@@ -502,29 +531,7 @@ def _leaves_keys(node: Node) -> bool:
 
 
 def _check_depth(stage: Stage) -> None:
-    for chain in (stage.after, *[source.chain for source in stage.sources]):
-        if sum(call.kind in ("flat_map", "map_record") for call in chain.calls) > FLAT_MAPS_MAX:
+    for operators in (stage.after, *[source.operators for source in stage.sources]):
+        kinds = [operator.kind for operator in operators if isinstance(operator, PythonFunction)]
+        if kinds.count("flat_map") + kinds.count("map_record") > FLAT_MAPS_MAX:
             raise UsageError(f"more than {FLAT_MAPS_MAX:,} chained flat_map() calls: call checkpoint() between them")
-
-
-def _is_nested(stage: OpenStage) -> bool:
-    """Whether a stage results from many nested unions. Each of its sources has a copy of all later steps."""
-    return len({len(source.chain.calls) for source in stage.sources}) > NESTED_MAX
-
-
-def _grouped(node: nodes.GroupBy, stage: OpenStage) -> OpenStage:
-    """Returns the stage that aggregates rows from files or an earlier stage, with projection pushdown."""
-    from mrcore.plan.physical.bucket_steps import with_buckets
-
-    (source,) = stage.sources
-    read = source.read
-    assert isinstance(read, Rows | LeftRows)
-    is_table = isinstance(node.input, nodes.Table) and not read.steps
-    known = (fields_of(node.input) or ()) if is_table else read.columns
-    steps, needed = prune(*with_buckets(known, read.steps, node))
-    columns = tuple([column for column in known if column.name in needed])
-    source = msgspec.structs.replace(source, read=msgspec.structs.replace(read, columns=columns, steps=steps))
-    # The columns of a group are those of the batches that come out of the steps, in their order.
-    fold = Fold(Grouping(columns_after(columns, steps), node.by, node.aggregates, node.shown), early=True)
-    exchange = Exchange(is_optional=isinstance(node, nodes.UnorderedGroupBy))
-    return stage._replace(sources=(source,), exchange=exchange, fold=fold, native=True)

@@ -12,8 +12,8 @@ import msgspec
 
 from mrcore.engine.row_spec import Clock
 from mrcore.plan.nodes import (
-    Apply,
     Cache,
+    Clocked,
     Collect,
     Distinct,
     End,
@@ -24,6 +24,7 @@ from mrcore.plan.nodes import (
     InParts,
     Limit,
     Node,
+    Operate,
     Repartition,
     RowIndex,
     Sort,
@@ -32,6 +33,7 @@ from mrcore.plan.nodes import (
     Write,
     walk,
 )
+from mrcore.plan.physical.operator_choice import operator_of
 from mrcore.plan.properties import is_native
 from mrcore.tuples import NamedTuple
 
@@ -127,7 +129,7 @@ def below_clocks(nodes: list[Node]) -> set[bytes]:
     """
     found = set[bytes]()
     for node in nodes:
-        step = getattr(node.code, "step", None) if isinstance(node, Apply) else None
+        step = operator_of(node) if isinstance(node, Clocked | Operate) else None
         if isinstance(step, Clock) and step.is_ordered:
             found |= {below.digest for below in walk(node)[:-1]}
     return found

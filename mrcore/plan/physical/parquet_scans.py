@@ -14,7 +14,7 @@ from mrcore.formats.inputs import sampled
 from mrcore.formats.parquet_footer import expect_footers, open_footer
 from mrcore.formats.parquet_schema import BYTE_ARRAY
 from mrcore.formats.row_form import Parquet
-from mrcore.plan.physical.stages import Rows, Text
+from mrcore.plan.physical.scans import Rows, Text
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
 
@@ -49,17 +49,21 @@ class ParquetScan(NamedTuple):
     rows: int = 0
 
 
-def plan_scan(source: Source, inputs: Sequence[Input]) -> ParquetScan:
-    """Looks at the footers of all files, and of some objects. Cost: about 0.1 ms for each with few row groups."""
+def plan_scan(source: Source, inputs: Sequence[Input], *, is_fused: bool) -> ParquetScan:
+    """Looks at the footers of all files, and of some objects. Cost: about 0.1 ms for each with few row groups.
+
+    Args:
+        is_fused: the stage of the source is, so its scan has only the columns that it needs.
+    """
     read = source.read
     assert isinstance(read, Text | Rows) and isinstance(read.form, Parquet)
     if isinstance(read, Text):
         columns: Sequence[Column] = () if read.column is None else (read.column,)
-    elif source.chain.calls:
-        from mrcore.plan.physical.native_rows import batches_of, columns_read  # which loads what Python functions need
+    elif not is_fused:
+        from mrcore.plan.physical.fusion import scanned
 
-        columns, is_whole = columns_read(source)
-        if is_whole and batches_of(source):
+        columns, is_whole = scanned(source)
+        if is_whole and source.row_batches is not None:
             return ParquetScan(len(inputs), AS_BATCHES, 0)
     else:
         columns = read.columns

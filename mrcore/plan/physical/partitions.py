@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from mrcore import config
-from mrcore.plan.nodes import Postings
-from mrcore.plan.physical.stages import LeftRows, Number, Runs, Shuffled, Top
+from mrcore.plan.physical.outputs import Number, Runs, Top
+from mrcore.plan.physical.reducers import Index
+from mrcore.plan.physical.scans import LeftRows, Shuffled
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.plan.physical.input_splits import Splits
-    from mrcore.plan.physical.stages import Lines, Stage, StageGraph
+    from mrcore.plan.physical.outputs import Lines
+    from mrcore.plan.physical.stages import Stage, StageGraph
 
 RANGE_BYTES = 32 * config.MIB  # input bytes per range partition: small enough to start writing early
 RANGES_MAX = 64
@@ -20,7 +22,7 @@ FEW_PARTS, FEW_BYTES = 4, 4 * config.MIB  # the least number of these partitions
 
 
 def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: bool, density: int = 1) -> int:
-    """Returns the number of partitions of a Python stage's exchange.
+    """Returns the number of partitions of a stage that is not fused.
 
     The number of part files follows from the bytes alone. Other partitions are as many as keep the workers busy.
 
@@ -52,18 +54,18 @@ def decides_parts(graph: StageGraph, index: int) -> bool:
     return any(
         graph.stages[reader].cell is not None or (graph.files_of(reader) and parts_of(graph.files_of(reader)) is None)
         for reader in graph.readers[index]
-        if graph.stages[reader].exchange is not None and not graph.stages[reader].is_native
+        if graph.stages[reader].exchange is not None and not graph.stages[reader].is_fused
     )
 
 
 def _merges_rows(stage: Stage) -> bool:
-    from mrcore.plan.physical.native_rows import merging_of
+    from mrcore.plan.physical.fusion import native_reduce
 
-    return merging_of(stage) is not None
+    return native_reduce(stage) is not None
 
 
 def native_partitions(graph: StageGraph, index: int, splits: Splits, slots: int, *, in_process: bool) -> int:
-    """Returns the number of partitions of a native stage.
+    """Returns the number of partitions of a fused stage.
 
     Args:
         splits: of the text or the rows that it reads.
@@ -129,4 +131,4 @@ def is_stream(splits: Splits) -> bool:
 
 
 def is_index(stage: Stage) -> bool:
-    return stage.fold is not None and isinstance(stage.fold.aggregate, Postings)
+    return isinstance(stage.reducer, Index)

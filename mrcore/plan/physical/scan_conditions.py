@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from mrcore.formats.row_form import Columnar, file_format
-from mrcore.plan.physical.stages import Rows
+from mrcore.plan.physical.scans import Rows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.plan.physical.stages import Source
+    from mrcore.plan.physical.stages import Source, Stage
 
 
-def conditions_on(source: Source) -> tuple[Expression, ...]:
+def conditions_on(stage: Stage, source: Source) -> tuple[Expression, ...]:
     """Returns conditions that all wanted rows of a source meet; none if its reader can make no use of them."""
     read = source.read
     has_ranges = isinstance(read, Rows) and isinstance(read.form, Columnar) and file_format(read.form).has_statistics
@@ -20,8 +20,8 @@ def conditions_on(source: Source) -> tuple[Expression, ...]:
     from mrcore.engine.expr.pruning import conditions_of
 
     by_folder = [column.name for column in read.columns if column.in_path]
-    if not source.chain.calls:
-        return conditions_of(read.steps, by_folder)
-    from mrcore.plan.physical.native_rows import leading_steps  # which loads what Python functions need
+    if stage.is_fused or source.row_batches is not None:
+        return conditions_of(source.leading_steps, by_folder)
+    from mrcore.plan.physical.fusion import native_prefix
 
-    return conditions_of(leading_steps(read, source.chain), by_folder)
+    return conditions_of(native_prefix(source.operators, read.columns).steps, by_folder)

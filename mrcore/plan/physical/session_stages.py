@@ -10,7 +10,10 @@ import msgspec
 
 from mrcore.engine.row_spec import PIECE_KEY, Grouping, Pieces, Sessions, columns_after
 from mrcore.engine.spec import GroupRows
-from mrcore.plan.physical.stages import Exchange, Fold, Lines, Rows, Shuffled, Source, Stage
+from mrcore.plan.physical.outputs import Lines
+from mrcore.plan.physical.reducers import HashAggregate
+from mrcore.plan.physical.scans import Rows, Shuffled
+from mrcore.plan.physical.stages import Exchange, Source, Stage
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,18 +36,16 @@ def find_sessions(graph: StageGraph) -> StageGraph:
 
 
 def _has_sessions(stage: Stage) -> bool:
-    read = stage.sources[0].read
-    return isinstance(read, Rows) and bool(read.steps) and isinstance(read.steps[-1], Sessions)
+    operators = stage.sources[0].operators
+    return bool(operators) and isinstance(operators[-1], Sessions)
 
 
 def _finding(stage: Stage) -> Stage:
     """Returns the stage that finds the sessions by which this one groups rows."""
     (source,) = stage.sources
-    read, groups = source.read, stage.grouping
-    assert isinstance(read, Rows) and groups is not None
-    wanted = read.steps[-1]
-    assert isinstance(wanted, Sessions)
-    steps = (*read.steps[:-1], Pieces(wanted.gap, wanted.grace, wanted.close_delay))
-    pieces = Grouping(columns_after(read.columns, steps), (*wanted.by, *PIECE_KEY), groups.aggregates)
-    source = msgspec.structs.replace(source, read=msgspec.structs.replace(read, steps=steps))
-    return Stage((source,), Exchange(), Fold(pieces, early=True), emit=Lines("rows", grouped=GroupRows(groups)))
+    *before, sessions = source.leading_steps
+    assert isinstance(source.read, Rows) and isinstance(sessions, Sessions) and stage.grouping is not None
+    steps = (*before, Pieces(sessions.gap, sessions.grace, sessions.close_delay))
+    pieces = Grouping(columns_after(source.read.columns, steps), (*sessions.by, *PIECE_KEY), stage.grouping.aggregates)
+    emit = Lines("rows", grouped=GroupRows(stage.grouping))
+    return Stage((Source(source.read, steps, source.sides),), Exchange(), HashAggregate(pieces), emit=emit)

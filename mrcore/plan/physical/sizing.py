@@ -11,8 +11,6 @@ refused here, and the error names the smallest budget with which it could.
 
 from __future__ import annotations
 
-import sys
-
 from mrcore import config, resources
 from mrcore.engine.least_memory import (
     MERGE_LEAST,
@@ -28,7 +26,6 @@ from mrcore.formats.compressed import large_window
 from mrcore.formats.inputs import Input
 from mrcore.formats.registry import ARROW_MEMORY, SCAN_LEAST, SCAN_SHARE
 from mrcore.plan.key_checks import check_keys
-from mrcore.plan.nodes import Counting, Postings
 from mrcore.plan.options import WORKERS_MAX, check_number, check_options, check_reducers, most_workers
 from mrcore.plan.physical.input_splits import (
     Splits,
@@ -38,9 +35,12 @@ from mrcore.plan.physical.input_splits import (
     with_scan,
     with_scan_memory,
 )
+from mrcore.plan.physical.outputs import Lines, Runs, Top
 from mrcore.plan.physical.partitions import is_index, is_stream, native_partitions, parts_of
+from mrcore.plan.physical.reducers import Count, Index
 from mrcore.plan.physical.scan_conditions import conditions_on
-from mrcore.plan.physical.stages import Exchange, Files, Lines, Rows, Runs, Text, Top
+from mrcore.plan.physical.scans import Files, Objects, Rows, Stored, Text
+from mrcore.plan.physical.stages import Exchange
 from mrcore.storage.budget import STEP
 from mrcore.tuples import NamedTuple
 
@@ -59,6 +59,8 @@ CLUSTER_SLOTS = 8  # assumed of a cluster that has not been asked, or has no wor
 INPUT_BYTES = 512  # held by the coordinator for each input, roughly: path, spans, specs
 PYTHON_LEAST = 8 * config.MIB  # least memory of a task with Python functions, besides what these hold
 NAME_COPIES, NAME_BYTES = 3, 40  # copies of a file's name in an index task, and the overhead of each
+PYTHON_COST = 8  # a byte that Python processes counts as so many, where a job is found small or not
+ITEM_BYTES = 64  # as which an object of the program counts there
 TOP_LINE_BYTES = 256  # memory for each line among the largest
 FILE_BYTES = 12 << 10  # overhead of an intermediate file: head, trailer, rounding up
 SEGMENT_BYTES = 64  # a run's entry for one partition
@@ -124,14 +126,14 @@ def size_graph(
     check_options(options)
     splits = {
         at: with_scan(find_source(
-            read, options, is_index=is_index(stage), where=conditions_on(source), snapshots=snapshots,
+            read, options, is_index=is_index(stage), where=conditions_on(stage, source), snapshots=snapshots,
             order=stage.line_order,
-        ), source, is_native=stage.corpus is None)
+        ), stage, source)
         for at, stage, source, read in _file_sources(graph)
     }  # fmt: skip
     _check_streams(splits)
     if slots is None and options.cluster is None:
-        slots = _local_slots(graph, options, is_small=_is_small(splits))
+        slots = _local_slots(graph, splits, options)
     return _plan_tasks(graph, options, splits, CLUSTER_SLOTS if slots is None else slots)
 
 
@@ -142,7 +144,7 @@ def size_for_cluster(graph: StageGraph, options: Options, sizing: Sizing, cluste
 
 
 def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int], Splits], slots: int) -> Sizing:
-    splits, small = dict(inputs), _is_small(inputs)
+    splits = dict(inputs)
     for at, stage, source, read in _file_sources(graph):
         if stage.corpus is not None:
             splits[at] = stage.corpus.split(splits[at], read.form, options.split, max(1, slots))
@@ -153,11 +155,12 @@ def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int
             order=stage.line_order, is_grouped=stage.grouping is not None,
         )  # fmt: skip
     workers = _workers(graph, splits, options)
+    in_process = workers == 0 and _is_small_input(splits)
     partitions: dict[int, int] = {}
     for index, stage in enumerate(graph.stages):
-        if stage.is_native:
+        if stage.is_fused:
             found = _splits_of(graph, index, splits)
-            partitions[index] = native_partitions(graph, index, found, slots, in_process=workers == 0 and small)
+            partitions[index] = native_partitions(graph, index, found, slots, in_process=in_process)
     samples = frozenset(index for index in partitions if (index, 0) in splits and _samples(graph, index, splits))
     made = Sizing(splits, partitions, samples, workers, 0, 0, 0, options.tmp_limit, None, 0)
     made = made._replace(slots=max(1, slots), is_legacy=slots == LEGACY)
@@ -176,8 +179,8 @@ def check_graph(graph: StageGraph) -> None:
         for source in stage.sources:
             if isinstance(source.read, Text):
                 check_keys(source.read.keys)
-        if stage.fold is not None and isinstance(stage.fold.aggregate, Counting):
-            check_number("minimum count", stage.fold.aggregate.least, 1, COUNT_MAX)
+        if isinstance(stage.reducer, Count):
+            check_number("minimum count", stage.reducer.least, 1, COUNT_MAX)
         if isinstance(stage.emit, Top):
             check_number("top", stage.emit.limit, 1, COUNT_MAX)
         check_reducers(None if stage.lines is None else stage.lines.parts)
@@ -228,19 +231,18 @@ def _check_streams(splits: dict[tuple[int, int], Splits]) -> None:
 
 
 def _workers(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: Options) -> int:
-    """Returns the number that the user asks for; else one per core, or none for a small native job."""
+    """Returns the number that the user asks for; else one per core, or none for a small job."""
     if options.workers is not None:
         return options.workers
-    if all(stage.is_native for stage in graph.stages):
-        tasks = sum(len(found.tasks) for found in splits.values())
-        if _is_small(splits) or (tasks == 1 and not any(found.size for found in splits.values())):
-            return 1 if _needs_pyarrow(splits) else 0
+    is_one_stream = sum(len(found.tasks) for found in splits.values()) == 1 and not _all_of(splits).size
+    if _is_small(graph, splits, options) or (is_one_stream and all(stage.is_fused for stage in graph.stages)):
+        return 0  # a stream that turns out to be long gets workers later; see size_reduce()
     return min(resources.cores(), WORKERS_MAX)
 
 
-def _local_slots(graph: StageGraph, options: Options, *, is_small: bool) -> int:
+def _local_slots(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: Options) -> int:
     """Returns how many tasks can run at a time on this machine."""
-    if options.workers is None and is_small and all(stage.is_native for stage in graph.stages):
+    if options.workers is None and _is_small(graph, splits, options):
         return 1
     workers = resources.cores() if options.workers is None else options.workers
     return min(workers, most_workers(options, _memory(options))) if workers else 1
@@ -250,14 +252,33 @@ def _memory(options: Options) -> int:
     return resources.available_memory() // 2 if options.memory is None else options.memory
 
 
-def _needs_pyarrow(splits: dict[tuple[int, int], Splits]) -> bool:
-    """Whether this process would have to load pyarrow first. A worker may have it already: it found the columns."""
-    return "pyarrow" not in sys.modules and any(found.needs_pyarrow for found in splits.values())
+def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: Options) -> bool:
+    """Whether the calling process is done with a job in about the time that workers take to start.
+
+    Functions of the user's always get workers: they may be slow, crash, or change the state of their process.
+    """
+    if graph.calls_user or not all(found.is_known for found in splits.values()):
+        return False
+    work_bytes = 0
+    for index, stage in enumerate(graph.stages):
+        if options.task.memory is not None and not stage.is_fused:  # only a process can be limited
+            return False
+        for number, source in enumerate(stage.sources):
+            read = source.read
+            if isinstance(read, Files):
+                size = splits[index, number].size if stage.is_fused else splits[index, number].text_bytes
+                work_bytes += size if is_read_natively(stage, source) else PYTHON_COST * size
+            elif isinstance(read, Stored):
+                size = sum(part.raw_bytes or part.payload for part in read.parts)
+                work_bytes += size if read.columns else PYTHON_COST * size
+            elif isinstance(read, Objects):
+                work_bytes += PYTHON_COST * ITEM_BYTES * len(read.items)
+    return work_bytes <= config.SMALL_INPUT
 
 
-def _is_small(splits: dict[tuple[int, int], Splits]) -> bool:
-    found = splits.values()
-    return sum(each.size for each in found) <= config.SMALL_INPUT and all(each.is_known for each in found)
+def _is_small_input(splits: dict[tuple[int, int], Splits]) -> bool:
+    inputs = _all_of(splits)
+    return inputs.is_known and inputs.size <= config.SMALL_INPUT
 
 
 def _splits_of(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits]) -> Splits:
@@ -280,7 +301,7 @@ def _samples(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits
 
 
 def _has_visible_splits(graph: StageGraph, index: int) -> bool:
-    if graph.stages[index].is_native:
+    if graph.stages[index].is_fused:
         return False
     from mrcore.plan.physical.task_bounds import has_visible_splits
 
@@ -302,7 +323,7 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     if any(source.copy for source in all_splits.inputs):
         least = with_read_ahead(least)
     least = max(least, UPLOAD_BYTES * options.uploads)
-    workers, is_native = sizing.workers, all(stage.is_native for stage in graph.stages)
+    workers, is_native = sizing.workers, all(stage.is_fused for stage in graph.stages)
     if not workers and options.task.memory is not None and not is_native:
         raise UsageError(
             "a task's memory can be limited only in a worker process: run with workers, or remove memory from resources"
@@ -353,7 +374,7 @@ def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits, pa
     stage, read = graph.stages[index], _read_bytes(graph, index, sizing)
     if stage.corpus is not None:
         return read + int(stage.corpus.task_least(sizing.splits[index, 0].inputs))
-    if stage.is_native:
+    if stage.is_fused:
         least = _native_least(stage, sizing.splits.get((graph.maps_of(index), 0), all_splits), sizing.partitions[index])
         if stage.lines is not None and stage.lines.grouped is not None:
             (reader,) = graph.readers[index]
@@ -441,8 +462,8 @@ def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing) -> int:
     has_pieces = isinstance(stage.emit, Lines) and sizing.slots > partitions and sizing.tmp_limit is None
     if (stage.exchange != Exchange("range") and not is_left and not has_pieces) or isinstance(stage.emit, Runs):
         return estimate
-    if stage.fold is not None and isinstance(stage.fold.aggregate, Postings):
-        counts = stage.fold.aggregate.counts  # the parts are intermediate too: each word with its files' names
+    if isinstance(stage.reducer, Index):
+        counts = stage.reducer.counts  # the parts are intermediate too: each word with its files' names
         return estimate + sum(
             source.bytes * 5 // 4 + (source.bytes // 2 + 1) * (len(source.path) + 2 + 20 * counts)
             for source in splits.inputs

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from mrcore.engine.expr.expressions import SET, Call, Col, Lit
 from mrcore.engine.row_spec import Select, Where
-from mrcore.plan.physical.stages import LeftRows, Rows
+from mrcore.plan.physical.scans import LeftRows, Rows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -26,9 +26,9 @@ def bytes_of_steps(stage: Stage) -> int:
         made: list[Expression] = [one for _, one in named if not isinstance(one, Col)]
         columns = min(len(made), len(dict(named)))
         if isinstance(source.read, Rows | LeftRows) and len(source.read.columns) > COLUMNS_FREE:
-            from mrcore.plan.physical.native_rows import columns_read
+            from mrcore.plan.physical.fusion import scanned
 
-            columns += max(0, len(columns_read(source)[0]) - COLUMNS_FREE)
+            columns += max(0, len(scanned(source).columns) - COLUMNS_FREE)
         most = max(most, COLUMN_BYTES * columns + sum(map(_bytes_of, (*made, *conditions))))
     return most
 
@@ -53,14 +53,9 @@ def bytes_of_patterns(stage: Stage) -> tuple[int, int]:
 
 def _expressions(stage: Stage, source: Source) -> tuple[list[tuple[str, Expression]], list[Expression]]:
     """Returns the columns that are computed, with their names, and the conditions."""
-    steps = getattr(source.read, "steps", ())
-    named = [pair for step in steps if isinstance(step, Select) for pair in step.columns]
-    conditions = [step.condition for step in steps if isinstance(step, Where)]
-    if codes := [call.code for call in (*source.chain.calls, *stage.after.calls)]:
-        from mrcore.plan.functions.row_functions import Computed, Condition
-
-        named += [pair for code in codes if isinstance(code, Computed) for pair in code.columns]
-        conditions += [code.expression for code in codes if isinstance(code, Condition)]
+    operators = (*source.operators, *stage.after)
+    named = [pair for operator in operators if isinstance(operator, Select) for pair in operator.columns]
+    conditions = [operator.condition for operator in operators if isinstance(operator, Where)]
     return named, conditions
 
 

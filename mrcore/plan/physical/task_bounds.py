@@ -11,15 +11,16 @@ import itertools
 import types
 from typing import Any
 
-from mrcore.plan.functions import is_ours
-from mrcore.plan.nodes import Hooks
-from mrcore.plan.physical.stages import Lines
+from mrcore.engine.operators.pairs import GroupPairs
+from mrcore.engine.operators.user_functions import MapRowBatches, PythonFunction
+from mrcore.plan.physical.outputs import Lines
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.plan.physical.stages import Call, Stage, StageGraph
+    from mrcore.engine.operators import Operator
+    from mrcore.plan.physical.stages import Stage, StageGraph
 
-_AGGREGATES = "mrcore.engine.aggregates"
+_USER_AGGREGATES = "mrcore.engine.aggregates.function_aggregates"  # ours, around functions of the user's
 _REPORTS = ("counter", "log", "status")  # attributes of ctx that reveal nothing about the task
 
 
@@ -29,7 +30,7 @@ def has_visible_splits(graph: StageGraph, index: int) -> bool:
     while pending:
         index = pending.pop()
         stage = graph.stages[index]
-        if stage.is_native:
+        if stage.is_fused:
             continue
         if functions_see_tasks(stage):
             return True
@@ -43,13 +44,15 @@ def has_visible_splits(graph: StageGraph, index: int) -> bool:
 
 def functions_see_tasks(stage: Stage) -> bool:
     """Whether the user's code in the map tasks of a stage can tell which records share a task."""
-    chains = [source.chain for source in stage.sources]
-    if any(chain.hooks != Hooks() for chain in (*chains, stage.after)):
+    if any(_sees_task(operator) for source in stage.sources for operator in source.operators):
         return True
-    if any(_sees_task(call) for chain in chains for call in chain.calls):
+    reducer = stage.reducer
+    if not isinstance(reducer, GroupPairs):
+        return False
+    if reducer.setup or reducer.teardown:
         return True
-    fold = stage.fold  # a combiner may be associative only up to rounding, as the addition of floats is
-    return fold is not None and fold.early and (fold.combine is not None or not _is_exact(fold.aggregate))
+    # A combiner may be associative only up to rounding, as the addition of floats is.
+    return reducer.combines and (reducer.combine is not None or not _is_exact(reducer.aggregate))
 
 
 def has_visible_parts(graph: StageGraph, index: int) -> bool:
@@ -60,15 +63,15 @@ def has_visible_parts(graph: StageGraph, index: int) -> bool:
 
 def reducers_see_tasks(stage: Stage) -> bool:
     """Whether the user's code in the reduce tasks of a stage can tell which keys share a task."""
-    if stage.is_native:
+    reducer = stage.reducer
+    if not isinstance(reducer, GroupPairs):
         return False
-    assert stage.exchange is not None and stage.fold is not None
-    calls = stage.after.calls
-    if stage.exchange.partitioner is not None or stage.after.hooks != Hooks() or any(map(_sees_task, calls)):
+    assert stage.exchange is not None
+    if stage.exchange.partitioner or reducer.setup or reducer.teardown or any(map(_sees_task, stage.after)):
         return True
-    if stage.exchange.partitions is not None and not all(is_ours(call.code) for call in calls):
+    if stage.exchange.partitions is not None and any(operator.calls_user for operator in stage.after):
         return True  # the user has chosen which keys a function gets together
-    return stage.fold.reduce is not None and not _ignores_task(stage.fold.reduce, 4)
+    return reducer.reduce is not None and not _ignores_task(reducer.reduce.value, 4)
 
 
 def _shows_parts(stage: Stage) -> bool:
@@ -77,10 +80,12 @@ def _shows_parts(stage: Stage) -> bool:
     return isinstance(emit, Lines) and (not stage.ordered or emit.table is not None or emit.text is not None)
 
 
-def _sees_task(call: Call) -> bool:
-    if call.kind == "batches":  # batches end with the split, and a function may add up each of them
-        return True
-    return call.kind == "map_record" and not is_ours(call.code) and not _ignores_task(call.code, 3)
+def _sees_task(operator: Operator) -> bool:
+    if not isinstance(operator, PythonFunction):
+        return isinstance(operator, MapRowBatches)
+    if operator.kind == "batches" or operator.setup or operator.teardown:
+        return True  # batches end with the split, and a function may add up each of them
+    return operator.kind == "map_record" and not _ignores_task(operator.function.value, 3)
 
 
 def _ignores_task(method: Any, arguments: int) -> bool:
@@ -101,7 +106,9 @@ def _ignores_task(method: Any, arguments: int) -> bool:
     return used.isdisjoint([code.co_varnames[0], ctx, "super", "locals", "vars", "eval", "exec"])
 
 
-def _is_exact(aggregate: object) -> bool:
+def _is_exact(aggregate: Operator | None) -> bool:
     """Whether an aggregate is one of mrcore's own, whose states merge to the same result in any grouping."""
-    module = type(aggregate).__module__
-    return is_ours(aggregate) or (module.startswith(_AGGREGATES) and module != f"{_AGGREGATES}.function_aggregates")
+    if not isinstance(aggregate, PythonFunction):
+        return aggregate is not None
+    module = type(aggregate.function.value).__module__
+    return module.startswith("mrcore.") and module != _USER_AGGREGATES

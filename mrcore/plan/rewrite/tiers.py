@@ -1,4 +1,4 @@
-"""Decides which nodes native code runs, and replaces the others by Python functions.
+"""Decides which shuffles are fused stages, and expands the others into operators around a shuffle of pairs.
 
 Both ways give the same elements in the same order; tests run each chain in both.
 """
@@ -9,6 +9,7 @@ from collections import Counter
 
 import msgspec
 
+from mrcore.formats.row_form import CARRIED_KEYS, Column
 from mrcore.plan.nodes import (
     Apply,
     Best,
@@ -18,13 +19,12 @@ from mrcore.plan.nodes import (
     Group,
     GroupBy,
     InSessions,
-    InWindows,
     Join,
-    LateForDays,
     LateForSessions,
     Limit,
     Materialized,
     Node,
+    Operate,
     Order,
     RowIndex,
     Select,
@@ -41,21 +41,19 @@ from mrcore.plan.nodes import (
 )
 from mrcore.plan.properties import before_steps, can_be_left, columns_of, has_all_columns, is_native
 
-_OF_BOTH_TIERS = Tokens | Group | GroupBy | Distinct | Sort | SortLines | Size
+_OF_BOTH_TIERS = Tokens | Group | GroupBy | Distinct | Sort | SortLines | Size | InSessions | LateForSessions
 _MAKES_ROWS = Where | Select | Explode | Join | Order | Best | Union
 
 
 def choose_tiers(plan: Node, *, native: bool = True) -> Node:
-    """Returns the plan with Python functions in place of everything that native code does not do.
-
-    Joins and sorts become :mod:`mrcore.plan.physical.operators`, which have both implementations.
+    """Returns a plan in which each node is one physical operator, or shapes the stages.
 
     Args:
-        native: if False, native code only finds the words, n-grams and lines of files.
+        native: if False, no stage is fused, and no join is a broadcast hash join.
     """
-    mixed = set[str]()
+    mixed: set[str] = set()
     if any(isinstance(node, Join | Order | Best) for node in walk(plan)):
-        from mrcore.plan.physical.operators import mixed_keys
+        from mrcore.plan.physical.row_shuffles import mixed_keys
 
         mixed = mixed_keys(plan)
 
@@ -63,21 +61,13 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
         if isinstance(node, Join) and native and node.held:
             return node
         if isinstance(node, Join | Order | Best):
-            from mrcore.plan.physical.operators import plan_operator
+            from mrcore.plan.physical.row_shuffles import plan_row_shuffle
 
-            return plan_operator(node, mixed)
-        if isinstance(node, Clocked | InWindows | InSessions | LateForDays | LateForSessions):
-            from mrcore.plan.rewrite.python_windows import window_step
-
-            return window_step(node)
+            return plan_row_shuffle(node, mixed)
         if isinstance(node, RowIndex) and not (node.columns and can_be_left(node.columns)):
             from mrcore.plan.row_index import through_pickles
 
             return through_pickles(node)
-        if isinstance(node, Where | Select | Explode):  # those that native code takes are in the table by now
-            from mrcore.plan.rewrite.python_tier import row_step
-
-            return row_step(node)
         if (native and is_native(node)) or not isinstance(node, _OF_BOTH_TIERS):
             return node
         from mrcore.plan.rewrite.python_tier import in_python
@@ -118,11 +108,12 @@ def _with_other_keys(node: Limit | RowIndex, rows: Node) -> Node:
     is_scanned = isinstance(before_steps(rows), Table) if isinstance(node, Limit) else not _is_filtered(rows)
     if not (columns and is_scanned and can_be_left(columns)):
         return node
-    from mrcore.plan.functions.other_keys import CarriedKeys, RestoredKeys
+    from mrcore.engine.operators.row_conversions import PackOtherKeys, RestoreOtherKeys
 
-    carried = CarriedKeys(columns)
-    made = msgspec.structs.replace(node, input=Apply(node.input, "map", carried), columns=carried.columns)
-    return Apply(made, "map", RestoredKeys((columns_of(made) or ())[:-1]))
+    packed = (*columns, CARRIED_KEYS)
+    rows = Operate(node.input, PackOtherKeys(packed, is_reversible=True))
+    restored = (Column(node.name, "int"), *columns) if isinstance(node, RowIndex) else columns
+    return Operate(msgspec.structs.replace(node, input=rows, columns=packed), RestoreOtherKeys(restored))
 
 
 @cached_in_nodes()

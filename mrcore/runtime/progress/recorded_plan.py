@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from mrcore.plan.explain import told_stage
 from mrcore.plan.physical.describe import describe_inputs, operators_of
+from mrcore.plan.physical.explain import stage_text
 from mrcore.urls import without_secrets
 
 TYPE_CHECKING = False
@@ -24,12 +24,12 @@ def recorded_plan(graph: StageGraph) -> list[dict[str, object]]:
 
 def _stage(graph: StageGraph, index: int) -> dict[str, object]:
     stage = graph.stages[index]
-    told = told_stage(stage, SOURCES_MAX)
+    text = stage_text(stage, SOURCES_MAX)
     more = len(stage.sources) - SOURCES_MAX
     return {
-        "tier": _masked(told["tier"]), "maps": [*map(_masked, told["maps"]), *[f"{more:,} more"] * (more > 0)],
-        "reduce": told["reduce"] and _masked(told["reduce"]), "emit": _masked(told["emit"]),
-        "reads": sorted(set(told["reads"])), "operators": operators_of(graph, index),
+        "tier": _masked(text.tier), "maps": [*map(_masked, text.maps), *[f"{more:,} more"] * (more > 0)],
+        "reduce": text.reduce and _masked(text.reduce), "emit": _masked(text.emit),
+        "reads": sorted(set(stage.reads)), "operators": operators_of(graph, index),
         "paths": [_cut(path) for path in describe_inputs([one.read for one in stage.sources])],
     }  # fmt: skip
 

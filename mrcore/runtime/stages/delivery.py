@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from mrcore.plan.physical.stages import Lines
+from mrcore.plan.physical.outputs import Lines
 from mrcore.runtime.sinks.group import resumable
 from mrcore.runtime.sinks.single import DescriptorSink, FileSink
 from mrcore.runtime.stages.left_parts import remove_file
@@ -194,11 +194,12 @@ class Delivery:
             self.write((head,), 0)
 
     def _keep_lines(self, lines: Iterable[bytes]) -> None:
-        from mrcore.plan.functions.native_lines import read_lines, reader_of
+        from mrcore.plan.functions.native_lines import read_lines
 
         limit = self._stage.limit
         wanted = None if limit is None else limit - len(self.elements)
-        self.elements += read_lines(reader_of(self._stage), itertools.islice(lines, wanted))
+        assert self._stage.parser is not None
+        self.elements += read_lines(self._stage.parser.parser(), itertools.islice(lines, wanted))
 
 
 def _single_head(lines: Lines) -> bytes:

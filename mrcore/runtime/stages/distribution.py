@@ -12,16 +12,17 @@ from mrcore import config, resources
 from mrcore.engine.shuffle.bucket_sampling import Layout, buckets_of_lines, buckets_of_words
 from mrcore.engine.spec import PartWrite, RunSource, ShuffleWrite
 from mrcore.executors.base import Merge, Step
+from mrcore.plan.physical.outputs import Number, Top
 from mrcore.plan.physical.partitions import is_index
-from mrcore.plan.physical.stages import Number, Top
+from mrcore.runtime.stages.reduce_ranges import Reduced
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
     from mrcore.engine.spec import Target, TaskResult, TaskSpec
-    from mrcore.runtime.stages.native_tasks import NativeTasks
     from mrcore.runtime.stages.stage_steps import StageSteps
+    from mrcore.runtime.stages.text_tasks import TextTasks
 
 TASK_BYTES_MIN = 2 * config.MIB  # of the input, for each reduce task
 
@@ -35,16 +36,15 @@ def is_distributed(steps: StageSteps, index: int) -> bool:
     return is_sampled and not is_index(stage) and not sizing.is_legacy
 
 
-def run_distribution(
-    steps: StageSteps, index: int, tasks: NativeTasks, take: Callable[[TaskResult], None] | None
-) -> tuple[list[TaskResult], list[TaskResult]]:
-    """Runs the stage, and gives its parts to ``take``. Returns the results of the reduce tasks, and the parts."""
-    stage, splits, delivery = steps.graph.stages[index], steps.sizing.splits[index, 0], steps.deliveries.get(index)
-    (whole,) = tasks.reduce_specs(1)
+def run_distribution(tasks: TextTasks) -> Reduced:
+    """Runs the map and reduce tasks of a stage, and joins their pieces."""
+    steps, index, stage = tasks.steps, tasks.index, tasks.stage
+    splits, delivery, take = tasks.splits, tasks.delivery, tasks.joiner.take
+    (whole,) = tasks.specs_reading(RunSource(), 1)
     order, has_parts = stage.line_order, _has_parts(steps, index)
     layout = _layout(steps, index, whole.target, has_parts=has_parts)
     if order is None:
-        buckets = buckets_of_words(splits.inputs, tasks.keys, layout)
+        buckets = buckets_of_words(splits.inputs, stage.text.keys, layout)
     else:
         buckets = buckets_of_lines(splits.inputs, order, layout)
     count = buckets.partitions
@@ -64,15 +64,15 @@ def run_distribution(
     compress = steps.options.cluster is not None or 2 * splits.size > resources.available_memory()
     shuffle = ShuffleWrite(count, buckets=buckets, compress=compress or steps.options.tmp_limit is not None)
     merge = Merge("reduce", count, reduce_specs, is_known=not is_placed)
-    step = Step("map", tasks.map_specs(shuffle), merge, reads_input=True, is_interim=is_joined)
+    step = Step("map", tasks.specs_writing(shuffle), merge, reads_input=True, is_interim=is_joined)
     steps.executor.grow(min(steps.sizing.workers, count))
     maps, pieces = steps.run(index, step, None if is_joined else take)
-    steps.counters.add_maps(maps, native=True, reads_input=True)
     if not is_joined:
-        return pieces, pieces
+        return Reduced(maps, pieces, pieces)
     assert isinstance(whole.target, PartWrite)
     each = count // layout.parts
-    return pieces, steps.join(index, [pieces[at : at + each] for at in range(0, count, each)], whole.target, take)
+    parts = steps.join(index, [pieces[at : at + each] for at in range(0, count, each)], whole.target, take)
+    return Reduced(maps, pieces, parts)
 
 
 def _has_parts(steps: StageSteps, index: int) -> bool:

@@ -14,8 +14,8 @@ from mrcore import config
 from mrcore.engine.spec import PartWrite, RowSource, Span, TextSource
 from mrcore.formats.inputs import LOOK_BYTES
 from mrcore.plan.physical.input_splits import PYTHON_SPLIT_MIN
-from mrcore.plan.physical.programs import is_ours_alone
-from mrcore.plan.physical.stages import Lines, Text
+from mrcore.plan.physical.outputs import Lines
+from mrcore.plan.physical.scans import Text
 from mrcore.plan.physical.task_bounds import functions_see_tasks
 
 TYPE_CHECKING = False
@@ -38,7 +38,7 @@ def divide_splits(steps: StageSteps, index: int, specs: Sequence[TaskSpec]) -> l
     assert isinstance(target, PartWrite)
     if not stage.ordered and not steps.can_join(target):
         return None
-    least = config.EQUAL_SPLIT_MIN if is_ours_alone(stage) else PYTHON_SPLIT_MIN
+    least = PYTHON_SPLIT_MIN if stage.calls_user else config.EQUAL_SPLIT_MIN
     counts = _counts([_size(spec.spans) for spec in specs], steps.sizing.slots, least)
     if not stage.ordered:
         specs = [replace(spec, target=PartWrite(target.form), sync=False) for spec in specs]

@@ -22,8 +22,8 @@ import itertools
 
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import PartWrite, ShuffleWrite
-from mrcore.plan.physical.stages import Elements, Number, Top
-from mrcore.runtime.stages.left_parts import LeftPart, left_part, remove_file
+from mrcore.plan.physical.outputs import Elements, Number, Top
+from mrcore.runtime.stages.left_parts import LeftPart, left_part, remove_file, run_parts
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ class PartJoiner:
         """
         emit = self._stage.emit
         if isinstance(self._target, ShuffleWrite):
-            self._leave_runs(parts, self._target.partitions)
+            self._steps.left.put(self._index, run_parts(parts, self._target.partitions))
             return len(parts)
         by_key = self._must_merge(parts)
         if isinstance(emit, Number):
@@ -160,14 +160,6 @@ class PartJoiner:
             delivery.types = [types]
 
     # ---- for later stages ---------------------------------------------------------------------
-
-    def _leave_runs(self, runs: Sequence[TaskResult], partitions: int) -> None:
-        self._steps.left.put(self._index, [
-            LeftPart(
-                run.output, run.bytes_out, 0, partitions, run.key_type, run.tokens, run.raw_bytes, samples=run.samples
-            )
-            for run in runs if run.records_out
-        ])  # fmt: skip
 
     def _leave_merged(self, parts: Sequence[TaskResult]) -> None:
         """Keeps one file in key order, and also the parts if a reader needs no order."""

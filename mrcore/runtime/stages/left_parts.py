@@ -60,6 +60,15 @@ def left_part(result: TaskResult) -> LeftPart:
     )  # fmt: skip
 
 
+def run_parts(results: Sequence[TaskResult], partitions: int = 1) -> list[LeftPart]:
+    """Returns the run files that tasks wrote for the reduce tasks of later stages, without the empty ones."""
+    return [
+        LeftPart(run.output, run.bytes_out, 0, partitions, run.key_type, run.tokens, run.raw_bytes, samples=run.samples)
+        for run in results
+        if run.records_out
+    ]
+
+
 class LeftParts:
     """The output of all stages of a job, as long as a stage will read it.
 

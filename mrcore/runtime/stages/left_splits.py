@@ -6,7 +6,6 @@ from msgspec.structs import replace
 
 from mrcore.engine.row_spec import Clock
 from mrcore.plan.physical.input_splits import equal_count, is_read_natively
-from mrcore.plan.physical.stages import LeftRows
 from mrcore.plan.physical.task_bounds import has_visible_splits
 from mrcore.runtime.stages.joined_parts import ranges_of
 from mrcore.runtime.stages.left_parts import span_of
@@ -61,6 +60,6 @@ def equal_splits(files: Sequence[Span], work_bytes: int, slots: int, *, is_nativ
 
 
 def _may_divide(graph: StageGraph, index: int, source: Source) -> bool:
-    steps = source.read.steps if isinstance(source.read, LeftRows) else ()
-    is_in_order = source.is_in_order or any(isinstance(step, Clock) for step in steps)
+    has_clock = any(isinstance(operator, Clock) for operator in source.operators)
+    is_in_order = source.is_in_order or (has_clock and graph.stages[index].is_fused)
     return not is_in_order and not has_visible_splits(graph, index)

@@ -24,7 +24,7 @@ from mrcore import config
 from mrcore.engine.spec import NO_KEYS, KeyRange, PartWrite, RunSource, ShuffleWrite
 from mrcore.errors import CorruptionError, shown
 from mrcore.executors.base import Merge
-from mrcore.plan.physical.stages import Earlier, Files, Shuffled, Stored
+from mrcore.plan.physical.scans import Earlier, Files, Shuffled, Stored
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 
 from msgspec.structs import replace
 
@@ -12,8 +13,8 @@ from mrcore.runtime.counters import Counters
 from mrcore.runtime.sinks.single import FileSink
 from mrcore.runtime.stages.delivery import Delivery
 from mrcore.runtime.stages.left_parts import LeftParts
-from mrcore.runtime.stages.native_tasks import Grant
 from mrcore.runtime.stages.step_numbers import StepNumbers
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -31,6 +32,20 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.single import DescriptorSink
     from mrcore.runtime.stages.csv_splits import SplitAligner
     from mrcore.runtime.stages.unpacker import Unpacker
+
+
+class Grant(NamedTuple):
+    """What the tasks of a job may use.
+
+    Attributes:
+        memory: bytes that a task may hold.
+        survives: whether a run after a crash may need what map tasks write, so that they must sync it.
+        skips: how many faulty rows a task may leave out.
+    """
+
+    memory: int
+    survives: bool
+    skips: int = 0
 
 
 class StageSteps:
@@ -189,6 +204,13 @@ class StageSteps:
         from mrcore.runtime.stages.joined_parts import join_parts
 
         return join_parts(self, stage, parts, target, take)
+
+    def fresh_file(self, name: str) -> bytes:
+        """Returns the path of a file that the driver is about to write, and removes what an earlier run left there."""
+        path = self.execution.work.file(name)
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(path)
+        return path
 
     def _unpacker(self, step: Step) -> AbstractContextManager[Unpacker | None]:
         """Returns what unpacks large compressed input while the step runs, if there is any."""

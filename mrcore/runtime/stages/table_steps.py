@@ -86,8 +86,7 @@ def provide_sides(steps: StageSteps, index: int) -> None:
     for number, source in enumerate(steps.graph.stages[index].sources):
         if not source.sides or (index, number) in steps.left.tables:
             continue
-        found = (*getattr(source.read, "steps", ()), *[call.join for call in source.chain.calls])
-        joins = {step.side: step for step in found if isinstance(step, Lookup)}
+        joins = {operator.side: operator for operator in source.operators if isinstance(operator, Lookup)}
         tables: list[Table] = []
         for at, side in enumerate(source.sides):
             rows = stored_rows(steps.left.read_by(index, side.stage), side.columns)

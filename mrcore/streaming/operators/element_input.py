@@ -15,9 +15,9 @@ from typing import Any, NamedTuple
 import msgspec
 
 from mrcore.engine.context import Context
+from mrcore.engine.python.program import BatchFunction
 from mrcore.engine.python.python_map import RecordSink, record_feed, record_steps
 from mrcore.engine.text.keys import KeyFeed, is_plain
-from mrcore.engine.udf.program import BatchFunction
 from mrcore.engine.udf.user_code import UserCode
 from mrcore.errors import UserCodeError
 from mrcore.kernels.chain import Chain, Sink
@@ -29,8 +29,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from mrcore.engine.operators import Step
+    from mrcore.engine.python.program import Program
     from mrcore.engine.spec import KeyExtraction, RowSource
-    from mrcore.engine.udf.program import Program, Step
 
 WORDS_MAX = 100
 """If functions fail on more words of a line, all of it is skipped."""

@@ -33,7 +33,7 @@ from mrcore.plan.nodes import (
     walk,
 )
 from mrcore.plan.physical.lower import decoded_keys, graph_of
-from mrcore.plan.physical.stages import Rows
+from mrcore.plan.physical.scans import Rows
 from mrcore.plan.properties import is_native
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.streaming.operators.python_groups import GroupFunctions
@@ -128,18 +128,19 @@ def _native_program(end: Write, skips: int, *, raw: bool) -> GroupProgram | None
     graph = graph_of(end)
     first, last = graph.stages[0], graph.stages[-1]
     read, grouping = first.sources[0].read, first.grouping
+    before = first.sources[0].leading_steps
     if grouping is None or not isinstance(read, Rows) or len(graph.stages) > 2 or last.lines is None:
         return None
-    if not all(isinstance(step, Clock | Explode | Select | Where) for step in read.steps):
+    if not all(isinstance(step, Clock | Explode | Select | Where) for step in before):
         return None
-    if needs_more_numbers(read.steps, grouping):
+    if needs_more_numbers(before, grouping):
         return None
     if any(one.definition.is_order_sensitive for one in grouping.aggregates):  # several files are read by turns
         grouping = msgspec.structs.replace(grouping, columns=(*grouping.columns, Column(NUMBER, "int")))
     steps = steps_after(first, last)
     if steps is None:
         return None
-    found = RowSource((), read.form, read.columns, certain=True, skips=skips, steps=read.steps)
+    found = RowSource((), read.form, read.columns, certain=True, skips=skips, steps=before)
     return GroupProgram(found, grouping, steps, output_of(end), raw)
 
 

@@ -8,9 +8,9 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import BOUNDS, NUMBER, Explode, Pieces, Select, Windows
 from mrcore.engine.spec import RowSource
 from mrcore.formats.row_form import Column
+from mrcore.plan.physical.fusion import native_map
 from mrcore.plan.physical.lower import graph_of
-from mrcore.plan.physical.native_rows import doing_of
-from mrcore.plan.physical.stages import LeftRows, Rows
+from mrcore.plan.physical.scans import LeftRows, Rows
 from mrcore.streaming.program import NativeProgram, SessionProgram
 
 TYPE_CHECKING = False
@@ -35,11 +35,12 @@ def native_program(
     graph = graph_of(end)
     first, last = graph.stages[0], graph.stages[-1]
     read = first.sources[0].read
-    if first.grouping is None or not isinstance(read, Rows) or not read.steps or last.lines is None:
+    before = first.sources[0].leading_steps
+    if first.grouping is None or not isinstance(read, Rows) or not before or last.lines is None:
         return None
-    if needs_more_numbers(read.steps, *[stage.grouping for stage in graph.stages]):
+    if needs_more_numbers(before, *[stage.grouping for stage in graph.stages]):
         return None
-    step, others = read.steps[-1], graph.stages
+    step, others = before[-1], graph.stages
     kept: tuple[tuple[str, Expression], ...] = ()
     if isinstance(step, Pieces):  # the second stage groups by sessions
         others = others[1:]
@@ -47,9 +48,9 @@ def native_program(
     groups, after = others[0], steps_after(others[0], last, kept) if len(others) <= 2 else None
     if after is None or groups.grouping is None:
         return None
-    source = RowSource((), read.form, read.columns, certain=True, skips=skips, steps=read.steps)
+    source = RowSource((), read.form, read.columns, certain=True, skips=skips, steps=before)
     if isinstance(step, Pieces):  # rows are late by the watermark alone: a stream knows the grace itself
-        steps = (*read.steps[:-1], Pieces(step.gap, close_delay=step.close_delay))
+        steps = (*before[:-1], Pieces(step.gap, close_delay=step.close_delay))
         source = msgspec.structs.replace(source, steps=steps)
         return SessionProgram(source, first.grouping, groups.grouping, after, output, step.grace, panes, raw)
     if not isinstance(step, Windows) or groups.grouping.by[:2] != BOUNDS:
@@ -79,7 +80,7 @@ def steps_after(
     if last is groups:
         return ()
     source = last.sources[0]
-    writing = doing_of(last, source) if isinstance(source.read, LeftRows) and last.exchange is None else None
+    writing = native_map(last, source) if isinstance(source.read, LeftRows) and last.exchange is None else None
     if writing is None:
         return None
     steps = writing.steps

@@ -22,10 +22,10 @@ from mrcore.plan.nodes import (
     Write,
     walk,
 )
+from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.lower import lower
-from mrcore.plan.physical.native_rows import columns_read
-from mrcore.plan.physical.programs import programs_of
-from mrcore.plan.physical.stages import Rows, Text
+from mrcore.plan.physical.scans import Rows, Text
+from mrcore.plan.physical.task_plans import task_plans
 from mrcore.plan.rewrite import prepare
 from mrcore.streaming.operators.element_input import Reading
 from mrcore.streaming.program import OF_OBJECTS
@@ -105,11 +105,15 @@ def reading_of(plan: Node, *, has_keys: bool = False) -> Reading:
             "a stream can group by key only once: run further transformations as a batch job over its output, or over "
             "its input with upto(stream.cut())"
         )
-    read, (program,) = stage.sources[0].read, programs_of(graph, 0)
+    (scan,) = stage.sources
+    (plan_of_tasks,) = task_plans(graph, 0)
+    program = plan_of_tasks.compile()
+    read = scan.read
     if isinstance(read, Text):
         return Reading(program, read.keys, None)
     assert isinstance(read, Rows)
     check_source(read.form, read.columns)
     skips = SKIPS_MAX if listener_of(source) else 0
-    columns = columns_read(stage.sources[0])[0] if isinstance(read.form, JsonLines) else read.columns
-    return Reading(program, None, RowSource((), read.form, columns, certain=True, skips=skips, steps=read.steps))
+    columns = scanned(scan).columns if isinstance(read.form, JsonLines) else read.columns
+    steps = () if scan.row_batches is None else scan.leading_steps
+    return Reading(program, None, RowSource((), read.form, columns, certain=True, skips=skips, steps=steps))

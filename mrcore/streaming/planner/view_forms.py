@@ -33,7 +33,7 @@ from mrcore.plan.nodes import (
     walk,
 )
 from mrcore.plan.physical.lower import graph_of
-from mrcore.plan.physical.stages import Lines
+from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.properties import columns_of, is_native
 from mrcore.streaming.program import CountProgram, GroupProgram
 from mrcore.views.form import Form
@@ -158,7 +158,7 @@ def added_batch(plan: Node, options: Options, *, natively: bool) -> Batch | None
         form = Form("counts", least=plan.aggregate.least)
         plan = msgspec.structs.replace(plan, aggregate=Counting())  # a word that is too rare may come again
         graph = _graph_of(Write(plan, "tsv"), options)
-        if is_native(plan) and graph.stages[-1].is_native:
+        if is_native(plan) and graph.stages[-1].is_fused:
             return Batch(form, _with_records(graph), "records")
         return None if natively else Batch(form, graph, "tsv")
     columns = columns_of(plan)

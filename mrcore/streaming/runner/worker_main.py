@@ -196,8 +196,8 @@ def _functions_of(begin: Begin) -> Functions | None:
     """Loads the functions of the user, if there are any."""
     if not begin.functions:
         return None
+    from mrcore.engine.udf.module_files import find_modules
     from mrcore.engine.udf.pickling import load_program
-    from mrcore.engine.udf.program import find_modules
 
     find_modules(begin.places)
     functions: Functions = load_program(begin.functions)

@@ -38,7 +38,7 @@ class Begin(NamedTuple):
 
     Attributes:
         functions: as :func:`mrcore.engine.udf.pickling.dump_program` returns them; empty: the program has none.
-        places: where their modules are; see :func:`mrcore.engine.udf.program.find_modules`.
+        places: where their modules are; see :func:`mrcore.engine.python.program.find_modules`.
     """
 
     program: StreamProgram

@@ -179,7 +179,7 @@ def _dumped(functions: Functions) -> tuple[bytes, tuple[bytes, ...]]:
     Raises:
         SerializationError: something cannot be pickled; the error names it.
     """
+    from mrcore.engine.udf.module_files import places_of_modules
     from mrcore.engine.udf.pickling import dump_program
-    from mrcore.engine.udf.program import places_of_modules
 
     return dump_program(functions), places_of_modules()

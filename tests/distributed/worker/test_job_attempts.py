@@ -6,12 +6,13 @@ import signal
 import time
 
 import pytest
+from task_programs import write_program
 from task_specs import map_spec, python_map_spec
 
 from mrcore.distributed.worker import coordinator_proxy
 from mrcore.distributed.worker.job_attempts import JobAttempts
+from mrcore.engine.python.program import Program
 from mrcore.engine.spec import Span, encode_spec
-from mrcore.engine.udf.program import Program, write_program
 from mrcore.executors.job_events import Watcher
 from mrcore.executors.local.pool import ProcessEnvironment, worker_pool
 from mrcore.executors.local.worker_slot import JobRecorder, WorkerSettings

@@ -6,11 +6,12 @@ import os
 import signal
 
 import pytest
+from task_programs import write_program
 from task_specs import Placed, python_map_spec
 
 from mrcore.engine.environment import TaskEnv
+from mrcore.engine.python.program import Program, Shuffle
 from mrcore.engine.spec import Elements, KeyExtraction, Span
-from mrcore.engine.udf.program import Program, Shuffle, write_program
 from mrcore.engine.udf.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.errors import BadRecordError, UserCodeError
 from mrcore.storage.budget import DiskBudget

@@ -9,14 +9,14 @@ import subprocess
 import sys
 
 import pytest
+from task_programs import programs_of
 
 import mrcore as mr
 from mrcore.dataflow.mapreduce import plan_of
+from mrcore.engine.python.program import Program, Shuffle
 from mrcore.engine.udf.fingerprint import fingerprint, fingerprint_of
-from mrcore.engine.udf.program import Program, Shuffle
 from mrcore.plan.nodes import Write
 from mrcore.plan.physical.lower import graph_of
-from mrcore.plan.physical.programs import programs_of
 
 HELPERS = '''
 import re
@@ -38,7 +38,7 @@ JOB = '''
 import dataclasses, enum, functools, helpers_of_job, json, typing
 import mrcore as mr
 from helpers_of_job import Foundation
-from mrcore.engine.udf.program import Program
+from mrcore.engine.python.program import Program
 
 LIMIT = 10
 STOP = {"a", "the", "of", "and", "to", "in", "is"}
@@ -146,10 +146,10 @@ from mrcore.dataflow.mapreduce import plan_of
 from mrcore.engine.udf.fingerprint import fingerprint, fingerprint_of
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.nodes import Write
-from mrcore.plan.physical.programs import programs_of
+from mrcore.plan.physical.task_plans import task_plans
 sys.path.insert(0, sys.argv[1])
 import the_job as job
-(program,) = programs_of(graph_of(Write(plan_of(job.Job(), ()))), 0)
+program = task_plans(graph_of(Write(plan_of(job.Job(), ()))), 0)[0].compile()
 print(fingerprint(program), fingerprint(job.PROGRAM), fingerprint_of(vars(job)["Job"]))
 """
 

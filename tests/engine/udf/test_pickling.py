@@ -8,8 +8,8 @@ import pytest
 from each import each
 
 import mrcore as mr
+from mrcore.engine.python.program import Program
 from mrcore.engine.udf.pickling import dump_by_name, dump_program, dumps, load_program, loads
-from mrcore.engine.udf.program import Program
 from mrcore.errors import SerializationError
 
 LOCK = threading.Lock()

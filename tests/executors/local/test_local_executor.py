@@ -9,10 +9,11 @@ from collections import Counter
 
 import pytest
 from each import some
+from task_programs import write_program
 from task_specs import map_spec, python_map_spec
 
+from mrcore.engine.python.program import Program
 from mrcore.engine.spec import Span
-from mrcore.engine.udf.program import Program, write_program
 from mrcore.errors import DiskFullError, MrcoreError, UserCodeError, WorkerLostError
 from mrcore.executors.base import Merge, Step
 from mrcore.executors.coordinator import coordinator

@@ -1,12 +1,12 @@
 """Sorts and joins are operators of a stage: data from which the Python steps and the native ones are derived."""
 
 import pytest
+from task_programs import programs_of
 
 import mrcore as mr
+from mrcore.engine.operators.row_shuffles import HashJoin, KeyColumn, RowSort
 from mrcore.plan.nodes import Write
 from mrcore.plan.physical.lower import graph_of
-from mrcore.plan.physical.operators import HashJoin, KeyColumn, RowSort
-from mrcore.plan.physical.programs import programs_of
 
 
 @pytest.fixture
@@ -17,8 +17,8 @@ def rows(tmp_path):
 
 def test_a_sort_carries_its_keys_directions_and_limit(rows):
     stage = graph_of(Write(rows.sort_by("v", "k", descending=[True, False]).limit(3)._plan)).stages[0]
-    sort = stage.after.operator
-    assert isinstance(sort, RowSort) and stage.sources[0].chain.key == sort.key
+    sort = stage.merge
+    assert isinstance(sort, RowSort) and stage.sources[0].key == sort.key
     assert (sort.key.by, sort.key.limit) == ((KeyColumn("v", descends=True), KeyColumn("k")), 3)
 
 
@@ -36,7 +36,7 @@ def test_both_implementations_come_from_the_join(rows):
 
 
 def test_explain_names_the_operators(rows):
-    assert "▸ sort by v desc, limit 3 ▸" in rows.sort_by("v", descending=True).limit(3).explain()
+    assert "▸ sort by v desc, limit 3 [python] ▸" in rows.sort_by("v", descending=True).limit(3).explain()
     assert "▸ top 2 by v desc per k ▸" in rows.group_by("k").top(2, "v").explain()
     assert "▸ sort-merge join (anti on k) ▸" in rows.join(rows, "k", how="anti").explain()
     assert "▸ broadcast hash join (inner on k) with stage 0 ▸" in rows.join(rows, "k").group_by("v").agg().explain()

@@ -9,8 +9,10 @@ from each import each
 from plan_reference import interpret
 
 import mrcore as mr
+from mrcore.engine.operators.pairs import GroupPairs
+from mrcore.engine.operators.text import ParseLines
+from mrcore.engine.operators.user_functions import PythonFunction, UserObject
 from mrcore.engine.spec import KeyExtraction
-from mrcore.plan.explain import show_stages
 from mrcore.plan.nodes import (
     Apply,
     Checkpoint,
@@ -31,21 +33,13 @@ from mrcore.plan.nodes import (
     rebuild,
     walk,
 )
+from mrcore.plan.physical import reducers
+from mrcore.plan.physical.explain import show_stages
 from mrcore.plan.physical.lower import lower
-from mrcore.plan.physical.programs import programs_of
-from mrcore.plan.physical.stages import (
-    Different,
-    Elements,
-    Exchange,
-    Fold,
-    Lines,
-    Number,
-    Output,
-    Source,
-    Stage,
-    Text,
-    Top,
-)
+from mrcore.plan.physical.outputs import Elements, Lines, Number, Top
+from mrcore.plan.physical.scans import Output, Text
+from mrcore.plan.physical.stages import Exchange, Source, Stage
+from mrcore.plan.physical.task_plans import task_plans
 from mrcore.plan.rewrite import rewrite
 
 TEXT = Scan(("in",))
@@ -59,37 +53,35 @@ def stages(plan, **how):
 
 
 @each(("plan", "stage"), [
-    (Write(COUNTS, partitions=3), Stage(READ, Exchange(), Fold(Counting(), early=True), emit=Lines("tsv", 3))),
-    (Write(COUNTS, single=True),
-     Stage(READ, Exchange("range"), Fold(Counting(), early=True), emit=Lines(), ordered=True)),
-    (Collect(Sort(COUNTS, 5)), Stage(READ, Exchange(), Fold(Counting(), early=True), emit=Top(5), ordered=True)),
-    (Size(COUNTS), Stage(READ, Exchange(), Fold(Different(), early=True), emit=Number())),
-    (Size(Distinct(WORDS, True)), Stage(READ, Exchange(), Fold(Different(True), early=True), emit=Number())),
-    (Size(WORDS), Stage(READ, emit=Number())),
+    (Write(COUNTS, partitions=3), Stage(READ, Exchange(), reducers.Count(), emit=Lines("tsv", 3))),
+    (Write(COUNTS, single=True), Stage(READ, Exchange("range"), reducers.Count(), emit=Lines(), ordered=True)),
+    (Collect(Sort(COUNTS, 5)), Stage(READ, Exchange(), reducers.Count(), emit=Top(5), ordered=True)),
+    (Size(COUNTS), Stage(READ, Exchange(), reducers.Distinct(), emit=Number())),
+    (Size(Distinct(WORDS, True)), Stage(READ, Exchange(), reducers.Distinct(True), emit=Number())),
+    (Size(WORDS), Stage(READ, reducer=reducers.Size(), emit=Number())),
     (Write(Group(Tokens(TEXT, document=True), Postings())),
-     Stage((Source(Text(("in",), KeyExtraction())),), Exchange(), Fold(Postings(), early=True), emit=Lines())),
+     Stage((Source(Text(("in",), KeyExtraction())),), Exchange(), reducers.Index(), emit=Lines())),
 ])  # fmt: skip
 def test_native_verbs_are_one_stage(plan, stage):
     assert stages(plan) == (stage,)
-    assert not any(made.is_native for made in stages(plan, native=False))
+    assert not any(made.is_fused for made in stages(plan, native=False))
 
 
-def test_behind_a_native_part_python_functions_have_a_stage_of_their_own():
-    native, python = stages(Collect(Apply(COUNTS, "map", repr), 3))
-    assert native.is_native and native.ordered
-    assert (native.emit, native.exchange) == (Elements(), Exchange("range"))
-    assert (python.why_python, python.reads, python.emit) == ("map() calls a Python function", (0,), Elements(3))
+def test_behind_a_fused_stage_python_functions_have_a_stage_of_their_own():
+    fused, python = stages(Collect(Apply(COUNTS, "map", repr), 3))
+    assert fused.is_fused and fused.ordered
+    assert (fused.emit, fused.exchange) == (Elements(), Exchange("range"))
+    assert python.operators == [Output(0), ParseLines("count"), PythonFunction("map", UserObject(repr)), Elements(3)]
     (one,) = stages(Collect(Apply(COUNTS, "map", repr)), native=False)
-    assert [call.code for call in one.after.calls] == [repr]
+    assert one.after == (PythonFunction("map", UserObject(repr)),)
 
 
-def test_branches_of_a_union_are_sources_of_one_stage_with_a_chain_each():
+def test_branches_of_a_union_are_sources_of_one_stage_with_operators_of_their_own():
     upper = Apply(TEXT, "map", bytes.upper)
     graph = lower(rewrite(Collect(Group(Union((upper, WORDS, Items((b"x",)))), Counting()))))
     (stage,) = graph.stages
-    assert [len(source.chain.calls) for source in stage.sources] == [2, 1, 1]  # the last one makes elements keys
-    assert len(programs_of(graph, 0)) == 3
-    assert len({program.shuffle for program in programs_of(graph, 0)}) == 1
+    assert [len(source.operators) for source in stage.sources] == [2, 1, 1]  # the last one makes elements keys
+    assert [plan.reducer for plan in task_plans(graph, 0)] == [stage.reducer] * 3
 
 
 def test_what_two_branches_read_is_made_once():
@@ -110,14 +102,14 @@ def test_verify_holds_for_the_whole_graph():
 
 def test_pairs_are_partitioned_as_the_user_says():
     (stage,) = stages(Write(Repartition(Items(((1, 2),)), 4, max)))
-    assert (stage.exchange, stage.fold) == (Exchange("function", 4, max), Fold(each=True))
+    assert (stage.exchange, stage.reducer) == (Exchange("function", 4, UserObject(max)), GroupPairs(is_ungrouped=True))
 
 
 def test_a_long_chain_is_no_deep_one():
     plan = TEXT
     for _ in range(3_000):
         plan = Apply(plan, "map", bytes.upper)
-    assert len(stages(Collect(plan))[0].sources[0].chain.calls) == 3_000
+    assert len(stages(Collect(plan))[0].sources[0].operators) == 3_000
 
 
 def test_stages_show_their_tiers():
@@ -127,8 +119,8 @@ stage 0    native
   map      text ▸ words(lower=True) ▸ count in each task
   reduce   by key hash ▸ count ▸ elements
 stage 1    python: filter() calls a Python function
-  map      stage 0 ▸ filter(stages) ▸ top 3 in each task
-  reduce   by key hash in 1 ▸ top 3 ▸ elements"""
+  map      stage 0 ▸ filter(stages) [python] ▸ top 3 in each task [python]
+  reduce   by key hash in 1 ▸ top 3 [python] ▸ elements"""
 
 
 def test_equal_nodes_have_one_digest_and_others_another():

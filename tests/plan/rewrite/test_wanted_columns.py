@@ -7,8 +7,8 @@ import pytest
 import mrcore as mr
 from mrcore.plan.nodes import Collect
 from mrcore.plan.physical import lower
-from mrcore.plan.physical.native_rows import columns_read
-from mrcore.plan.physical.stages import Rows
+from mrcore.plan.physical.fusion import scanned
+from mrcore.plan.physical.scans import Rows
 
 
 @pytest.fixture(scope="module")
@@ -66,4 +66,4 @@ def test_only_what_is_wanted_is_read(sides, case):
     make, expected = CASES[case]
     graph = lower.graph_of(Collect(make(*sides).plan))
     sources = [source for stage in graph.stages for source in stage.sources if isinstance(source.read, Rows)]
-    assert [" ".join(column.name for column in columns_read(source)[0]) for source in sources] == expected
+    assert [" ".join(column.name for column in scanned(source)[0]) for source in sources] == expected

@@ -4,8 +4,10 @@ import os
 import sys
 
 import pytest
+from task_programs import write_program
 
-from mrcore.engine.udf.program import Program, Shuffle, read_program, write_program
+from mrcore.engine.operators.task_plan import read_plan
+from mrcore.engine.python.program import Program, Shuffle
 from mrcore.errors import CorruptionError, SerializationError
 
 
@@ -17,6 +19,10 @@ def path(tmp_path):
 @pytest.fixture(autouse=True)
 def same_places(monkeypatch):
     monkeypatch.setattr(sys, "path", [*sys.path])
+
+
+def read_program(code):
+    return read_plan(code, code.name).compile()
 
 
 def test_each_reading_is_a_copy_of_its_own(path):
@@ -47,13 +53,13 @@ def test_modules_are_imported_from_where_the_program_was_written(path, tmp_path,
 def test_the_current_directory_is_a_place_by_its_name(path, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     sys.path.insert(0, "")
-    assert write_program(path, Program()).places[0] == os.fsencode(tmp_path)
+    assert write_program(path, Program((("map", abs),))).places[0] == os.fsencode(tmp_path)
 
 
 def test_the_places_of_the_callers_own_process_stay_as_they_are_written(path):
     sys.path.insert(0, "")
     before = list(sys.path)
-    read_program(write_program(path, Program()))
+    read_program(write_program(path, Program((("map", abs),))))
     assert sys.path == before
 
 

@@ -15,26 +15,25 @@ import functools
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import Select
+from mrcore.engine.row_spec import Select, selection_of
 from mrcore.engine.spec import PartWrite, RowSource, TaskSpec, WriteRows
 from mrcore.executors.base import Step
-from mrcore.plan.physical.adaptive_joins import adaptive_join, join_input, may_defer, selection_of
-from mrcore.plan.physical.native_rows import columns_read
-from mrcore.plan.physical.stages import LeftRows, Rows, Runs, Shuffled
+from mrcore.plan.physical.adaptive_joins import adaptive_join, join_input, may_defer
+from mrcore.plan.physical.fusion import scanned
+from mrcore.plan.physical.outputs import Runs
+from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
 from mrcore.runtime.stages.left_parts import left_part
+from mrcore.runtime.stages.operator_tasks import OperatorTasks
 from mrcore.runtime.stages.pipelines import VALUE_BYTES, Pipeline, stored_rows
+from mrcore.runtime.stages.scan_sources import row_sources
 from mrcore.runtime.stages.table_steps import build_table, table_limit
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from mrcore.engine.row_spec import Lookup, RowStep
     from mrcore.plan.physical.adaptive_joins import AdaptiveJoin, JoinInput
     from mrcore.plan.physical.input_splits import Splits
     from mrcore.runtime.stages.left_parts import LeftPart
-    from mrcore.runtime.stages.python_tasks import PythonTasks
-    from mrcore.runtime.stages.stage_steps import StageSteps
     from mrcore.runtime.stages.table_steps import Table
 
 CHAIN_MAX = 32  # joins in one pipeline; each takes a batch of all columns
@@ -48,53 +47,56 @@ FILTER_SHARE = 4  # a runtime filter may take a quarter of the limit
 STREAM_ROWS = 1e15  # assumed of a pipe
 
 
-class JoinStages:
-    """Runs the part of join stages that comes before a shuffle, or replaces it."""
+class JoinStrategy:
+    """Runs the part of a join stage that comes before its shuffle, or replaces it. So of a shuffle that joins share."""
 
-    def __init__(self, steps: StageSteps, tasks: PythonTasks) -> None:
-        self._steps, self._tasks, self._graph = steps, tasks, steps.graph
+    def __init__(self, tasks: OperatorTasks) -> None:
+        self._tasks = tasks
+        self._steps = tasks.steps
+        self._graph = tasks.graph
+        self._index = tasks.index
 
-    def run(self, index: int, shuffle: Callable[[int], int]) -> int:
-        """Runs a join stage, or a shuffle that joins share; returns how many parts it made.
-
-        Args:
-            shuffle: runs a stage as it is planned.
-        """
-        stage = self._graph.stages[index]
-        if isinstance(stage.emit, Runs) and may_defer(self._graph, index):  # perhaps no join will need the shuffle
+    def run(self) -> int | None:
+        """Returns how many parts the stage has made; None if its shuffle has to run."""
+        stage = self._tasks.stage
+        left = self._steps.left
+        if isinstance(stage.emit, Runs) and may_defer(self._graph, self._index):  # perhaps no join needs the shuffle
             read = join_input(stage, stage.sources[0])
-            rows = read and self._pipeline(index, 0, read)
+            rows = read and self._pipeline(0, read)
             assert rows is not None
-            self._steps.left.defer(index, self._written(index, rows))
+            left.defer(self._index, self._written(rows))
             return 0
-        join = adaptive_join(self._graph, index)
+        join = adaptive_join(self._graph, self._index)
         if join is None:
-            return shuffle(index)
-        wanted = (0, 1) if join.build_sides else (join.filters,)
-        found = {at: self._pipeline(index, at, one) for at, one in enumerate(join.inputs) if at in wanted}
-        inputs = {at: rows for at, rows in found.items() if rows is not None}
-        if len(inputs) == len(join.inputs) and (joined := self._broadcast(index, join, inputs)) is not None:
-            self._steps.counters.add_broadcast_join()
-            if may_defer(self._graph, index) and not self._ends_chain(index, joined):
-                self._steps.left.defer(index, joined)
-                return 0
-            parts = self._write(index, joined)
-            self._steps.left.put(index, parts)
-            return len(parts)
-        self._prepare_shuffle(index, join, inputs, shuffle)
-        return shuffle(index)
+            return None
+        inputs: dict[int, Pipeline] = {}
+        for number, read in enumerate(join.inputs):
+            is_wanted = bool(join.build_sides) or number == join.filters
+            if is_wanted and (rows := self._pipeline(number, read)) is not None:
+                inputs[number] = rows
+        joined = self._broadcast(join, inputs) if len(inputs) == len(join.inputs) else None
+        if joined is None:
+            self._prepare_shuffle(join, inputs)
+            return None
+        self._steps.counters.add_broadcast_join()
+        if may_defer(self._graph, self._index) and not self._ends_chain(joined):
+            left.defer(self._index, joined)
+            return 0
+        parts = self._write(joined)
+        left.put(self._index, parts)
+        return len(parts)
 
     @functools.cached_property
     def _limit(self) -> int:
         return table_limit(self._steps)
 
-    def _ends_chain(self, index: int, joined: Pipeline) -> bool:
+    def _ends_chain(self, joined: Pipeline) -> bool:
         """Whether to write the joined rows, so that the files of the deferred stages before them can be removed."""
-        left, lines = self._steps.left, self._graph.stages[index].lines
-        chain = sum(left.deferred(stage) is not None for stage in dict.fromkeys(left.inputs_of(index)))
+        left, lines = self._steps.left, self._tasks.stage.lines
+        chain = sum(left.deferred(stage) is not None for stage in dict.fromkeys(left.inputs_of(self._index)))
         return lines is not None and lines.grouped is None and chain >= len(joined.scan.sides) + STALE_MAX
 
-    def _broadcast(self, index: int, join: AdaptiveJoin, inputs: dict[int, Pipeline]) -> Pipeline | None:
+    def _broadcast(self, join: AdaptiveJoin, inputs: dict[int, Pipeline]) -> Pipeline | None:
         """Returns the joined rows; None if no table fits. It replaces the inputs that it has written."""
         small, limit = min(inputs, key=lambda at: _size(inputs[at])), self._limit
         if _size(inputs[small]) > HOPELESS * limit:
@@ -102,24 +104,24 @@ class JoinStages:
         build = small if small in join.build_sides else 1 - small
         factor = REDUCTION if inputs[build].is_plain else 1
         if build != small and factor * _size(inputs[small]) < _size(inputs[build]):
-            inputs[small] = self._written(index, inputs[small])
-            runtime_filter, table = self._filter(index, join, small, inputs[small])
+            inputs[small] = self._written(inputs[small])
+            runtime_filter, table = self._filter(join, small, inputs[small])
             inputs[build] = inputs[build].then((runtime_filter,), (table,))
         if _size(inputs[build]) > HOPELESS * limit and join.join.how not in ("semi", "anti"):  # these hold only keys
             return None
         if not self._pays(join, inputs[build], inputs[1 - build]):
             return None
-        inputs[build] = self._written(index, inputs[build])
+        inputs[build] = self._written(inputs[build])
         if len(join.build_sides) > 1 and REDUCTION * _size(inputs[1 - build]) < _size(inputs[build]):
-            inputs[1 - build] = self._written(index, inputs[1 - build])  # the estimate was wrong
+            inputs[1 - build] = self._written(inputs[1 - build])  # the estimate was wrong
             build = min(inputs, key=lambda at: _size(inputs[at]))
         lookup, after = join.broadcast(build)
-        held = build_table(self._steps, index, inputs[build], lookup, limit)
+        held = build_table(self._steps, self._index, inputs[build], lookup, limit)
         if held is None:
             return None
         probe = inputs[1 - build]
         if probe.scan.sides and (probe.table_bytes + held.size > limit or len(probe.scan.sides) >= CHAIN_MAX):
-            probe = self._written(index, probe)
+            probe = self._written(probe)
         return probe.then((lookup, *after), (held,))
 
     def _pays(self, join: AdaptiveJoin, build: Pipeline, probe: Pipeline) -> bool:
@@ -127,83 +129,81 @@ class JoinStages:
         cost = SHUFFLE_COST if join.has_number_key else SHUFFLE_COST / TEXT_COST
         return build.rows <= max(FEW_ROWS, cost * (build.rows + probe.rows) / self._steps.sizing.slots)
 
-    def _prepare_shuffle(
-        self, index: int, join: AdaptiveJoin, inputs: dict[int, Pipeline], shuffle: Callable[[int], int]
-    ) -> None:  # fmt: skip
+    def _prepare_shuffle(self, join: AdaptiveJoin, inputs: dict[int, Pipeline]) -> None:
         """Has the map tasks of a shuffle read what is written already, and apply the runtime filter."""
-        sources, left = self._graph.stages[index].sources, self._steps.left
+        sources, left = self._tasks.stage.sources, self._steps.left
         filters = None
         if join.filters is not None and not join.inputs[join.filters].is_native:
-            filters = self._filter_of_keys(index, join, join.filters, inputs.pop(join.filters))
+            filters = self._filter_of_keys(join, join.filters, inputs.pop(join.filters))
         elif join.filters is not None:
-            inputs[join.filters] = self._written(index, inputs[join.filters])
-            filters = self._filter(index, join, join.filters, inputs[join.filters])
+            inputs[join.filters] = self._written(inputs[join.filters])
+            filters = self._filter(join, join.filters, inputs[join.filters])
         for at, rows in inputs.items():
             read = sources[at].read
             if isinstance(read, Shuffled):
                 if not left.has(read.stage):
-                    self._tasks.read_written(read.stage, 0, rows)
-                    shuffle(read.stage)
+                    shared = self._tasks.runner.tasks(read.stage)
+                    assert isinstance(shared, OperatorTasks)
+                    shared.read_written(0, rows)
+                    self._tasks.runner.run_as_planned(read.stage)
             elif (rows.is_plain and rows.origin is None) or (isinstance(read, LeftRows) and not left.has(read.stage)):
-                self._tasks.read_written(index, at, self._written(index, rows))
+                self._tasks.read_written(at, self._written(rows))
         if filters is not None and join.filters is not None:
-            self._tasks.add_filter(index, 1 - join.filters, *filters)
+            self._tasks.add_filter(1 - join.filters, *filters)
 
-    def _filter(self, index: int, join: AdaptiveJoin, number: int, rows: Pipeline) -> tuple[Lookup, Table]:
+    def _filter(self, join: AdaptiveJoin, number: int, rows: Pipeline) -> tuple[Lookup, Table]:
         lookup = join.runtime_filter(number)
-        table = build_table(self._steps, index, rows, lookup, self._limit // FILTER_SHARE)
+        table = build_table(self._steps, self._index, rows, lookup, self._limit // FILTER_SHARE)
         assert table is not None  # a filter shrinks to any limit
         return lookup, table
 
-    def _filter_of_keys(
-        self, index: int, join: AdaptiveJoin, number: int, rows: Pipeline
-    ) -> tuple[Lookup, Table] | None:  # fmt: skip
+    def _filter_of_keys(self, join: AdaptiveJoin, number: int, rows: Pipeline) -> tuple[Lookup, Table] | None:
         """Returns the filter of an input whose rows column files cannot hold. The shuffle will read it again."""
         if rows.reads_input and self._steps.sizing.has_streams:
             return None
         names = {name for _, name in join.runtime_filter(number).on}
         keys = selection_of(tuple([column for column in rows.columns if column.name in names]))
         rows = rows._replace(scan=replace(rows.scan, whole=False)).then((keys,))
-        return self._filter(index, join, number, self._written(index, rows, is_counted=False))
+        return self._filter(join, number, self._written(rows, is_counted=False))
 
-    def _pipeline(self, index: int, number: int, found: JoinInput) -> Pipeline | None:
+    def _pipeline(self, number: int, found: JoinInput) -> Pipeline | None:
         """Returns an input of a stage, up to the columns that are shuffled; None if it is shuffled already."""
-        left, source = self._steps.left, self._graph.stages[index].sources[number]
+        left, source = self._steps.left, self._tasks.stage.sources[number]
         read = source.read
         if isinstance(read, Shuffled):
             return left.deferred(read.stage)
         if isinstance(read, Rows):
-            reads = self._tasks.rows_read(index, number)
-            count = _rows_in(self._steps.sizing.splits[index, number], read)
-            scan = replace(reads[0], spans=(), sides=()) if reads else RowSource((), read.form, columns_read(source)[0])
+            reads = row_sources(self._steps, self._index, number)
+            count = _rows_in(self._steps.sizing.splits[self._index, number], read)
+            scan = replace(reads[0], spans=(), sides=()) if reads else RowSource((), read.form, scanned(source).columns)
             rows = Pipeline(scan, tuple([one.spans for one in reads]), count)
         else:
             assert isinstance(read, LeftRows)
-            columns, deferred = columns_read(source)[0], left.deferred(read.stage)
+            columns, deferred = scanned(source).columns, left.deferred(read.stage)
             if deferred is not None:
                 rows = deferred.then((selection_of(columns),))
             elif all(map(_is_selection, found.steps)):
-                return stored_rows(left.read_by(index, read.stage), found.columns, read.stage)
+                return stored_rows(left.read_by(self._index, read.stage), found.columns, read.stage)
             else:
-                rows = stored_rows(left.read_by(index, read.stage), columns, read.stage)
-        return rows.then(found.steps, left.tables.get((index, number), ()))
+                rows = stored_rows(left.read_by(self._index, read.stage), columns, read.stage)
+        return rows.then(found.steps, left.tables.get((self._index, number), ()))
 
-    def _written(self, index: int, rows: Pipeline, *, is_counted: bool = True) -> Pipeline:
+    def _written(self, rows: Pipeline, *, is_counted: bool = True) -> Pipeline:
         """Returns the same rows in column files, which last as long as the stage."""
         if rows.is_plain:
             return rows
-        parts = self._write(index, rows, is_counted=is_counted)
-        self._steps.left.hold(index, [part.path for part in parts])
+        parts = self._write(rows, is_counted=is_counted)
+        self._steps.left.hold(self._index, [part.path for part in parts])
         made = stored_rows(parts, rows.columns)
         return made._replace(fraction=min(1.0, rows.fraction * made.rows / max(1.0, rows.rows)))
 
-    def _write(self, index: int, rows: Pipeline, *, is_counted: bool = True) -> list[LeftPart]:
+    def _write(self, rows: Pipeline, *, is_counted: bool = True) -> list[LeftPart]:
         steps, target = self._steps, PartWrite(columns=rows.columns)
         specs = [
             TaskSpec(task, source, (WriteRows(),), target, steps.grant.memory, steps.grant.survives)
             for task, source in enumerate(rows.sources(steps.sizing.slots))
         ]
-        maps, _ = steps.run(index, Step("map", specs, reads_input=rows.reads_input and is_counted, stays=True))
+        maps, _ = steps.run(self._index, Step("map", specs, reads_input=rows.reads_input and is_counted, stays=True))
         if is_counted:
             steps.counters.add_maps(maps, native=False, reads_input=rows.reads_input)
         return [left_part(result) for result in maps]

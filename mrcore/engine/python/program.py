@@ -1,21 +1,17 @@
-"""The part of a user's code that travels to workers: the functions of one stage, pickled by value where necessary.
+"""A task's operators in the forms in which it runs them: Python functions, and the arguments of the row kernels.
 
-A stage has a chain of functions in its map tasks and, after a shuffle, a reducer and another chain in its reduce tasks.
-The coordinator's process writes the pickle into the job's own work directory. Each task loads it anew, so that nothing
-that a function keeps in its object or closure passes from one task to the next. Globals do: see
-:mod:`mrcore.engine.udf.definitions`.
+:meth:`mrcore.engine.operators.task_plan.TaskPlan.compile` makes a :class:`Program`. Streams pickle programs into their
+state, and jobs compare their fingerprints when they resume, so the names and fields here are a stored format.
 """
 
 from __future__ import annotations
 
-import os
-import sys
 from typing import Any
 
 import msgspec
 
-from mrcore.storage.files import absolute_place
-from mrcore.storage.partfile import PartWriter, read_part
+from mrcore.engine.row_spec import RowStep
+from mrcore.formats.row_form import Column
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -23,13 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.engine.aggregates import Aggregation
-    from mrcore.engine.row_spec import RowStep
-    from mrcore.engine.spec import Code
-    from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
-    from mrcore.engine.udf.pickling import ProgramPickler
-    from mrcore.formats.row_form import Column
-
-Step = tuple[str, "Callable[..., Any]"]  # kinds: mrcore.kernels.chain.STEPS
+    from mrcore.engine.operators import Step
 
 
 class Shuffle(NamedTuple):
@@ -144,57 +134,3 @@ class Program(NamedTuple):
     columns: int = 2  # number of columns in text output
     rows: RowWriting | RowPairing | RowFeeding | None = None  # what native code can do of the steps; None: nothing
     merging: tuple[RowMerging, RowWriting] | None = None  # the same of what follows the shuffle
-
-
-def write_program(
-    path: bytes, program: Program, pickler: ProgramPickler | None = None, *, has_users: bool = True
-) -> Code:
-    """Pickles a program into a file, and returns what a task must know of it.
-
-    Args:
-        path: the path of the file.
-        program: the functions of a stage.
-        pickler: the same for all stages of a job; None: the job has no other program.
-        has_users: whether any of the functions is a user's.
-
-    Raises:
-        SerializationError: something cannot be pickled; the error names it.
-    """
-    from mrcore.engine.spec import Code
-    from mrcore.engine.udf.pickling import ProgramPickler, dump_own_program
-
-    data = (pickler or ProgramPickler([program])).dump(program) if has_users else dump_own_program(program)
-    with PartWriter(path, sync=False) as part:
-        part.write(data)
-    return Code(path, part.size, part.check, places_of_modules() if has_users else ())
-
-
-def read_program(code: Code, path: bytes = b"", definitions: LoadedDefinitions | None = None) -> Program:
-    """Returns a fresh copy of a program, loaded from its file.
-
-    Args:
-        path: of the file; empty: the name in ``code`` is a path.
-        definitions: see :func:`mrcore.engine.udf.pickling.load_program`.
-
-    Raises:
-        SerializationError: a module of the user's is missing here.
-        CorruptionError: the file is damaged.
-    """
-    from mrcore.engine.udf.pickling import load_program
-
-    find_modules(code.places)
-    program = load_program(read_part(path or code.name, code.size, code.check), definitions)
-    assert isinstance(program, Program)
-    return program
-
-
-def places_of_modules() -> tuple[bytes, ...]:
-    """Returns this process's ``sys.path``, for :func:`find_modules` in another one."""
-    return tuple([os.fsencode(absolute_place(place)) for place in sys.path])  # "": where we are
-
-
-def find_modules(places: tuple[bytes, ...]) -> None:
-    """Has this process import the modules that the caller's process would; no places: as it is."""
-    found = [os.fsdecode(place) for place in places]
-    if found and found not in (sys.path, [absolute_place(place) for place in sys.path]):
-        sys.path[:] = found

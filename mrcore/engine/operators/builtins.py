@@ -1,0 +1,135 @@
+"""The operator for functions of mrcore's own that exist only in Python, and that the planner need not understand."""
+
+from __future__ import annotations
+
+import importlib
+from typing import Any
+
+import msgspec
+
+from mrcore.engine.operators import Operator
+from mrcore.engine.row_spec import RowAggregate, Sampling
+from mrcore.formats.line_order import LineOrder
+from mrcore.formats.row_form import Column
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.operators import Step
+
+_Names = tuple[str, ...]
+_Columns = tuple[Column, ...]
+
+
+class Definition(NamedTuple):
+    """A function, or a class whose objects are functions or aggregates.
+
+    Attributes:
+        module: that has it.
+        parameters: of a class, the names and types of its arguments, which its objects keep under the same names.
+        method: as :attr:`Operator.method`.
+        is_shown: ``explain()`` prints its repr.
+    """
+
+    module: str
+    parameters: dict[str, Any] | None = None
+    method: str = ""
+    is_shown: bool = False
+
+
+ELEMENTS = "mrcore.plan.functions"
+AGGREGATES = "mrcore.engine.aggregates"
+_ROWS = "mrcore.plan.functions.row_functions"
+_MAKERS = "mrcore.plan.functions.row_makers"
+_IMPLIED = "mrcore.plan.functions.implied_rows"
+_SAMPLES = "mrcore.plan.functions.sampled"
+_WINDOWS = "mrcore.plan.functions.window_functions"
+_SESSIONS = {"gap": int, "grace": int, "close_delay": int, "names": _Names}
+_GROUPS = {"by": _Names, "aggregates": tuple[RowAggregate, ...], "shown": _Names, "wide": _Names}
+
+BUILTINS: dict[str, Definition] = {
+    # Text and pairs, where the kernels cannot count or sort them.
+    "same": Definition(ELEMENTS),
+    "nothing": Definition(ELEMENTS),
+    "nothing_of": Definition(ELEMENTS),
+    "alone": Definition(ELEMENTS),
+    "listed": Definition(ELEMENTS),
+    "key_of": Definition(ELEMENTS),
+    "value_of": Definition(ELEMENTS),
+    "with_file": Definition(ELEMENTS),
+    "KeyOfLine": Definition(ELEMENTS, {"order": LineOrder}),
+    "AtLeast": Definition(ELEMENTS, {"least": int}, "filter", is_shown=True),
+    "Count": Definition(AGGREGATES, {}, "count", is_shown=True),
+    "First": Definition(AGGREGATES, {}, "distinct", is_shown=True),
+    "Largest": Definition(ELEMENTS, {"limit": int}, "top", is_shown=True),
+    "MostFrequent": Definition(ELEMENTS, {"limit": int}, "top", is_shown=True),
+    "Files": Definition(ELEMENTS, {"counts": bool}, "index", is_shown=True),
+    "Estimate": Definition(ELEMENTS, {}, "distinct", is_shown=True),
+    # Samples of elements that are not the rows of a file.
+    "ByPlace": Definition(_SAMPLES, {"sample": Sampling}, "sample", is_shown=True),
+    "ByContent": Definition(_SAMPLES, {"sample": Sampling, "by_key": bool}, "sample", is_shown=True),
+    "Apart": Definition(_SAMPLES, {}),
+    # Rows of other elements, and back.
+    "Named": Definition(_MAKERS, {"columns": _Columns}, "named", is_shown=True),
+    "Extracted": Definition(_MAKERS, {"pattern": str, "types": dict[str, str]}, "extract", is_shown=True),
+    "CountRow": Definition("mrcore.plan.count_rows", {"key": str}, "named", is_shown=True),
+    "TextRow": Definition(_IMPLIED, {"parts": _Columns, "is_typed": bool}, is_shown=True),
+    "PostingRows": Definition(_IMPLIED, {"parts": _Columns, "is_typed": bool}, is_shown=True),
+    "PairOf": Definition(_ROWS, {"name": str, "number": str}),
+    "KeysOfText": Definition("mrcore.plan.functions.other_keys", {"columns": _Columns, "name": str}, is_shown=True),
+    # Rows with values that the kernels do not know.
+    "KeyOfRow": Definition(_ROWS, {"by": _Names, "apart": bool}),
+    "RowOfGroup": Definition(_ROWS, _GROUPS, "group_by", is_shown=True),
+    "TopN": Definition("mrcore.plan.functions.operator_functions", {"limit": int}, "top", is_shown=True),
+    "PickleRow": Definition(_ROWS, {"column": str}),
+    "UnpickleRow": Definition(_ROWS, {"column": str, "index": str}),
+    # Session windows.
+    "visible": Definition(_WINDOWS),
+    "SessionPair": Definition(_WINDOWS, {"by": _Names, "names": _Names}),
+    "RowsInSessions": Definition(_WINDOWS, _SESSIONS, "window"),
+    "RowsTooLate": Definition(_WINDOWS, _SESSIONS),
+}
+
+
+class Builtin(Operator, msgspec.Struct, frozen=True, array_like=True, tag="builtin"):
+    """Calls one of :data:`BUILTINS`.
+
+    Attributes:
+        kind: as of :class:`~mrcore.engine.operators.user_functions.PythonFunction`.
+        arguments: a value for each parameter of its definition.
+    """
+
+    kind: str
+    name: str
+    arguments: tuple[Any, ...] = ()
+
+    @property
+    def definition(self) -> Definition:
+        """Its entry in the table."""
+        return BUILTINS[self.name]
+
+    @property
+    def method(self) -> str:
+        return self.definition.method
+
+    def describe(self) -> str:
+        return repr(self.python_step()[1]) if self.definition.is_shown else ""
+
+    def python_step(self) -> Step:
+        module, parameters, *_ = self.definition
+        defined = getattr(importlib.import_module(module), self.name)
+        if parameters is None:
+            return self.kind, defined
+        # MessagePack has turned the structs among the arguments into lists and dicts.
+        return self.kind, defined(*map(msgspec.convert, self.arguments, parameters.values()))
+
+
+def builtin_for(kind: str, function: Any) -> Builtin | None:
+    """Returns the operator of a function that the API has put into a logical plan; None if it is not in the table."""
+    defined = function if hasattr(function, "__name__") else type(function)
+    definition = BUILTINS.get(defined.__name__) if isinstance(defined.__name__, str) else None
+    if definition is None or definition.module != getattr(defined, "__module__", None):
+        return None
+    if (definition.parameters is None) != (defined is function):  # a user has passed the class itself
+        return None
+    return Builtin(kind, defined.__name__, tuple([getattr(function, name) for name in definition.parameters or ()]))

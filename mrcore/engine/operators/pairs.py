@@ -1,0 +1,48 @@
+"""The reducer of a shuffle whose records are pairs of Python objects."""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.engine.operators import Operator
+from mrcore.engine.operators.user_functions import UserObject
+
+
+class GroupPairs(Operator, msgspec.Struct, frozen=True, array_like=True):
+    """Gives each key with its values, sorted by key. Without ``aggregate`` and ``combine``, a key keeps all values.
+
+    Attributes:
+        aggregate: a ``Builtin`` or a ``PythonFunction`` whose object is as in :mod:`mrcore.engine.aggregates`.
+        combine, reduce, setup, teardown: methods of a job's class; see :class:`mrcore.plan.nodes.Group`.
+        is_ungrouped: it makes no groups, but gives all pairs, sorted by key.
+        combines: map tasks aggregate their own values, too.
+    """
+
+    aggregate: Operator | None = None
+    combine: UserObject | None = None
+    reduce: UserObject | None = None
+    setup: UserObject | None = None
+    teardown: UserObject | None = None
+    is_ungrouped: bool = False
+    combines: bool = False
+
+    @property
+    def method(self) -> str:
+        if self.combine is not None or self.reduce is not None:
+            return "reduce"
+        if self.aggregate is None:
+            return "partition_by" if self.is_ungrouped else "group_by_key"
+        return "reduce_by_key" if self.aggregate.calls_user else self.aggregate.method
+
+    @property
+    def calls_user(self) -> bool:
+        if self.aggregate is not None and self.aggregate.calls_user:
+            return True
+        return any((self.combine, self.reduce, self.setup, self.teardown))
+
+    def describe(self) -> str:
+        if self.is_ungrouped:
+            return "pairs"
+        if self.combine is not None or self.reduce is not None:
+            return ", ".join([str(method) for method in (self.combine, self.reduce) if method is not None])
+        return "all values" if self.aggregate is None else self.aggregate.describe()

@@ -1,0 +1,145 @@
+"""Operators that change the form of rows: at the end of a stage, and around the keys of JSON that no column has.
+
+The kernels know only columns. So the native step of an operator on other keys is what it does to a row without any,
+and a task gives the batches that have some to its Python step.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.engine.expr.expressions import Lit
+from mrcore.engine.operators import Operator
+from mrcore.engine.row_spec import Select, selection_of
+from mrcore.formats.row_form import Column
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from mrcore.engine.operators import Step
+
+
+class ColumnValues(Operator, msgspec.Struct, frozen=True, array_like=True, tag="column values"):
+    """Gives the values of one column, without nulls."""
+
+    name: str
+
+    @property
+    def method(self) -> str:
+        return "field"
+
+    @property
+    def columns_read(self) -> tuple[str, ...]:
+        return (self.name,)
+
+    @property
+    def keeps_columns(self) -> bool:
+        return False
+
+    def describe(self) -> str:
+        return f"field({self.name!r})"
+
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.row_functions import ColumnOf
+
+        return "flat_map", ColumnOf(self.name)
+
+
+class DropOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag="drop other keys"):
+    """Keeps only the known columns. The task notes the first key that it leaves out."""
+
+    columns: tuple[Column, ...]
+
+    @property
+    def method(self) -> str:
+        return "select"
+
+    def describe(self) -> str:
+        return f"select({', '.join(column.name for column in self.columns)})"
+
+    def native_step(self, columns: Mapping[str, Column]) -> Select:
+        return selection_of(self.columns)
+
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.known_columns import KnownColumns
+
+        return "map_record", KnownColumns(self.columns)
+
+
+class PackOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag="pack other keys"):
+    """Puts the other keys of a row into the last of ``columns``, as JSON text; that is null if there are none.
+
+    Attributes:
+        is_reversible: the text keeps nulls and the order of the keys, for :class:`RestoreOtherKeys`. Otherwise equal
+            rows have equal texts.
+    """
+
+    columns: tuple[Column, ...]
+    is_reversible: bool
+
+    def describe(self) -> str:
+        return "other keys as text"
+
+    def native_step(self, columns: Mapping[str, Column]) -> Select:
+        *known, packed = self.columns
+        return Select((*selection_of(known).columns, (packed.name, Lit(None, "string"))))
+
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.other_keys import CarriedKeys, KeysAsText
+
+        return "map", CarriedKeys(self.columns[:-1]) if self.is_reversible else KeysAsText(self.columns)
+
+
+class RestoreOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag="restore other keys"):
+    """Undoes a reversible :class:`PackOtherKeys`. ``columns`` are the known ones."""
+
+    columns: tuple[Column, ...]
+
+    def describe(self) -> str:
+        return "other keys of text"
+
+    def native_step(self, columns: Mapping[str, Column]) -> Select:
+        return selection_of(self.columns)
+
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.other_keys import RestoredKeys
+
+        return "map", RestoredKeys(self.columns)
+
+
+ON_OTHER_KEYS = (DropOtherKeys, PackOtherKeys, RestoreOtherKeys)
+
+
+class DivideIntoFolders(Operator, msgspec.Struct, frozen=True, array_like=True, tag="folders"):
+    """Takes the Hive partition columns out of rows that are sorted by them, and ends a file where they change."""
+
+    by: tuple[str, ...]
+
+    def native_step(self, columns: Mapping[str, Column]) -> Select | None:
+        if not all(name in columns for name in self.by):
+            return None
+        return selection_of([column for column in columns.values() if column.name not in self.by])
+
+    def python_step(self) -> Step:
+        from mrcore.engine.rows.folder_parts import FolderRow
+
+        return "map", FolderRow(self.by)
+
+
+class EncodeRows(Operator, msgspec.Struct, frozen=True, array_like=True, tag="encode rows"):
+    """Makes the bytes that a writer of a format takes. It is the last operator of a stage that writes rows.
+
+    The kernels write whole batches in its place, so it has no native step of its own.
+
+    Attributes:
+        columns: empty if they are unknown, as they may be for JSON.
+    """
+
+    format: str
+    columns: tuple[Column, ...]
+
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.row_functions import line_of
+
+        return "map", line_of(self.format, self.columns)

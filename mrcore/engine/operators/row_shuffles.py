@@ -1,0 +1,242 @@
+"""The operators that shuffle rows: sort, top-N of each group, and join.
+
+Each has two halves, with a shuffle between them::
+
+    input ▸ ShuffleKey ─┐
+    input ▸ ShuffleKey ─┴▶ shuffle ▸ RowSort, GroupTopN or HashJoin ▸ rows
+
+The Python functions and the kernels (:mod:`mrcore.kernels.flat_rows`) make the same shuffle records, so a task can
+switch between them from one batch to the next. A key does not refer to the operator behind it, so that joins can share
+the shuffle of a common input. A broadcast hash join has no shuffle; see :meth:`HashJoin.broadcast`.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+import msgspec
+
+from mrcore.engine.operators import Operator
+from mrcore.engine.python.program import RowMerging, RowPairing
+from mrcore.engine.row_spec import Lookup, show_join
+from mrcore.formats.row_form import Column
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from mrcore.engine.operators import Step
+    from mrcore.engine.row_spec import RowStep
+
+Columns = tuple[Column, ...]
+
+JOIN_INPUTS = ("right", "left")
+"""In the order in which a reduce task gets the rows of a key: it holds the right ones, and streams the left ones."""
+RIGHT, LEFT = range(2)
+
+
+class KeyColumn(msgspec.Struct, frozen=True, array_like=True):
+    """A column of a sort, group or join key."""
+
+    name: str
+    descends: bool = False
+    as_float: bool = False  # its ints are compared with floats: its own, or those of the other join input
+
+
+class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="shuffle key"):
+    """Turns the rows of one input into shuffle records. It is the last operator before the shuffle.
+
+    Attributes:
+        role: ``sorted``, ``grouped``, or one of :data:`JOIN_INPUTS`.
+        by: the columns by which records are partitioned and sorted.
+        names: the known columns of the rows.
+        columns: the same with types; empty if rows may have further columns, as JSON may.
+        order: the sort order within a group.
+        limit: only so many first rows are needed, of the sort or of each group; None: all.
+    """
+
+    role: str
+    by: tuple[KeyColumn, ...]
+    names: tuple[str, ...]
+    columns: Columns = ()
+    order: tuple[KeyColumn, ...] = ()
+    limit: int | None = None
+
+    @property
+    def is_of_join(self) -> bool:
+        """Whether the rows are an input of a join."""
+        return self.role in JOIN_INPUTS
+
+    @property
+    def method(self) -> str:
+        return {"sorted": "sort", "grouped": "top"}.get(self.role, "join")
+
+    def python_step(self) -> Step:
+        from mrcore.engine.shuffle.least_keys import LeastKeys
+        from mrcore.plan.functions import operator_functions as functions
+        from mrcore.plan.functions.row_functions import Packed
+
+        names = [column.name for column in self.by]
+        packed = Packed(self.names)
+        if self.is_of_join:
+            positions = [index for index, column in enumerate(self.by) if column.as_float]
+            return "map", partial(functions.join_record, JOIN_INPUTS.index(self.role), names, positions, packed)
+        sorted_by = self.order if self.role == "grouped" else self.by
+        order = tuple([(column.name, column.descends) for column in sorted_by])
+        floats = tuple([column.name for column in (*self.by, *self.order) if column.as_float])
+        if self.role == "grouped":
+            return "map", partial(functions.group_record, names, order, packed, floats=floats)
+        if self.limit is None:
+            return "map", partial(functions.sort_record, order, packed, floats=floats)
+        return "flat_map", partial(functions.limited_record, order, packed, LeastKeys(self.limit), floats=floats)
+
+    def pairing(self, scanned: Columns, steps: tuple[RowStep, ...], keyed: Columns) -> RowPairing | None:
+        """Returns how the kernels make its records; None if they cannot.
+
+        Args:
+            scanned: the columns that the task reads.
+            steps: the native steps before this operator.
+            keyed: the columns behind these.
+        """
+        positions = _positions(keyed)
+        if self.names != tuple(positions) or any(column.name not in positions for column in (*self.by, *self.order)):
+            return None
+
+        def by_position(key: tuple[KeyColumn, ...]) -> tuple[tuple[int, bool, bool], ...]:
+            return tuple([(positions[column.name], column.as_float, column.descends) for column in key])
+
+        return RowPairing(scanned, steps, self.role, by_position(self.by), by_position(self.order), self.limit or 0)
+
+
+class RowMerge(Operator):
+    """Makes rows of the shuffled records of each key. It is the first operator behind the shuffle."""
+
+    __slots__ = ()
+
+    def merging(self, inputs: Sequence[Columns]) -> tuple[RowMerging, Columns] | None:
+        """Returns how the kernels do that, and the columns that come out; None if they cannot.
+
+        Args:
+            inputs: the columns that each source of the stage shuffles.
+        """
+        raise NotImplementedError
+
+
+class RowSort(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="sort"):
+    """A stable sort by ``key.by``. With ``key.limit``, map tasks drop rows that cannot be among the first ones."""
+
+    key: ShuffleKey
+
+    @property
+    def method(self) -> str:
+        return "sort"
+
+    def describe(self) -> str:
+        limit = "" if self.key.limit is None else f", limit {self.key.limit}"
+        return f"sort by {_show_key(self.key.by)}{limit}"
+
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.operator_functions import sorted_rows
+        from mrcore.plan.functions.row_functions import Packed
+
+        return "flat_map", partial(sorted_rows, Packed(self.key.names))
+
+    def merging(self, inputs: Sequence[Columns]) -> tuple[RowMerging, Columns] | None:
+        if len(inputs) != 1:
+            return None
+        return RowMerging(_types(inputs[0])), inputs[0]
+
+
+class GroupTopN(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="top"):
+    """The first ``key.limit`` rows of each group in ``key.order``. Map tasks already drop the others."""
+
+    key: ShuffleKey
+
+    @property
+    def method(self) -> str:
+        return "top"
+
+    def describe(self) -> str:
+        return f"top {self.key.limit} by {_show_key(self.key.order)} per {_show_key(self.key.by)}"
+
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.operator_functions import top_rows
+        from mrcore.plan.functions.row_functions import Packed
+
+        return "flat_map", partial(top_rows, Packed(self.key.names))
+
+    def merging(self, inputs: Sequence[Columns]) -> tuple[RowMerging, Columns] | None:
+        if len(set(map(_types, inputs))) != 1:
+            return None
+        return RowMerging(_types(inputs[-1])), inputs[-1]
+
+
+class HashJoin(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="join"):
+    """A hash-partitioned equi-join. Reduce tasks merge both inputs by key, and hold the right rows of one key.
+
+    Attributes:
+        how: one of :data:`mrcore.plan.joins.HOWS`.
+        taken: new and old names of the right columns that follow the left columns in the output.
+        suffix: renames further keys of right JSON rows whose names are in use.
+        build: the input whose keys filter the other one, if any; see :mod:`mrcore.plan.rewrite.build_sides`.
+        is_unordered: no result shows the order of its rows, so it may become a broadcast hash join at run time.
+    """
+
+    how: str
+    left: ShuffleKey
+    right: ShuffleKey
+    taken: tuple[tuple[str, str], ...]
+    suffix: str = "_right"
+    build: str = ""
+    is_unordered: bool = False
+
+    @property
+    def on(self) -> tuple[tuple[str, str], ...]:
+        """The left and the right name of each key column."""
+        return tuple([(left.name, right.name) for left, right in zip(self.left.by, self.right.by, strict=True)])
+
+    @property
+    def method(self) -> str:
+        return "join"
+
+    def describe(self) -> str:
+        return f"sort-merge {show_join(self.how, self.on)}"
+
+    def python_step(self) -> Step:
+        from mrcore.plan.functions.operator_functions import JoinedRows
+
+        return "flat_map", JoinedRows(self)
+
+    def merging(self, inputs: Sequence[Columns]) -> tuple[RowMerging, Columns] | None:
+        if len(inputs) != len(JOIN_INPUTS):
+            return None
+        right, left = inputs
+        in_left = _positions(left)
+        in_right = _positions(right)
+        keys = tuple([(in_left[left_name], in_right[right_name]) for left_name, right_name in self.on])
+        if self.how in ("right", "outer") and any(left[a].type != right[b].type for a, b in keys):
+            return None  # an unmatched right key would land in a left column of another type
+        if any(len(set(side)) < len(keys) for side in zip(*keys, strict=True)):
+            return None  # the kernels store each key column once
+        taken = tuple([in_right[old] for _, old in self.taken])
+        columns = (*left, *[Column(new, right[in_right[old]].type) for new, old in self.taken])
+        return RowMerging(_types(left), _types(right), self.how, taken, keys), columns
+
+    def broadcast(self, side: int, right: Columns) -> Lookup:
+        """Returns this join as a broadcast hash join, whose table is built from ``sides[side]`` of a source.
+
+        Only the kernels run it, so the planner chooses it only for inputs that never fall back to Python.
+        """
+        return Lookup(side, right, self.on, self.how, self.taken)
+
+
+def _show_key(key: Iterable[KeyColumn]) -> str:
+    return ", ".join([f"{column.name} desc" if column.descends else column.name for column in key])
+
+
+def _positions(columns: Columns) -> dict[str, int]:
+    return {column.name: index for index, column in enumerate(columns)}
+
+
+def _types(columns: Columns) -> tuple[str, ...]:
+    return tuple([column.type for column in columns])

@@ -1,0 +1,80 @@
+"""Operators on text that has already become Python objects. The text of files is tokenized by their scan."""
+
+from __future__ import annotations
+
+import functools
+
+import msgspec
+from xxhash import xxh3_64_hexdigest
+
+from mrcore.engine.operators import Operator
+from mrcore.engine.spec import KeyExtraction
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
+
+    from mrcore.engine.operators import Step
+
+
+class Tokenize(Operator, msgspec.Struct, frozen=True, array_like=True, tag="tokenize"):
+    """Gives the words, n-grams or lines of each element."""
+
+    keys: KeyExtraction
+
+    @property
+    def method(self) -> str:
+        if self.keys.ngrams or self.keys.cross_lines:
+            return "ngrams"
+        return "" if self.keys.tokenizer == "lines" else "words"
+
+    def describe(self) -> str:
+        """Returns the call that makes these keys. Streams store this text, so it must not change."""
+        keys = self.keys
+        arguments = []
+        if self.method == "ngrams":
+            arguments += [str(size) for size in dict.fromkeys((keys.n_min, keys.n_max))]
+        if keys.tokenizer not in ("whitespace", "lines"):
+            arguments.append(f"tokenizer={keys.tokenizer!r}")
+        arguments += [f"{flag}=True" for flag in ("lower", "cross_lines") if getattr(keys, flag)]
+        if keys.stop_words:
+            arguments.append(f"stop_words={show_stop_words(keys.stop_words)}")
+        return f"{self.method or 'lines'}({', '.join(arguments)})"
+
+    def python_step(self) -> Step:
+        from mrcore.plan.functions import TokensOf
+
+        return "flat_map", TokensOf(self.keys)
+
+
+def show_stop_words(words: tuple[bytes, ...]) -> str:
+    """Returns a short text that differs between lists."""
+    digest = xxh3_64_hexdigest(b"\n".join(words))
+    return f"<{len(words):,} #{digest}>"
+
+
+class ParseLines(Operator, msgspec.Struct, frozen=True, array_like=True, tag="parse lines"):
+    """Makes elements of the lines that the kernels of an earlier stage wrote.
+
+    Attributes:
+        content: of a line; a key of :data:`mrcore.plan.functions.native_lines.PARSERS`, or ``row``.
+        columns: of a row, the names and types.
+        encoding: in which keys are decoded; None: they stay bytes.
+    """
+
+    content: str
+    columns: tuple[tuple[str, str], ...] = ()
+    encoding: str | None = None
+
+    def parser(self) -> Callable[[bytes], Any]:
+        """Returns the function that makes an element of a line without its LF."""
+        from mrcore.plan.functions import native_lines
+
+        if self.content == "row":
+            return functools.partial(native_lines.read_row, self.columns)
+        parse = native_lines.PARSERS[self.content]
+        return parse if self.encoding is None else functools.partial(native_lines.decoded, parse, self.encoding)
+
+    def python_step(self) -> Step:
+        return "map", self.parser()

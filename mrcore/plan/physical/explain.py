@@ -1,0 +1,216 @@
+"""Renders stages as the text of ``explain()``: their operators, and which of them run in Python.
+
+Every job with workers records this text, so what a fused stage does not need is imported where it is used.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from mrcore.engine.expr.expressions import is_native, show
+from mrcore.engine.operators.user_functions import MapRowBatches
+from mrcore.engine.row_spec import Lookup, Select, Where
+from mrcore.formats.row_form import PLAIN_TYPES, JsonLines
+from mrcore.plan.physical.outputs import Lines, Runs
+from mrcore.plan.physical.reducers import Count
+from mrcore.plan.physical.scan_conditions import conditions_on
+from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled, Stored, Text
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from mrcore.engine.operators import Operator
+    from mrcore.plan.physical.stages import Source, Stage, StageGraph
+
+IN_PYTHON = " [python]"
+"""Follows each operator that runs in Python."""
+
+
+class StageText(NamedTuple):
+    """The parts of a stage's text.
+
+    Attributes:
+        tier: ``native``, or ``python:`` and the reason.
+        maps: the operators of each source.
+        reduce: those of its reduce tasks; None if it has none.
+        emit: its output.
+    """
+
+    tier: str
+    maps: list[str]
+    reduce: str | None
+    emit: str
+
+
+def show_stages(graph: StageGraph) -> str:
+    """Returns the physical plan: the tier of each stage, its map side and, after an exchange, its reduce side."""
+    lines = ["before     the corpus steps run as a job of their own, whose output is stored"] * bool(graph.prepare)
+    for index, stage in enumerate(graph.stages):
+        text = stage_text(stage)
+        labelled = [("map", operators) for operators in text.maps]
+        if text.reduce is not None:
+            labelled.append(("reduce", text.reduce))
+        label, last = labelled.pop()
+        labelled += [(label, f"{last} ▸ {text.emit}"), *_remarks(graph, index)]
+        lines.append(f"stage {index}    {text.tier}")
+        lines += [f"  {label:<9}{operators}" for label, operators in labelled]
+    return "\n".join(lines)
+
+
+def stage_text(stage: Stage, sources_max: int | None = None) -> StageText:
+    """Returns the text of a stage, with at most so many of its sources."""
+    if stage.corpus is not None:
+        *names, end = stage.corpus.operators
+        return StageText("native", [" ▸ ".join(names)], None, end)
+    has_reduce_tasks = stage.exchange is not None and not isinstance(stage.emit, Runs)
+    maps = [_show_source(stage, source) for source in stage.sources[:sources_max]]
+    return StageText(_show_tier(stage), maps, _show_reduce(stage) if has_reduce_tasks else None, stage.emit.describe())
+
+
+# ---- operators
+
+
+def _show_source(stage: Stage, source: Source) -> str:
+    read = source.read
+    if isinstance(read, Shuffled):
+        return read.describe()
+    native_count = len(source.operators)
+    if not stage.is_fused:
+        from mrcore.plan.physical.fusion import scanned
+
+        native_count = _count_native(stage, source)
+        if isinstance(read, Rows):
+            read = msgspec.structs.replace(read, columns=scanned(source).columns)
+    texts = [read.describe()]
+    if conditions := conditions_on(stage, source):
+        texts.append(f"predicate pushdown: {' and '.join(map(show, conditions))}")
+    for position, operator in enumerate(source.operators):
+        if isinstance(operator, Lookup):
+            texts.append(f"{operator.describe()} with stage {source.sides[operator.side].stage}")
+        else:
+            texts.append(_marked(operator.describe(), position >= native_count or isinstance(operator, MapRowBatches)))
+    if stage.reducer is not None and stage.reducer.combines:
+        combiner = Count() if isinstance(stage.reducer, Count) else stage.reducer  # a minimum needs the whole count
+        in_python = not stage.is_fused and native_count < len(source.operators) + (source.key is None)
+        texts.append(_marked(f"{combiner.describe()} in each task", in_python))
+    return _joined(texts)
+
+
+def _count_native(stage: Stage, source: Source) -> int:
+    """Returns how many first operators of a source the kernels run, counting a function of batches among them."""
+    from mrcore.plan.physical.fusion import feeding, native_map
+
+    if native_map(stage, source) is not None:
+        return len(source.operators)
+    if source.row_batches is not None:
+        return len(source.leading_steps)
+    first = feeding(source)
+    return 0 if first is None else len(first.steps)
+
+
+def _show_reduce(stage: Stage) -> str:
+    assert stage.exchange is not None and stage.reducer is not None
+    if stage.is_fused:
+        return _joined([stage.exchange.describe(), stage.reducer.describe()])
+    from mrcore.plan.physical.fusion import native_reduce
+
+    in_python = native_reduce(stage) is None
+    operators = stage.after if stage.merge is not None else (stage.reducer, *stage.after)
+    return _joined([stage.exchange.describe(), *[_marked(operator.describe(), in_python) for operator in operators]])
+
+
+def _marked(text: str, in_python: bool) -> str:
+    return text + IN_PYTHON if text and in_python else text
+
+
+def _joined(texts: Iterable[str]) -> str:
+    return " ▸ ".join(filter(None, texts))
+
+
+# ---- why a stage runs Python
+
+
+def _show_tier(stage: Stage) -> str:
+    if isinstance(stage.sources[0].read, Stored) and stage.sources[0].read.columns:
+        return "no tasks: the rows are already available"
+    reason = "" if stage.is_fused else _why_python(stage)
+    return f"python: {reason}" if reason else "native"
+
+
+def _why_python(stage: Stage) -> str:
+    """Returns why a stage that is not fused calls Python for each element or batch; empty if it does not."""
+    from mrcore.engine.operators.builtins import Builtin
+    from mrcore.plan.physical.fusion import native_map, native_reduce
+
+    mapped = [operator for source in stage.sources for operator in source.operators]
+    for operator in (*mapped, *stage.after):
+        if operator.calls_user:
+            return f"{operator.method}() calls a Python function"
+    for operator in mapped:
+        if isinstance(operator, Builtin) and operator.name == "Extracted" and not _function_of(operator).is_native:
+            return "only re can match the pattern of extract()"
+    for source in stage.sources:
+        if isinstance(source.read, Text) and source.read.encoding is not None:
+            return f"text in {source.read.encoding} is decoded"
+    scanning = [source for source in stage.sources if not isinstance(source.read, Shuffled)]
+    if all(native_map(stage, source) for source in scanning):
+        is_reduced = stage.exchange is None or isinstance(stage.emit, Runs) or native_reduce(stage) is not None
+        return "" if is_reduced else "its reduce tasks create Python objects"
+    reasons = map(_why_unwritten, stage.sources) if isinstance(stage.emit, Lines) else ()
+    return next(filter(None, reasons), "its elements are Python objects")
+
+
+def _function_of(operator: Operator) -> Any:
+    return operator.python_step()[1]
+
+
+def _why_unwritten(source: Source) -> str:
+    """Returns the column or the expression of a source that the kernels cannot take; empty if there is none."""
+    if not isinstance(source.read, Rows | LeftRows):
+        return ""
+    from mrcore.plan.physical.fusion import scanned
+
+    for column in scanned(source).columns:
+        if column.type not in PLAIN_TYPES:
+            return f"column {column.name!r} is of type {column.type}"
+    expressions = [operator.condition for operator in source.operators if isinstance(operator, Where)]
+    selects = [operator for operator in source.operators if isinstance(operator, Select)]
+    expressions += [value for select in selects for _, value in select.columns]
+    return next((f"only Python computes {show(value)}" for value in expressions if not is_native(value)), "")
+
+
+# ---- what may happen at run time
+
+
+def _remarks(graph: StageGraph, index: int) -> list[tuple[str, str]]:
+    """Returns the further lines about a stage, each with its label."""
+    stage = graph.stages[index]
+    remarks = []
+    if not stage.is_fused and any(_may_fall_back(stage, source) for source in stage.sources):
+        remarks.append(("fallback", "Python takes the batches that have a JSON key outside the schema"))
+    if stage.join is not None:
+        from mrcore.plan.physical.adaptive_joins import show_choices
+
+        remarks += show_choices(graph, index)
+    if stage.exchange is not None and stage.exchange.is_optional:
+        remarks.append(("or", "no shuffle after a broadcast join, because its input is partitioned by the key"))
+    if stage.calls_user:
+        from mrcore.engine.udf.fingerprint import opaque_type
+        from mrcore.plan.physical.task_plans import task_plans
+
+        opaque_types = [opaque_type(plan.compile()) for plan in task_plans(graph, index)]
+        if opaque := next(filter(None, opaque_types), ""):
+            remarks.append(("resume", f"reruns after any edit of your files: a {opaque} cannot be fingerprinted"))
+    return remarks
+
+
+def _may_fall_back(stage: Stage, source: Source) -> bool:
+    from mrcore.plan.physical.fusion import scanned
+
+    read = source.read
+    is_open_json = isinstance(read, Rows) and isinstance(read.form, JsonLines) and not read.form.is_closed
+    return is_open_json and source.row_batches is None and scanned(source).is_whole and _count_native(stage, source) > 0

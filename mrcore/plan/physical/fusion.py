@@ -1,0 +1,234 @@
+"""Operator fusion: finds the operators of a stage that the row kernels run in one pass over each batch.
+
+The kernels take a map task's operators in one of three ways, or not at all:
+
+- *writing*: all of them, up to the rows in the task's output;
+- *pairing*: all of them, up to the shuffle records of a sort, top-N or join;
+- *feeding*: the first ones, whose rows then become Python objects for the rest.
+
+They take a reduce task's operators if they can merge the shuffled rows and write the result. In each case the task
+keeps the Python steps, for batches that the kernels turn down; see :mod:`mrcore.engine.rows.row_output`.
+"""
+
+from __future__ import annotations
+
+from mrcore.engine.operators.row_conversions import (
+    ON_OTHER_KEYS,
+    ColumnValues,
+    DropOtherKeys,
+    EncodeRows,
+    RestoreOtherKeys,
+)
+from mrcore.engine.python.program import RowFeeding, RowPairing, RowWriting
+from mrcore.engine.row_spec import Explode, Lookup, Select, Where, columns_after, take_step, with_last_named
+from mrcore.formats.arrow_types import LIST_OF
+from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, JsonLines
+from mrcore.plan.physical.outputs import Lines
+from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from mrcore.engine.operators import Operator
+    from mrcore.engine.python.program import RowMerging
+    from mrcore.engine.row_spec import RowStep
+    from mrcore.plan.physical.outputs import Emit
+    from mrcore.plan.physical.stages import Source, Stage
+
+Columns = tuple[Column, ...]
+
+
+class Scanned(NamedTuple):
+    """What the operators of a source need of the rows that it scans."""
+
+    columns: Columns
+    is_whole: bool  # they need whole rows, with any keys of JSON that no column has
+
+
+class NativeSteps(NamedTuple):
+    """Row steps, and the columns that come out of them."""
+
+    steps: tuple[RowStep, ...]
+    columns: Columns
+
+
+# ---- map tasks
+
+
+def scanned(source: Source) -> Scanned:
+    """Returns the columns that a source of rows has to read."""
+    read = source.read
+    assert isinstance(read, Rows | LeftRows)
+    if source.row_batches is not None:
+        # pyarrow gives whole rows of Parquet, and whole lines of JSON show the keys that no column has.
+        has_partition_columns = any(column.in_path for column in read.columns)
+        is_whole = isinstance(read.form, JsonLines) or (isinstance(read.form, Columnar) and not has_partition_columns)
+        return Scanned(read.columns, is_whole and not source.leading_steps)
+    used: set[str] = set()
+    for operator in source.operators:
+        names = operator.columns_read
+        if names is None or (isinstance(operator, ColumnValues) and not isinstance(read.form, JsonLines)):
+            break
+        used.update(names)
+        if not operator.keeps_columns:
+            return Scanned(_columns_with(read, used) or read.columns[:1], False)  # rows are counted by a column
+    return Scanned(read.columns, True)
+
+
+def _columns_with(read: Rows | LeftRows, names: Collection[str]) -> Columns:
+    """Returns the columns of a scan that hold these values, which may be fields inside objects."""
+    if isinstance(read, Rows) and isinstance(read.form, Columnar):  # such files store each field as a column
+        return tuple([column for column in (*read.columns, *read.inner) if column.name in names])
+    prefixes = {name[:end] for name in names for end, character in enumerate(f"{name}.") if character == "."}
+    return tuple([column for column in read.columns if column.name in prefixes])
+
+
+def native_prefix(operators: Sequence[Operator], columns: Columns) -> NativeSteps:
+    """Returns the native steps of as many first operators as have one, for rows of these columns."""
+    known = {column.name: column for column in columns}
+    steps = []
+    for operator in operators:
+        step = operator.native_step(known)
+        if step is None or not all(name in known for name in step.columns_read or ()):
+            break  # an unknown name is a path into objects, which only Python follows
+        steps.append(step)
+        take_step(known, step)
+    return NativeSteps(tuple(steps), tuple(known.values()))
+
+
+def native_steps(operators: Sequence[Operator], columns: Columns, *, are_written: bool = False) -> NativeSteps | None:
+    """Returns the native steps of all operators; None if one has none, or if the kernels cannot hold the result.
+
+    Args:
+        are_written: the rows go to an output. It takes lists that the steps have made, unless these may have NaN.
+    """
+    steps, results = native_prefix(operators, columns)
+    if len(steps) < len(operators):
+        return None
+    for column in results:
+        is_written_list = are_written and column.arrow.startswith(LIST_OF) and column.arrow != f"{LIST_OF}float"
+        if not column.name or (column.type not in PLAIN_TYPES and not is_written_list):
+            return None
+    return NativeSteps(with_last_named(columns, steps), results)
+
+
+def steps_without_fallback(source: Source) -> tuple[RowStep, ...] | None:
+    """Returns the native steps of a source, on its :func:`scanned` columns; None if some row may need Python."""
+    if not isinstance(source.read, Rows | LeftRows):
+        return None
+    if any(isinstance(operator, ON_OTHER_KEYS) for operator in source.operators):
+        return None
+    if not source.operators:
+        return ()
+    native = native_steps(source.operators, scanned(source).columns)
+    return None if native is None else native.steps
+
+
+def native_map(stage: Stage, source: Source) -> RowWriting | RowPairing | None:
+    """Returns how the kernels run all operators of a source, or all behind its function of batches; else None."""
+    operators = source.operators
+    if (batches := source.row_batches) is not None:
+        columns = batches.columns
+        operators = operators[len(source.leading_steps) + 1 :]
+    elif isinstance(source.read, Rows | LeftRows):
+        columns = scanned(source).columns
+    else:
+        return None
+    if stage.exchange is None:
+        return _writing(operators, columns, stage.emit)
+    if (key := source.key) is None or (native := native_steps(operators[:-1], columns)) is None:
+        return None
+    return key.pairing(columns, native.steps, native.columns)
+
+
+def feeding(source: Source) -> RowFeeding | None:
+    """Returns the first steps of a source that the kernels run before its rows become objects; None: there are none."""
+    if not isinstance(source.read, Rows | LeftRows) or source.row_batches is not None:
+        return None
+    columns = scanned(source).columns
+    if isinstance(source.read.form, Columnar) and any(column.type not in PLAIN_TYPES for column in columns):
+        return None  # the kernels have these values as text, which loses their types
+    fields = _fields_read(source, columns)
+    steps = []
+    for operator, step in zip(source.operators, native_prefix(source.operators, (*columns, *fields)).steps):  # noqa: B905
+        # A feed gives each row the place of the scanned row, and does not look for packed keys.
+        if isinstance(operator, Lookup | Explode | RestoreOtherKeys) or _replaces(operator, fields):
+            break
+        steps.append(step)
+    return RowFeeding(tuple(steps), fields) if steps and all(column.name for column in columns) else None
+
+
+def _fields_read(source: Source, columns: Columns) -> Columns:
+    """Returns the fields inside objects that the first filters and projections of a source read, besides columns."""
+    if not isinstance(source.read, Rows) or not source.read.inner:
+        return ()
+    used: set[str] = set()
+    for operator in source.operators:
+        if not isinstance(operator, Where | Select):
+            break
+        used.update(operator.columns_read)
+    used.difference_update(column.name for column in columns)
+    return tuple([field for field in source.read.inner if field.name in used])
+
+
+def _replaces(operator: Operator, fields: Columns) -> bool:
+    """Whether an operator gives new values to one of these fields, or to the object that has it."""
+    replaced = dict(operator.columns) if isinstance(operator, Select) else {}
+    return any(field.path[0] in replaced or field.name in replaced for field in fields)
+
+
+def _writing(operators: Sequence[Operator], columns: Columns, emit: Emit) -> RowWriting | None:
+    """Returns how the kernels run operators that end with encoding rows; None if they cannot."""
+    if not isinstance(emit, Lines) or not operators or not isinstance(operators[-1], EncodeRows):
+        return None
+    if emit.format == "jsonl" and not emit.columns:  # any elements, whose bytes are written as text
+        return None
+    native = native_steps(operators[:-1], columns, are_written=True)
+    if native is None or (emit.columns and _typed_names(native.columns) != _typed_names(emit.columns)):
+        return None
+    drops_keys = any(isinstance(operator, DropOtherKeys) for operator in operators)
+    return RowWriting(columns, native.steps, emit.format if emit.format in ("jsonl", "tabs") else "csv", drops_keys)
+
+
+def _typed_names(columns: Columns) -> list[tuple[str, str]]:
+    return [(column.name, column.type) for column in columns]
+
+
+# ---- reduce tasks
+
+
+def native_reduce(stage: Stage) -> tuple[RowMerging, RowWriting] | None:
+    """Returns how the kernels merge the shuffled rows of a stage and write the result; None if they cannot."""
+    if (merged := _merged(stage)) is None:
+        return None
+    merging, columns = merged
+    writing = _writing(stage.after[1:], columns, stage.emit)
+    return None if writing is None else (merging, writing)
+
+
+def reduced_columns(stage: Stage) -> Columns:
+    """Returns the columns behind the operators of a stage's reduce tasks; none if the kernels cannot run these."""
+    merged = _merged(stage)
+    native = None if merged is None else native_steps(stage.after[1:], merged[1])
+    return () if native is None else native.columns
+
+
+def _merged(stage: Stage) -> tuple[RowMerging, Columns] | None:
+    if stage.merge is None:
+        return None
+    inputs = []
+    for source in stage.sources:
+        if (pairing := pairing_of(stage, source)) is None:
+            return None
+        inputs.append(columns_after(pairing.columns, pairing.steps))
+    return stage.merge.merging(inputs)
+
+
+def pairing_of(stage: Stage, source: Source) -> RowPairing | None:
+    """Returns how the kernels make the shuffle records of a source, in this stage or in one whose shuffle it shares."""
+    if isinstance(source.read, Shuffled) and source.read.source is not None:
+        source = source.read.source
+    native = native_map(stage, source) if source.key is not None else None
+    return native if isinstance(native, RowPairing) else None

@@ -1,0 +1,119 @@
+"""Outputs: the last operator of a stage, which says in which form its tasks leave their elements.
+
+The reprs of these classes are a part of the digests by which a job resumes (:mod:`mrcore.runtime.identity`).
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.engine.operators import Operator
+from mrcore.engine.spec import GroupRows
+from mrcore.formats.registry import COLUMNAR
+from mrcore.formats.row_form import Column, TableForm
+from mrcore.formats.text_options import TextOptions
+from mrcore.plan.physical.reducers import HashAggregate
+
+
+class Elements(Operator, msgspec.Struct, frozen=True):
+    """Elements for later stages or for the caller, of which only the first ``limit`` may be wanted.
+
+    A fused stage writes them as lines; see :attr:`mrcore.plan.physical.stages.Stage.parser`.
+    """
+
+    limit: int | None = None
+
+    def describe(self) -> str:
+        return "elements" if self.limit is None else f"first {self.limit}"
+
+
+class Lines(Operator, msgspec.Struct, frozen=True):
+    """Lines: with ``tsv`` key TAB value, with ``text`` each element as it is, with ``csv`` rows, with ``jsonl`` JSON.
+    With ``parquet`` and ``arrow``, rows in files of their own; with ``rows``, column files for :class:`LeftRows`.
+    With ``records``, a fused stage writes its counts or the states of its groups as it has merged them.
+
+    Attributes:
+        parts: number of part files that the user wants, if the shuffle itself does not set one; None: the driver
+            chooses.
+        columns: of rows.
+        folders: further columns, whose values are the names of folders.
+        grouped: groups that a later stage makes of the rows. The tasks make them instead of lines, and leave run files.
+        text: what happens to the text on its way into the files; None: nothing.
+        limit: of ``rows`` that a single task leaves: only so many are wanted.
+        partition_by: of ``rows``: the columns by which each file is partitioned.
+    """
+
+    format: str = "tsv"
+    parts: int | None = None
+    columns: tuple[Column, ...] = ()
+    folders: tuple[Column, ...] = ()
+    grouped: GroupRows | None = None
+    text: TextOptions | None = None
+    limit: int | None = None
+    partition_by: tuple[str, ...] = ()
+
+    def describe(self) -> str:
+        if self.grouped is not None:
+            return f"{HashAggregate(self.grouped.grouping).describe()} in each task"
+        if self.limit is not None:
+            return f"first {self.limit} ▸ column file"
+        if self.partition_by:
+            return f"column file, partitioned by {', '.join(self.partition_by)}"
+        return "column file" if self.format == "rows" else f"{self.format} lines"
+
+    @property
+    def table(self) -> TableForm | None:
+        """What pyarrow writes, if the files are Parquet or Arrow."""
+        return TableForm(self.format, self.columns) if self.format in COLUMNAR else None
+
+    @property
+    def ending(self) -> str:
+        """What the names of part files end with."""
+        compression = "" if self.text is None else self.text.compression
+        ending = ".tsv" if self.format == "tabs" else f".{self.format}"
+        if not compression:
+            return ending if self.table is not None or self.folders else ""
+        from mrcore.formats.compression import ENDINGS
+
+        return ("" if self.format in ("tsv", "text") else ending) + ENDINGS[compression]
+
+    @property
+    def head(self) -> bytes:
+        """What a file begins with: a line of the columns' names."""
+        if self.format == "tsv":  # pairs, which have no names
+            return b""
+        from mrcore.formats.csv_header import head_of
+
+        return head_of(self.format, self.columns)
+
+
+class Top(Operator, msgspec.Struct, frozen=True):
+    """The pairs of a fused stage with the largest numbers, largest first; pairs with equal numbers are sorted by key.
+
+    Attributes:
+        limit: how many.
+        then: the form in which they are left.
+    """
+
+    limit: int
+    then: Elements | Lines = Elements()
+
+    def describe(self) -> str:
+        return f"top {self.limit}"
+
+
+class Number(Operator, msgspec.Struct, frozen=True):
+    """One number: of a fused stage how many keys there are, of any other the sum of the elements."""
+
+    def describe(self) -> str:
+        return "number"
+
+
+class Runs(Operator, msgspec.Struct, frozen=True):
+    """Run files as map tasks write them, without reduce tasks. Other stages merge them with their own."""
+
+    def describe(self) -> str:
+        return "shuffled for other stages"
+
+
+Emit = Elements | Lines | Top | Number | Runs

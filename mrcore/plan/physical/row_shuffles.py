@@ -1,0 +1,80 @@
+"""Turns a logical join, sort or top-N into physical nodes: its keyed inputs, a shuffle, and the operator behind it."""
+
+from __future__ import annotations
+
+import sys
+
+import msgspec
+
+from mrcore.engine.operators.builtins import Builtin
+from mrcore.engine.operators.row_shuffles import GroupTopN, HashJoin, KeyColumn, RowSort, ShuffleKey
+from mrcore.plan.joins import renamed
+from mrcore.plan.nodes import Best, FirstOfOrder, Group, Join, Operate, Order, Union, walk
+from mrcore.plan.properties import schema_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable
+
+    from mrcore.plan.nodes import Node
+
+
+def plan_row_shuffle(node: Join | Order | Best, mixed: Collection[str]) -> Node:
+    """Returns the nodes that replace one.
+
+    Args:
+        mixed: see :func:`mixed_keys`.
+    """
+
+    def key_of(name: str, descends: bool = False) -> KeyColumn:
+        return KeyColumn(name, descends, name in mixed)
+
+    if isinstance(node, Join):
+        keys = zip(node.floats, node.left_on, node.right_on, strict=True)
+        floats = tuple([is_float or left in mixed or right in mixed for is_float, left, right in keys])
+        join = hash_join_of(msgspec.structs.replace(node, floats=floats))
+        records = Union((Operate(node.right, join.right), Operate(node.left, join.left)))
+        return Operate(Group(records), join)
+    limit = min(node.limit, sys.maxsize) if isinstance(node, Best | FirstOfOrder) else None  # as the kernels count
+    if isinstance(node, Best):
+        order = tuple([key_of(*column) for column in node.order])
+        key = ShuffleKey("grouped", tuple(map(key_of, node.by)), node.names, node.columns, order, limit)
+        groups = Group(Operate(node.input, key), Builtin("aggregate", "TopN", (limit,)), early=True)
+        return Operate(groups, GroupTopN(key))
+    key = ShuffleKey("sorted", tuple([key_of(*column) for column in node.by]), node.names, node.columns, limit=limit)
+    return Operate(Group(Operate(node.input, key)), RowSort(key))
+
+
+def hash_join_of(node: Join) -> HashJoin:
+    """Returns the operator of a logical join whose columns are resolved."""
+    assert node.columns is not None
+    keys = []
+    sides = zip(("left", "right"), (node.left_on, node.right_on), node.columns, node.whole, strict=True)
+    for role, on, columns, is_whole in sides:
+        by = tuple([KeyColumn(name, as_float=is_float) for name, is_float in zip(on, node.floats, strict=True)])
+        keys.append(ShuffleKey(role, by, tuple([column.name for column in columns]), columns if is_whole else ()))
+    left, right = keys
+    taken = () if node.how in ("semi", "anti") else renamed(node, left.names, right.names)
+    return HashJoin(node.how, left, right, taken, node.suffix, node.first, node.is_unordered)
+
+
+def mixed_keys(plan: Node) -> set[str]:
+    """Returns the names of the keys that are floats inside of JSON objects. Python finds ints among these."""
+    mixed: set[str] = set()
+    for node in walk(plan):
+        for rows, names in zip(node.inputs, _key_names(node), strict=False):
+            schema = schema_of(rows)
+            for field in () if schema is None else schema.inner:
+                # The fields of Parquet and Arrow are optional, and have one type.
+                if field.name in names and field.type == "float" and not field.optional:
+                    mixed.add(field.name)
+    return mixed
+
+
+def _key_names(node: Node) -> list[Iterable[str]]:
+    """Returns the columns by which a node shuffles each of its inputs."""
+    if isinstance(node, Join):
+        return [node.left_on, node.right_on]
+    if isinstance(node, Best):
+        return [(*node.by, *dict(node.order))]
+    return [dict(node.by)] if isinstance(node, Order) else []

@@ -1,0 +1,167 @@
+"""Scans: the first operator of each map task, which reads files, objects, or the output of an earlier stage."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from mrcore.engine.operators import Operator
+from mrcore.engine.operators.text import ParseLines, Tokenize
+from mrcore.engine.row_spec import HIDDEN, Sampling
+from mrcore.engine.spec import LINES, KeyExtraction
+from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles, RowForm, file_format
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.formats.inputs import Found
+    from mrcore.plan.physical.stages import Source
+
+
+class Text(Operator, msgspec.Struct, frozen=True):
+    """The keys of text files: lines, words or n-grams. With ``form``, the text is the values of a column."""
+
+    paths: tuple[str | bytes, ...]
+    keys: KeyExtraction = LINES
+    encoding: str | None = None  # keys are str of this encoding; None: they are bytes
+    raw: bool = False  # read the bytes as they are, even if a file looks compressed
+    form: RowForm | None = None
+    column: Column | None = None
+    cut: bytes = b""  # of a stream, encoded: the files count up to there; empty: all of them does
+
+    @property
+    def method(self) -> str:
+        return ", ".join(filter(None, [_reader_of(self), Tokenize(self.keys).method]))
+
+    def describe(self) -> str:
+        return f"text ▸ {Tokenize(self.keys).describe()}"
+
+
+class Rows(Operator, msgspec.Struct, frozen=True):
+    """The rows of files, with some of their columns; with ``sample``, some of the rows.
+
+    ``inner`` are columns inside the values of these, which only expressions look at.
+    """
+
+    paths: tuple[str | bytes, ...]
+    form: RowForm
+    columns: tuple[Column, ...]
+    raw: bool = False
+    sample: Sampling | None = None
+    inner: tuple[Column, ...] = ()
+    cut: bytes = b""  # of a stream, encoded: the files count up to there; empty: all of them does
+
+    @property
+    def method(self) -> str:
+        reader = _reader_of(self)
+        return reader if self.sample is None else f"{reader}, sample"
+
+    def describe(self) -> str:
+        parts = [file_format(self.form).method or file_format(self.form).name]
+        if pattern := getattr(self.form, "pattern", ""):
+            from mrcore.formats.arrow_regex import show_scan
+
+            parts.append(show_scan(pattern))
+        columns = [f"{column.name.lstrip(HIDDEN)} {column.type}" for column in self.columns]
+        parts.append(", ".join(columns) or "no column")
+        if self.sample is not None:
+            parts.append(f"sample {self.sample.fraction}")
+        return " ▸ ".join(parts)
+
+
+def _reader_of(scan: Text | Rows) -> str:
+    """Returns the call that made a scan of files. The files of a frame remember the call that copied it."""
+    reader = "read_text" if scan.form is None else f"read_{file_format(scan.form).method or 'files'}"
+    reader = getattr(scan.paths, "origin", "").partition("(")[0] or reader
+    return f"{reader}, extract" if getattr(scan.form, "pattern", "") else reader
+
+
+Files = Text | Rows
+"""What is read from files of the user."""
+
+
+class Objects(Operator, msgspec.Struct, frozen=True):
+    """Objects of the program."""
+
+    items: tuple[Any, ...]
+
+    @property
+    def method(self) -> str:
+        return "from_items"
+
+    def describe(self) -> str:
+        return f"{len(self.items):,} items"
+
+
+class StoredPart(msgspec.Struct, frozen=True):
+    """A file of a cached dataset: text, a column file, or a run file with ``partitions`` partitions.
+
+    The other fields are those of :class:`mrcore.runtime.stages.left_parts.LeftPart`.
+    """
+
+    path: bytes
+    size: int
+    payload: int
+    partitions: int
+    raw_bytes: int = 0
+    rows: int = 0
+
+
+class Stored(Operator, msgspec.Struct, frozen=True):
+    """The elements of a cached dataset as an earlier job of the program left them, part after part.
+
+    Rows of known columns are in column files. A stage without tasks hands them on to readers of :class:`LeftRows`.
+    """
+
+    parts: tuple[StoredPart, ...]
+    parser: ParseLines | None  # None: the parts are no text
+    owner: object  # the files exist as long as this object
+    found: tuple[Found, ...] = ()  # the inputs of the job that made the elements, and of those whose elements it read
+    columns: tuple[Column, ...] = ()  # of such rows
+
+    @property
+    def method(self) -> str:
+        return "cache"
+
+    def describe(self) -> str:
+        return "cached"
+
+
+class Earlier(Operator, msgspec.Struct, frozen=True):
+    """The base class of scans of an earlier stage's output."""
+
+    stage: int  # its index in the graph
+
+    def describe(self) -> str:
+        return f"stage {self.stage}"
+
+
+class Output(Earlier, frozen=True):
+    """The lines or the elements of an earlier stage, part after part."""
+
+
+class LeftRows(Earlier, frozen=True):
+    """The rows that an earlier stage left in column files, part after part; some of their columns."""
+
+    form: ColumnFiles
+    columns: tuple[Column, ...]
+
+    @property
+    def method(self) -> str:
+        return "with_row_index" if ROW_NUMBER in self.columns else ""
+
+
+class Shuffled(Earlier, frozen=True):
+    """The run files of an earlier stage. No map task reads them: reduce tasks merge them with those of their own stage.
+
+    Attributes:
+        source: what the map tasks read that wrote them; None if reduce tasks did.
+    """
+
+    source: Source | None = None
+
+    def describe(self) -> str:
+        return f"stage {self.stage}, already shuffled"
+
+
+Scan = Text | Rows | Objects | Stored | Output | LeftRows | Shuffled

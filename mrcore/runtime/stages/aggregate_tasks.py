@@ -1,0 +1,209 @@
+"""The tasks of fused stages that group rows."""
+
+from __future__ import annotations
+
+import functools
+import os
+
+from msgspec.structs import replace
+
+from mrcore.engine.row_spec import Pieces, selection_of
+from mrcore.engine.spec import (
+    FindSessions,
+    GroupRows,
+    NumberOnly,
+    PartWrite,
+    RowSource,
+    RunSource,
+    ShuffleWrite,
+    TaskSpec,
+)
+from mrcore.executors.base import Merge, Step
+from mrcore.plan.physical.outputs import Lines
+from mrcore.plan.physical.partitions import decides_parts, shuffle_of
+from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
+from mrcore.runtime.stages.reduce_ranges import Reduced, run_reduce_step, with_samples
+from mrcore.runtime.stages.runner import StageTasks
+from mrcore.runtime.stages.scan_sources import row_sources
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.engine.spec import Operator, Target, TaskResult
+    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.pipelines import Pipeline
+    from mrcore.runtime.stages.runner import StageRunner
+    from mrcore.runtime.stages.table_steps import Table
+
+
+class AggregateTasks(StageTasks):
+    """See the module."""
+
+    def __init__(self, runner: StageRunner, index: int) -> None:
+        super().__init__(runner, index)
+        assert self.stage.grouping is not None
+        self._grouping = self.stage.grouping
+        (self._source,) = self.stage.sources
+
+    @property
+    def reads_input(self) -> bool:
+        return isinstance(self._source.read, Rows) if self._joined is None else self._joined.reads_input
+
+    @property
+    def has_map_tasks(self) -> bool:
+        return super().has_map_tasks or self._joined is not None
+
+    @property
+    def earlier_runs(self) -> Sequence[LeftPart]:
+        return () if self.has_map_tasks else super().earlier_runs
+
+    @functools.cached_property
+    def _joined(self) -> Pipeline | None:
+        """What map tasks read and do before they group, if a broadcast join has left its work to them."""
+        read = self._source.read
+        rows = self.steps.left.deferred(read.stage) if isinstance(read, LeftRows | Shuffled) else None
+        if rows is None or not isinstance(read, LeftRows):
+            return rows
+        return rows.then((selection_of(read.columns), *self._source.leading_steps), self._tables)
+
+    @property
+    def _tables(self) -> Sequence[Table]:
+        return self.steps.left.tables.get((self.index, 0), ())
+
+    # ---- map tasks
+
+    def map_specs(self) -> list[TaskSpec]:
+        steps = self.steps
+        grant = steps.grant
+        if self._joined is None:
+            sources = row_sources(steps, self.index, 0)
+        else:
+            sources = [replace(source, skips=grant.skips) for source in self._joined.sources(steps.sizing.slots)]
+        operators = (GroupRows(self._grouping),)
+        compress = steps.sizing.compresses_buckets(steps.options)
+        target = ShuffleWrite(self._partitions, self._splitters, compress=compress)
+        return [
+            TaskSpec(task, source, operators, target, grant.memory, grant.survives)
+            for task, source in enumerate(sources)
+        ]
+
+    def count_maps(self, maps: Sequence[TaskResult]) -> None:
+        if self.reads_input:
+            self.steps.counters.add_row_maps(maps)
+        else:
+            super().count_maps(maps)
+
+    @property
+    def _partitions(self) -> int:
+        return self.steps.sizing.partitions[self.index] if self._splitters is None else len(self._splitters) + 1
+
+    @functools.cached_property
+    def _splitters(self) -> tuple[bytes, ...] | None:
+        """The keys at which the partitions begin, from a sample of the input; None if a hash makes them."""
+        steps = self.steps
+        if self.stage.exchange is None or self.stage.exchange.by != "range":
+            return None
+        if (partitions := steps.sizing.partitions[self.index]) == 1:
+            return ()
+        from mrcore.engine.shuffle.row_sampling import RowKeys, SampledFile
+        from mrcore.executors.local.asking import find_splitters
+
+        read = self._source.read
+        assert isinstance(read, Rows)
+        sides = steps.left.sides(self.index, 0)
+        folder = steps.execution.work.path
+        steps.executor.fetch([os.path.join(folder, span.path) for side in sides for span in side.spans])
+        rows = RowSource((), read.form, read.columns, skips=1 << 30, steps=self._source.leading_steps, sides=sides)
+        files = tuple([SampledFile(*source) for source in steps.sizing.splits[self.index, 0].inputs])
+        keys = RowKeys(files, partitions, rows, self._grouping, memory=steps.grant.memory, folder=folder)
+        return find_splitters(keys)
+
+    # ---- reduce tasks
+
+    def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
+        source = RunSource(names=tuple([os.path.basename(run.path) for run in runs]))
+        return with_samples(self.steps, [self._reduce_spec(task, source) for task in range(self._partitions)])
+
+    def reduce_half(self, specs: list[TaskSpec]) -> Merge:
+        def checked(maps: Sequence[TaskResult]) -> list[TaskSpec]:
+            self.steps.check_skipped(maps)  # before a part of the result can go out
+            return specs
+
+        return Merge("reduce", len(specs), checked, guess=lambda maps: specs)
+
+    def _reduce_spec(self, task: int, source: RunSource) -> TaskSpec:
+        operators: tuple[Operator, ...] = (GroupRows(self._grouping),)
+        if self._grouping.is_of_pieces:
+            pieces = self._source.operators[-1]
+            assert isinstance(pieces, Pieces)
+            operators = (*operators, FindSessions(pieces.gap))
+        memory = self.steps.grant.memory - self.stage.writer_bytes
+        return TaskSpec(task, source, operators, self.target, memory, self.writes_files)
+
+    @functools.cached_property
+    def target(self) -> Target:
+        stage = self.stage
+        if stage.left_columns is not None:
+            return PartWrite(columns=stage.left_columns, measures_text=decides_parts(self.graph, self.index))
+        if not isinstance(stage.emit, Lines):
+            return PartWrite("typed lines")
+        if stage.emit.grouped is not None:
+            (reader,) = self.graph.readers[self.index]
+            return ShuffleWrite(*shuffle_of(self.graph.stages[reader], self.steps.sizing.partitions[reader]))
+        head = b"" if stage.ordered else stage.emit.head  # a result in one piece gets its head from the delivery
+        return PartWrite(stage.emit.format, self.writes_files, head=head, table=stage.table, text=stage.part_options)
+
+    # ---- other ways to run
+
+    def run_instead(self) -> int | None:
+        """Groups the rows without a shuffle, if their files are partitioned by the key."""
+        exchange = self.stage.exchange
+        if exchange is None or not exchange.is_optional or self.stage.left_columns is None:
+            return None
+        from mrcore.runtime.stages.partitioned_groups import run_in_place
+        from mrcore.runtime.stages.pipelines import stored_rows
+
+        rows = self._joined
+        read = self._source.read
+        if rows is None and isinstance(read, LeftRows):
+            rows = stored_rows(self.steps.left.read_by(self.index, read.stage), read.columns, read.stage)
+            rows = rows.then(self._source.leading_steps, self._tables)
+        parts = rows and run_in_place(self.steps, self.index, rows, self._reduce_spec(0, RunSource()))
+        if parts is None:
+            return None
+        self.steps.counters.add_reduces((), native=True)
+        return self.joiner.finish(parts)
+
+    def run_special_shuffle(self) -> Reduced | None:
+        """Lets map tasks guess where the rows of CSV begin in their splits; returns None if a guess was wrong."""
+        # The rows of a wrong guess would count against the limit of skipped rows.
+        if not self.has_map_tasks or self.steps.grant.skips:
+            return None
+        specs = self.map_specs()
+        if not specs or specs[0].unaligned_rows is None:
+            return None
+        from mrcore.runtime.stages.csv_splits import confirmed, count_verified
+
+        reduces = self.reduce_specs(())
+
+        def reduces_if_right(maps: Sequence[TaskResult]) -> list[TaskSpec]:
+            if count_verified(specs, maps) < len(maps) or maps[-1].doubt:
+                return [replace(spec, target=NumberOnly()) for spec in reduces]  # without a target, tasks do nothing
+            self.steps.check_skipped(maps)
+            return reduces
+
+        def take_if_right(part: TaskResult) -> None:
+            if not part.doubt:
+                self.joiner.take(part)
+
+        merge = Merge("reduce", len(reduces), reduces_if_right, guess=lambda maps: reduces)
+        step = Step("map", specs, merge, reads_input=self.reads_input)
+        reduced = run_reduce_step(self.steps, self.index, step, reduces[0].target, take_if_right, may_guess=True)
+        if not reduced.parts[0].doubt:
+            return reduced
+        maps = reduced.maps
+        verified = count_verified(specs, maps) if len(maps) == len(specs) else 0  # a journal may know only some
+        if verified and maps[verified - 1].doubt:  # its guess was right, so its error is one of the input
+            self.steps.run(self.index, Step("map", [confirmed(specs[verified - 1], maps[verified - 1])]))
+        return None

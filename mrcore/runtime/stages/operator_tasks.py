@@ -1,0 +1,276 @@
+"""The tasks of stages that are not fused. Each gets a file with its operators; see :class:`TaskPlan`."""
+
+from __future__ import annotations
+
+import functools
+import os
+
+from msgspec.structs import replace
+
+from mrcore.engine.spec import CallFunctions, ElementSource, PartWrite, RunSource, ShuffleWrite, TaskSpec
+from mrcore.errors import UserCodeError
+from mrcore.executors.base import Merge, Step
+from mrcore.formats.row_form import ColumnFiles
+from mrcore.plan.physical.outputs import Lines, Runs
+from mrcore.plan.physical.partitions import python_partitions, shuffle_of
+from mrcore.plan.physical.scans import Earlier, LeftRows, Objects, Shuffled, Stored
+from mrcore.plan.physical.stages import Source
+from mrcore.plan.physical.task_plans import task_plans
+from mrcore.runtime.stages.left_parts import LeftPart
+from mrcore.runtime.stages.merged_parts import sampled_for_merge
+from mrcore.runtime.stages.reduce_ranges import with_samples
+from mrcore.runtime.stages.runner import StageTasks
+from mrcore.runtime.stages.scan_sources import row_sources, task_sources
+from mrcore.runtime.stages.slow_functions import split_advice
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.engine.row_spec import Lookup
+    from mrcore.engine.spec import Code, Operator, RowSource, Target, TaskResult, TextSource
+    from mrcore.runtime.stages.pipelines import Pipeline
+    from mrcore.runtime.stages.runner import StageRunner
+    from mrcore.runtime.stages.table_steps import Table
+
+
+class OperatorTasks(StageTasks):
+    """See the module. A join may change the sources of its stage before they run."""
+
+    def __init__(self, runner: StageRunner, index: int) -> None:
+        super().__init__(runner, index)
+        assert runner.plan_files is not None
+        self._files = runner.plan_files
+        self._compresses = self.steps.sizing.compresses_buckets(self.steps.options)
+        self._sources = list(self.stage.sources)
+        self._changed: dict[int, Sequence[RowSource]] = {}  # what the tasks of a changed source read
+        self._rewritten: set[int] = set()  # the sources whose input an earlier step has read and counted
+        self._recounted: set[int] = set()  # the map tasks of these
+
+    @property
+    def reads_input(self) -> bool:
+        return not all(isinstance(source.read, Earlier) for source in self._sources)
+
+    @functools.cached_property
+    def target(self) -> Target:
+        stage = self.stage
+        if isinstance(stage.emit, Runs):
+            return ShuffleWrite(self._partitions, compress=self._compresses)
+        if not isinstance(stage.emit, Lines):
+            return PartWrite("elements", limit=stage.limit)
+        if stage.emit.grouped is not None:
+            (reader,) = self.graph.readers[self.index]
+            partitions, splitters = shuffle_of(self.graph.stages[reader], self.steps.sizing.partitions[reader])
+            return ShuffleWrite(partitions, splitters, compress=self._compresses)
+        is_merged_by_key = stage.exchange is not None and stage.ordered and self._partitions > 1
+        return PartWrite(
+            "keyed lines" if is_merged_by_key else "lines",
+            is_result=self.writes_files,
+            limit=stage.limit,
+            head=stage.emit.head if self.writes_files else b"",  # a result in one piece gets it from its delivery
+            table=stage.table,
+            folders=tuple([column.name for column in stage.emit.folders]),
+            text=stage.part_options,
+            columns=stage.left_columns,
+            partition_by=stage.partition_by,
+        )
+
+    def tasks_most(self) -> int:
+        maps = sum(len(self._reads(number)) for number in range(len(self._sources)))
+        return max(1, maps) if self.stage.exchange is None else max(maps, self._partitions)
+
+    # ---- changes by a join
+
+    def read_written(self, number: int, rows: Pipeline) -> None:
+        """Has an input of a join read column files with the rows that its steps have made."""
+        key = self._sources[number].key
+        assert key is not None
+        self._sources[number] = Source(LeftRows(self.index, ColumnFiles(), rows.columns), (key,))
+        self._changed[number] = rows.sources(self.steps.sizing.slots)
+        self._rewritten.add(number)
+
+    def add_filter(self, number: int, runtime_filter: Lookup, table: Table) -> None:
+        """Has an input of a join apply a runtime filter before its rows are keyed."""
+        source = self._sources[number]
+        reads = self._changed[number] if number in self._changed else row_sources(self.steps, self.index, number)
+        *before, key = source.operators
+        runtime_filter = replace(runtime_filter, side=len(source.sides))
+        self._sources[number] = replace(source, operators=(*before, runtime_filter, key))
+        self._changed[number] = [replace(read, sides=(*read.sides, table.source)) for read in reads]
+
+    @functools.cached_property
+    def _codes(self) -> list[Code]:
+        """The file of each source's plan. Nothing asks for them before a join has made its changes."""
+        stages = list(self.graph.stages)
+        stages[self.index] = replace(self.stage, sources=tuple(self._sources))
+        graph = replace(self.graph, stages=tuple(stages)) if self._changed else self.graph
+        return [self._files.code_of(plan) for plan in task_plans(graph, self.index)]
+
+    # ---- partitions
+
+    @functools.cached_property
+    def _partitions(self) -> int:
+        """That of the run files which the stage merges, or a number that suits what it reads.
+
+        If only one stage reads the run files that this one writes, both together decide.
+        """
+        if runs := self.earlier_runs:
+            return runs[0].partitions
+        readers = self.graph.readers[self.index]
+        last = readers[0] if isinstance(self.stage.emit, Runs) and len(readers) == 1 else self.index
+        stages = dict.fromkeys((self.index, last))
+        inputs = [splits for (stage, _), splits in self.steps.sizing.splits.items() if stage in stages]
+        is_known = all(splits.is_known for splits in inputs)
+        density = max([splits.density for splits in inputs], default=1)
+        read_bytes = sum(splits.size for splits in inputs) + sum(map(self._bytes_besides_input, stages))
+        return python_partitions(self.graph, last, read_bytes, known=is_known, density=density)
+
+    def _bytes_besides_input(self, index: int) -> int:
+        """Returns what a stage reads of earlier stages and of the program, in a measure that splits do not change."""
+        left = self.steps.left
+        stage = self.graph.stages[index]
+        earlier = [part.payload for read in stage.reads if left.has(read) for part in left.read_by(index, read)]
+        caches = [source.read for source in stage.sources if isinstance(source.read, Stored)]
+        cached = [part.payload for cache in caches for part in cache.parts]
+        return sum(earlier) + sum(cached) + self._files.item_bytes.get(index, 0)
+
+    # ---- map tasks
+
+    def _reads(self, number: int) -> Sequence[TextSource | RowSource | ElementSource]:
+        if number in self._changed:
+            return self._changed[number]
+        if isinstance(self._sources[number].read, Objects):
+            return [ElementSource((elements,)) for elements in self._files.items[self.index, number]]
+        return task_sources(self.steps, self.index, number)
+
+    def map_specs(self) -> list[TaskSpec]:
+        specs = self._specs_writing(ShuffleWrite(self._partitions, compress=self._compresses))
+        self._prepare_advice(specs)
+        return specs
+
+    def _specs_writing(self, target: Target) -> list[TaskSpec]:
+        """Returns the specs of the map tasks of all sources, one source after the other."""
+        grant = self.steps.grant
+        memory = grant.memory - self.stage.writer_bytes
+        specs: list[TaskSpec] = []
+        for number, code in enumerate(self._codes):
+            for read in self._reads(number):
+                if number in self._rewritten:
+                    self._recounted.add(len(specs))
+                specs.append(TaskSpec(len(specs), read, (CallFunctions(code),), target, memory, grant.survives))
+        return specs
+
+    def _prepare_advice(self, specs: Sequence[TaskSpec]) -> None:
+        """Sets what the user is told if the functions in these map tasks are slow. ``--split`` divides only inputs."""
+        if self.reads_input and self.steps.options.split is None:
+            self.steps.execution.control.slow_advice = split_advice(specs, self.steps.sizing.slots)
+
+    def count_maps(self, maps: Sequence[TaskResult]) -> None:
+        self.steps.check_skipped(maps)
+        super().count_maps([
+            replace(result, bytes_in=0, records_in=0) if result.task in self._recounted else result for result in maps
+        ])  # fmt: skip
+
+    def run_without_shuffle(self) -> list[TaskResult]:
+        steps = self.steps
+        limit = self.stage.limit
+        specs = self._specs_writing(self.target)
+        if len(specs) < steps.sizing.slots and not self.stage.partition_by:
+            from mrcore.runtime.stages.divided_splits import divide_splits
+
+            if (groups := divide_splits(steps, self.index, specs)) is not None:
+                return self._run_divided(groups)
+        if limit is None:
+            self._prepare_advice(specs)
+        # With a limit, a few tasks may make enough. A job that can be resumed has one step, as it had in 0.9.0.
+        is_gradual = limit is not None and not steps.execution.is_resumable
+        parts: list[TaskResult] = []
+        while len(parts) < len(specs):
+            count = max(1, len(parts)) if is_gradual else len(specs)
+            step = Step("map", specs[len(parts) : len(parts) + count], reads_input=self.reads_input)
+            parts += steps.run(self.index, step)[0]
+            if limit is not None and sum(part.records_out for part in parts) >= limit:
+                break
+        self.count_maps(parts)
+        return parts
+
+    def _run_divided(self, groups: Sequence[Sequence[TaskSpec]]) -> list[TaskResult]:
+        """Runs several map tasks for each part; returns the parts, or the pieces of an ordered result."""
+        steps = self.steps
+        is_joined = not self.stage.ordered
+        specs = [spec for group in groups for spec in group]
+        self._prepare_advice(specs)
+        steps.executor.grow(min(steps.sizing.workers, len(specs)))
+        pieces, _ = steps.run(self.index, Step("map", specs, reads_input=True, is_interim=is_joined))
+        self.count_maps(pieces)
+        if not is_joined:
+            return pieces
+        assert isinstance(self.target, PartWrite)
+        return steps.join(self.index, [[pieces[spec.task] for spec in group] for group in groups], self.target)
+
+    # ---- reduce tasks
+
+    def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
+        """Their sources lack the type of the keys, which only the map tasks find out."""
+        steps = self.steps
+        names = tuple([os.path.basename(run.path) for run in runs])
+        source = RunSource(names=names) if isinstance(self.stage.sources[0].read, Shuffled) else RunSource(behind=names)
+        operators: tuple[Operator, ...] = (CallFunctions(self._codes[0]),)
+        if self.stage.lines is not None and self.stage.lines.grouped is not None:
+            operators = (*operators, self.stage.lines.grouped)
+        memory = steps.grant.memory - self.stage.writer_bytes
+        spec = TaskSpec(0, source, operators, self.target, memory, self.writes_files)
+        specs = [replace(spec, task=task) for task in range(self._partitions)]
+        return list(sampled_for_merge(steps, self.index, with_samples(steps, specs)))
+
+    def reduce_half(self, specs: list[TaskSpec]) -> Merge:
+        runs = self.earlier_runs
+
+        def typed(maps: Sequence[TaskResult]) -> list[TaskSpec]:
+            source = replace(specs[0].source, key_type=_key_type(runs, maps))
+            return [replace(spec, source=source) for spec in specs]
+
+        def guess(maps: Sequence[TaskResult]) -> list[TaskSpec] | None:  # all keys have the type of the first
+            return typed(maps) if runs or any(result.key_type for result in maps) else None
+
+        return Merge("reduce", len(specs), typed, guess=guess)
+
+    # ---- other ways to run
+
+    def run_instead(self) -> int | None:
+        """Hands on the rows of a cache without any task, or runs a join without its shuffle."""
+        self.steps.execution.control.slow_advice = ""
+        read = self.stage.sources[0].read
+        if isinstance(read, Stored) and read.columns:  # the only source of the stage
+            self.steps.left.put(self.index, [
+                LeftPart(part.path, part.size, part.payload, raw_bytes=part.raw_bytes, is_cached=True, rows=part.rows)
+                for part in read.parts
+            ])  # fmt: skip
+            return 0
+        if not any(source.key is not None and source.key.is_of_join for source in self.stage.sources):
+            return None
+        from mrcore.runtime.stages.join_strategy import JoinStrategy
+
+        return JoinStrategy(self).run()
+
+
+def _key_type(runs: Sequence[LeftPart], maps: Sequence[TaskResult]) -> str:
+    """Returns the one type of the keys that map tasks and an earlier stage made.
+
+    Raises:
+        UserCodeError: the keys have two types.
+    """
+    types = [("an earlier stage", run.key_type) for run in runs]
+    types += [(f"map task {result.task}", result.key_type) for result in maps if result.key_type]
+    if not types:
+        return ""
+    first_place, first_type = types[0]
+    for place, key_type in types:
+        if key_type != first_type:
+            from mrcore.kernels.codec import show_kinds
+
+            raise UserCodeError(
+                f"keys of two types: {show_kinds(first_type)} in {first_place}, {show_kinds(key_type)} in {place}: "
+                "the keys of a job are of one type"
+            )
+    return first_type

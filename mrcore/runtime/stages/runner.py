@@ -1,0 +1,187 @@
+"""The stage runner. It runs every stage in the same way: map tasks, then reduce tasks, then the parts go on.
+
+What the tasks of a stage are depends on its reducer, and a subclass of :class:`StageTasks` says it. That class may also
+know a faster way than the planned one, such as a broadcast instead of a shuffle.
+"""
+
+from __future__ import annotations
+
+import functools
+import importlib
+
+from mrcore.executors.base import Step
+from mrcore.plan.physical.outputs import Lines, Runs
+from mrcore.plan.physical.reducers import FusedReducer, HashAggregate
+from mrcore.plan.physical.scans import Earlier, Shuffled
+from mrcore.runtime.stages.joiner import PartJoiner
+from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.engine.spec import Target, TaskResult, TaskSpec
+    from mrcore.executors.base import Merge
+    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.plan_files import PlanFiles
+    from mrcore.runtime.stages.reduce_ranges import Reduced
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+STAGE_TASKS: dict[type, str] = {
+    HashAggregate: "mrcore.runtime.stages.aggregate_tasks.AggregateTasks",
+    FusedReducer: "mrcore.runtime.stages.text_tasks.TextTasks",
+    object: "mrcore.runtime.stages.operator_tasks.OperatorTasks",
+}
+"""The class of a stage's tasks, by the first class that its reducer is an instance of. A job imports only its own."""
+
+
+class StageRunner:
+    """Runs the stages of one job.
+
+    Attributes:
+        plan_files: what the tasks of stages that are not fused read; None if the job has no such stage.
+
+    Raises:
+        SerializationError: something of the user's cannot be pickled; the error names it.
+    """
+
+    def __init__(self, steps: StageSteps) -> None:
+        self.steps = steps
+        self.plan_files: PlanFiles | None = None
+        self._tasks: dict[int, StageTasks] = {}
+        if not all(stage.is_fused for stage in steps.graph.stages):
+            from mrcore.runtime.stages import plan_files
+
+            self.plan_files = plan_files.PlanFiles(steps)
+
+    def tasks(self, index: int) -> StageTasks:
+        """Returns the tasks of a stage."""
+        if index not in self._tasks:
+            reducer = self.steps.graph.stages[index].reducer
+            path = next(path for kind, path in STAGE_TASKS.items() if isinstance(reducer, kind))
+            module, _, name = path.rpartition(".")
+            self._tasks[index] = getattr(importlib.import_module(module), name)(self, index)
+        return self._tasks[index]
+
+    def run(self, index: int) -> int:
+        """Runs a stage, and returns how many parts its result has."""
+        if any(source.sides for source in self.steps.graph.stages[index].sources):
+            from mrcore.runtime.stages.table_steps import provide_sides
+
+            provide_sides(self.steps, index)
+        parts = self.tasks(index).run_instead()
+        return self.run_as_planned(index) if parts is None else parts
+
+    def run_as_planned(self, index: int) -> int:
+        """Runs a stage with the shuffle that the plan gives it, or without one if it has none."""
+        tasks = self.tasks(index)
+        if tasks.stage.exchange is None:
+            parts = tasks.run_without_shuffle()
+        elif isinstance(tasks.stage.emit, Runs):  # the reduce tasks of later stages read them
+            parts = tasks.run_maps_alone()
+            tasks.count_maps(parts)
+        else:
+            maps, reduces, parts = tasks.run_special_shuffle() or tasks.run_shuffle()
+            if tasks.has_map_tasks:
+                tasks.count_maps(maps)
+            self.steps.counters.add_reduces(reduces, native=tasks.stage.is_fused)
+        return tasks.joiner.finish(parts)
+
+
+class StageTasks:
+    """Makes the specs of one stage's tasks. The methods that run steps have defaults for an ordinary shuffle."""
+
+    def __init__(self, runner: StageRunner, index: int) -> None:
+        self.runner = runner
+        self.steps = runner.steps
+        self.graph = runner.steps.graph
+        self.index = index
+        self.stage = self.graph.stages[index]
+        self.delivery = runner.steps.deliveries.get(index)  # None unless the stage makes a result
+
+    # ---- what the tasks are
+
+    @property
+    def reads_input(self) -> bool:
+        """Whether map tasks read the job's input, and not only what earlier stages have left."""
+        return not all(isinstance(source.read, Earlier) for source in self.stage.sources)
+
+    @property
+    def has_map_tasks(self) -> bool:
+        """Whether the stage has map tasks of its own."""
+        return not all(isinstance(source.read, Shuffled) for source in self.stage.sources)
+
+    @property
+    def earlier_runs(self) -> Sequence[LeftPart]:
+        """The run files that an earlier stage has made of one of the sources."""
+        for source in self.stage.sources:
+            if isinstance(source.read, Shuffled):
+                return self.steps.left.read_by(self.index, source.read.stage)
+        return ()
+
+    @property
+    def writes_files(self) -> bool:
+        """Whether tasks write the part files of a result, which nothing has to join or copy."""
+        return self.delivery is not None and isinstance(self.stage.emit, Lines) and not self.stage.ordered
+
+    @property
+    def target(self) -> Target:
+        """What the last tasks of the stage write."""
+        raise NotImplementedError
+
+    @functools.cached_property
+    def joiner(self) -> PartJoiner:
+        """Makes the stage's output of its parts."""
+        return PartJoiner(self.steps, self.index, self.target)
+
+    def tasks_most(self) -> int:
+        """Returns how many tasks of a job's only stage can run at a time."""
+        sizing = self.steps.sizing
+        return max([1, *[len(splits.tasks) for splits in sizing.splits.values()], *sizing.partitions.values()])
+
+    def map_specs(self) -> list[TaskSpec]:
+        """Returns the specs of the map tasks of a shuffle."""
+        raise NotImplementedError
+
+    def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
+        """Returns a spec for each partition. The tasks read ``runs``, and what the map tasks of their step write."""
+        raise NotImplementedError
+
+    def reduce_half(self, specs: list[TaskSpec]) -> Merge:
+        """Returns the half of a step that follows its map tasks, given the specs of :meth:`reduce_specs`."""
+        raise NotImplementedError
+
+    def count_maps(self, maps: Sequence[TaskResult]) -> None:
+        """Adds the results of map tasks to the job's counters."""
+        self.steps.counters.add_maps(maps, native=self.stage.is_fused, reads_input=self.reads_input)
+
+    # ---- how they run
+
+    def run_instead(self) -> int | None:
+        """Does the whole work of the stage in another way, if there is one; returns its number of parts, else None."""
+        return None
+
+    def run_without_shuffle(self) -> list[TaskResult]:
+        """Runs and counts map tasks that write the output; returns the parts in the order of what the tasks read."""
+        raise NotImplementedError
+
+    def run_special_shuffle(self) -> Reduced | None:
+        """Runs the map and reduce tasks in a faster way than :meth:`run_shuffle`; returns None if there is none."""
+        return None
+
+    def run_maps_alone(self) -> list[TaskResult]:
+        """Runs the map tasks of a shuffle as a step of their own."""
+        specs = with_samples(self.steps, self.map_specs())
+        maps, _ = self.steps.run(self.index, Step("map", specs, reads_input=self.reads_input, stays=True))
+        return maps
+
+    def run_shuffle(self) -> Reduced:
+        """Runs the reduce tasks, behind the map tasks if the stage has any."""
+        runs = self.earlier_runs
+        specs = self.reduce_specs(runs)
+        step = Step("reduce", specs)
+        if self.has_map_tasks:
+            step = Step("map", self.map_specs(), self.reduce_half(specs), reads_input=self.reads_input)
+        # Reduce tasks that run Python may still skip too many records, so their parts wait until all are done.
+        take = self.joiner.take if self.stage.is_fused else None
+        return run_reduce_step(self.steps, self.index, step, specs[0].target, take, runs=runs)

@@ -1,0 +1,114 @@
+"""Turns the scan of a stage's source into what each of its map tasks reads."""
+
+from __future__ import annotations
+
+import os
+
+from msgspec.structs import replace
+
+from mrcore.engine.spec import NO_DOCUMENT, Elements, ElementSource, RowSource, Span, TextSource
+from mrcore.formats.row_form import Columnar, JsonLines
+from mrcore.plan.physical.scan_conditions import conditions_on
+from mrcore.plan.physical.scans import LeftRows, Output, Rows, Stored, Text
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.plan.physical.scans import StoredPart
+    from mrcore.plan.physical.stages import Source
+    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+
+def task_sources(
+    steps: StageSteps, index: int, number: int
+) -> Sequence[TextSource] | Sequence[RowSource] | Sequence[ElementSource]:
+    """Returns what each map task of a source reads, in order; nothing for objects of the program or for run files.
+
+    Args:
+        index: of the stage.
+        number: of the source in it.
+    """
+    source = steps.graph.stages[index].sources[number]
+    read = source.read
+    if isinstance(read, Text):
+        return text_sources(steps.sizing.splits[index, number].tasks, read, steps.grant.skips)
+    if isinstance(read, Rows | LeftRows):
+        return row_sources(steps, index, number)
+    if isinstance(read, Output):
+        parts = [(os.path.basename(part.path), part) for part in steps.left.read_by(index, read.stage)]
+        return _element_sources(steps, index, source, parts, is_text=steps.graph.stages[read.stage].is_fused)
+    if isinstance(read, Stored):
+        cached = [(part.path, part) for part in read.parts]
+        return _element_sources(steps, index, source, cached, is_text=read.parser is not None)
+    return []
+
+
+def text_sources(splits: Sequence[tuple[Span, ...]], read: Text, skips: int) -> list[TextSource]:
+    """Returns the text of each split: of files, or of a column in their rows."""
+    if read.column is None:
+        return [TextSource(spans, read.keys) for spans in splits]
+    assert read.form is not None
+    rows = RowSource((), read.form, (read.column,), skips=skips)
+    return [TextSource(spans, read.keys, replace(rows, spans=spans[:1])) for spans in splits]
+
+
+def row_sources(steps: StageSteps, index: int, number: int) -> list[RowSource]:
+    """Does what :func:`task_sources` does, for a source of rows."""
+    stage = steps.graph.stages[index]
+    source = stage.sources[number]
+    read = source.read
+    assert isinstance(read, Rows | LeftRows)
+    # The reader runs the steps of an aggregation, and those before a function of batches. A plan has all others.
+    has_steps = stage.is_fused or source.row_batches is not None
+    rows = RowSource((), read.form, read.columns, steps=source.leading_steps if has_steps else ())
+    rows = replace(rows, sides=steps.left.sides(index, number))
+    if not stage.is_fused:
+        rows = _with_scanned_columns(rows, steps, index, source)
+    if isinstance(read, Rows) or stage.is_fused:
+        rows = replace(rows, skips=steps.grant.skips)
+    if isinstance(read, Rows):
+        rows = replace(rows, where=conditions_on(stage, source), sample=read.sample)
+        return [replace(rows, spans=spans) for spans in steps.sizing.splits[index, number].tasks]
+    from mrcore.runtime.stages.left_splits import split_rows
+
+    parts = steps.left.read_by(index, read.stage)
+    if not stage.is_fused and steps.graph.stages[read.stage].limit is None:  # a limit has a part file even if empty
+        parts = [part for part in parts if part.rows]
+    return [replace(rows, spans=spans) for spans in split_rows(parts, steps.graph, index, source, steps.sizing.slots)]
+
+
+def _with_scanned_columns(rows: RowSource, steps: StageSteps, index: int, source: Source) -> RowSource:
+    """Returns a reader that gives only what the operators of a source need."""
+    from mrcore.plan.physical.fusion import feeding, native_map, scanned
+
+    columns, is_whole = scanned(source)
+    if not isinstance(source.read, Rows):
+        return replace(rows, columns=columns)
+    is_native = native_map(steps.graph.stages[index], source) is not None
+    first = None if is_native else feeding(source)
+    as_batches = source.row_batches is not None
+    if isinstance(rows.form, Columnar) and not as_batches:
+        is_whole = not is_native and first is None  # so that Python gets the values with their own types
+    elif isinstance(rows.form, JsonLines) and rows.form.is_closed:
+        is_whole = False
+    if first is not None:
+        columns = (*columns, *first.hidden)
+    return replace(rows, columns=columns, whole=is_whole, as_batches=as_batches)
+
+
+def _element_sources(
+    steps: StageSteps, index: int, source: Source, parts: Sequence[tuple[bytes, LeftPart | StoredPart]], *,
+    is_text: bool,
+) -> list[TextSource] | list[ElementSource]:  # fmt: skip
+    """Returns what each task reads of the named files of a stage: lines, or a partition of a run file."""
+    if not is_text:
+        return [
+            ElementSource((Elements(name, partition),)) for name, part in parts for partition in range(part.partitions)
+        ]
+    from mrcore.runtime.stages.left_splits import split_left
+
+    files = [Span(name, 0, part.size, part.size, NO_DOCUMENT, raw=True) for name, part in parts]
+    spans = split_left(files, steps.graph, index, source, steps.sizing.slots)
+    return [TextSource((span,) if span.size else ()) for span in spans]

@@ -1,0 +1,204 @@
+"""The tasks of fused stages on text, which make sorted lines, or sorted keys with their counts or postings."""
+
+from __future__ import annotations
+
+import os
+
+from mrcore.engine.shuffle.sampling import plan_splitters
+from mrcore.engine.spec import (
+    CountKeys,
+    IndexKeys,
+    NumberOnly,
+    PartWrite,
+    RowSource,
+    RunSource,
+    ShuffleWrite,
+    SketchWrite,
+    SortLines,
+    TaskSpec,
+)
+from mrcore.executors.base import Merge, Step
+from mrcore.plan.physical.outputs import Number, Runs, Top
+from mrcore.plan.physical.partitions import decides_parts
+from mrcore.plan.physical.reducers import Count, Index, LineSort
+from mrcore.plan.physical.sizing import size_reduce
+from mrcore.plan.physical.stages import Exchange
+from mrcore.runtime.stages.distribution import is_distributed, run_distribution
+from mrcore.runtime.stages.left_parts import run_parts
+from mrcore.runtime.stages.reduce_ranges import run_reduce_step
+from mrcore.runtime.stages.runner import StageTasks
+from mrcore.runtime.stages.scan_sources import text_sources
+from mrcore.storage.mapped import shown_name
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.engine.spec import Operator, Target, TaskResult
+    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.reduce_ranges import Reduced
+    from mrcore.runtime.stages.runner import StageRunner
+
+
+class TextTasks(StageTasks):
+    """See the module.
+
+    Attributes:
+        splits: of the text, which the map tasks of an earlier stage read if the stage shares their shuffle.
+    """
+
+    def __init__(self, runner: StageRunner, index: int) -> None:
+        super().__init__(runner, index)
+        self._mapping_stage = self.graph.maps_of(index)
+        self.splits = self.steps.sizing.splits[self._mapping_stage, 0]
+        self._splitters: tuple[bytes, ...] | None = None
+        self._partitions: int | None = None  # until the keys have been sampled
+
+    # ---- map tasks
+
+    def map_specs(self) -> list[TaskSpec]:
+        if self.index in self.steps.sizing.samples_splitters:
+            target = ShuffleWrite(self.steps.sizing.partitions[self.index], sample_splitters_online=True)
+        else:
+            target = ShuffleWrite(self._count_partitions(), self._splitters)
+        return self.specs_writing(target)
+
+    def specs_writing(self, target: Target) -> list[TaskSpec]:
+        """Returns the specs of map tasks with this target, one for each split."""
+        operator: Operator = IndexKeys() if isinstance(self.stage.reducer, Index) else CountKeys()
+        if isinstance(self.stage.reducer, LineSort):
+            operator = SortLines(self.stage.reducer.order)
+        grant = self.steps.grant
+        sources = text_sources(self.splits.tasks, self.stage.text, grant.skips)
+        return [
+            TaskSpec(task, source, (operator,), target, grant.memory, grant.survives)
+            for task, source in enumerate(sources)
+        ]
+
+    def _count_partitions(self) -> int:
+        """Returns the number of partitions. If they are key ranges, the first call samples the input for them."""
+        if self._partitions is None:
+            self._partitions = self.steps.sizing.partitions[self.index]
+            if self.stage.exchange is not None and self.stage.exchange.by == "range":
+                self._splitters = self._sample_splitters(self._partitions)
+                self._partitions = len(self._splitters) + 1
+        return self._partitions
+
+    def _sample_splitters(self, partitions: int) -> tuple[bytes, ...]:
+        text = self.stage.text
+        if text.column is None:
+            return plan_splitters(self.splits.inputs, partitions, text.keys)
+        from mrcore.engine.shuffle.row_sampling import RowKeys, SampledFile
+        from mrcore.executors.local.asking import find_splitters
+
+        assert text.form is not None
+        rows = RowSource((), text.form, (text.column,), skips=1 << 30)
+        files = tuple([SampledFile(*source) for source in self.splits.inputs])
+        return find_splitters(RowKeys(files, partitions, rows, text=text.keys))
+
+    def run_maps_alone(self) -> list[TaskResult]:
+        """Also gives the job workers for its reduce tasks, if a stream has turned out to be long."""
+        steps = self.steps
+        maps = super().run_maps_alone()
+        steps.tokens[self.index] = sum(result.tokens for result in maps)
+        if self.index in steps.sizing.samples_splitters:
+            self._partitions = len(maps[0].splitters or ()) + 1
+        partitions = self._count_partitions()
+        read_bytes = sum(result.bytes_in for result in maps)
+        sizing = size_reduce(self.graph, steps.options, steps.sizing, self.index, partitions, read_bytes)
+        steps.sizing = sizing
+        if sizing.workers and not steps.executor.workers:
+            steps.enter(steps.execution.executor(sizing.workers, partitions, streams=True))
+        steps.executor.grow(min(sizing.workers, partitions))
+        steps.grant = steps.grant._replace(memory=sizing.share)
+        return maps
+
+    # ---- reduce tasks
+
+    def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
+        partitions = self._count_partitions() if self.has_map_tasks else self.steps.sizing.partitions[self.index]
+        # If a hash has partitioned what is wanted in order, the only task merges all partitions.
+        is_whole = Exchange("range") == self.stage.exchange != self.graph.stages[self._mapping_stage].exchange
+        names = tuple([os.path.basename(run.path) for run in runs])
+        source = RunSource(names=names, whole=runs[0].partitions if is_whole and runs else 0)
+        return self.specs_reading(source, partitions)
+
+    def specs_reading(self, source: RunSource, count: int) -> list[TaskSpec]:
+        """Returns the specs of so many reduce tasks with this source."""
+        operators = (self._reduce_operator(),)
+        target = self.target
+        memory = self.steps.grant.memory - self.stage.writer_bytes
+        return [TaskSpec(task, source, operators, target, memory, self.writes_files) for task in range(count)]
+
+    def reduce_half(self, specs: list[TaskSpec]) -> Merge:
+        return Merge("reduce", len(specs), lambda maps: specs, is_known=True)
+
+    def _reduce_operator(self) -> Operator:
+        match self.stage.reducer:
+            case Index(counts):
+                return IndexKeys(counts, self._write_documents())
+            case LineSort(order):
+                return SortLines(order)
+            case Count(least):
+                return CountKeys(least)
+        return CountKeys()
+
+    @property
+    def target(self) -> Target:
+        stage = self.stage
+        if isinstance(stage.emit, Runs):
+            return ShuffleWrite(self._count_partitions())
+        if isinstance(stage.emit, Number):
+            return NumberOnly()
+        if stage.left_columns is not None:
+            return PartWrite(columns=stage.left_columns, measures_text=decides_parts(self.graph, self.index))
+        form = "records" if stage.lines is not None and stage.lines.format == "records" else "lines"
+        top = stage.emit.limit if isinstance(stage.emit, Top) else None
+        return PartWrite(form, self.writes_files, top, text=stage.part_options)
+
+    def _write_documents(self) -> bytes:
+        """Writes the names of the input files, which an index needs, into a file; returns its name."""
+        from mrcore.storage.documents import write_documents
+
+        path = self.steps.fresh_file("documents")
+        write_documents(path, (shown_name(source.path) for source in self.splits.inputs))
+        return os.path.basename(path)
+
+    # ---- other ways to run
+
+    def run_instead(self) -> int | None:
+        """Finds a number of keys by map tasks alone, unless those of an earlier stage have found it already."""
+        if not self.stage.is_sketched:
+            return None
+        steps = self.steps
+        assert self.delivery is not None
+        if (number := steps.tokens.get(self._mapping_stage)) is not None:
+            steps.run(self.index, Step("map", []))  # tells a resumed job that the stage needs its input no more
+            self.delivery.take_number(number)
+            return 1
+        counts_all = self.stage.exchange is None
+        maps, _ = steps.run(self.index, Step("map", self.specs_writing(SketchWrite(counts_all)), reads_input=True))
+        self.count_maps(maps)
+        steps.counters.add_reduces((), native=True)
+        if counts_all:
+            self.delivery.take_number(sum(result.tokens for result in maps))
+        else:
+            from mrcore.engine.text.sketch import merge_sketches
+
+            self.delivery.take_number(round(merge_sketches(maps).estimate()))
+        return 1
+
+    def run_special_shuffle(self) -> Reduced | None:
+        if not self.has_map_tasks:
+            return None
+        if is_distributed(self.steps, self.index):
+            return run_distribution(self)
+        if self.index not in self.steps.sizing.samples_splitters:
+            return None
+        # The map task of a stream chooses the partitions, so the reduce tasks are a step of their own.
+        maps = self.run_maps_alone()
+        runs = run_parts(maps, self._count_partitions())
+        step = Step("reduce", self.reduce_specs(runs))
+        reduced = run_reduce_step(self.steps, self.index, step, self.target, self.joiner.take, runs=runs)
+        self.steps.executor.remove([run.path for run in runs])
+        return reduced._replace(maps=maps)
