@@ -10,6 +10,8 @@ import pytest
 from source_tree import Breach, Rule, Tree, breaches, imports, python_files, read_tree
 
 MAY_ASK_ADDRESSES = {
+    "mrcore/distributed/shared_values.py::_ValueTable.with_references": "knows objects again; the specs give the order",
+    "mrcore/engine/needs.py::names_in": "knows lists again; the specs give the order",
     "mrcore/engine/expr/expressions.py::_listed": "finds the calls that it has met; their arguments decide the order",
     "mrcore/plan/digests.py::_part": "nodes with one function are equal while they live; nothing is written by it",
     "mrcore/engine/udf/canonical.py::address_of": "finds what was met before; nothing is written or sorted by it",
