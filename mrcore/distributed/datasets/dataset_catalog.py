@@ -10,12 +10,12 @@ import hashlib
 import hmac
 import math
 import time
+from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
 from mrcore.distributed.datasets.orphans import Orphans
 from mrcore.distributed.datasets.part_places import is_sound
 from mrcore.distributed.datasets.part_upkeep import PartUpkeep, Wanted
-from mrcore.distributed.datasets.told_datasets import PartList, found, seen
 from mrcore.errors import ProtocolError
 from mrcore.ids import parse_task
 from mrcore.scheduler.records import DatasetPart, DatasetRemoved, DatasetWritten
@@ -154,7 +154,7 @@ class DatasetCatalog:
         return self._kept.get(dataset) if pending is None else pending.wanted
 
     def _wanted_of(self, one: DatasetWritten) -> Wanted:
-        return Wanted(one.id, self._key(one.id), one.replicas, PartList(one.parts))
+        return Wanted(one.id, self._key(one.id), one.replicas, _PartList(one.parts))
 
     def _stir(self, dataset: str, part: int) -> None:
         """Notes that something about a part has changed."""
@@ -175,9 +175,10 @@ class DatasetCatalog:
             case wire.FindDataset():
                 one = self._written.get(question.name)
                 unknown = wire.DatasetFound("", 0, b"", (), (), (), _unknown(question.name))
-                tell(unknown if one is None else found(one, self._key(one.id), self._upkeep))
+                tell(unknown if one is None else _describe_parts(one, self._key(one.id), self._upkeep))
             case wire.ListDatasets():
-                tell(wire.DatasetsSeen(tuple([seen(one, self._upkeep) for _, one in sorted(self._written.items())])))
+                summaries = [_summarize(dataset, self._upkeep) for _, dataset in sorted(self._written.items())]
+                tell(wire.DatasetsSeen(tuple(summaries)))
             case wire.RemoveDataset():
                 known = self._coordinator.scheduler.ledger.datasets.get(question.name)
                 if known is None or question.dataset not in ("", known.id):
@@ -375,6 +376,41 @@ class DatasetCatalog:
             self._note(f"removing parts of a deleted or unfinished dataset from {', '.join(workers)}: {dataset}")
             for worker in workers:
                 self._coordinator.say(worker, wire.DropParts(dataset))
+
+
+class _PartList(Sequence[wire.PartFacts]):
+    """The parts of a written dataset as messages have them, each made when somebody needs it."""
+
+    def __init__(self, parts: tuple[DatasetPart, ...]) -> None:
+        self._parts = parts
+
+    def __len__(self) -> int:
+        return len(self._parts)
+
+    def __getitem__(self, number):  # type: ignore[no-untyped-def]
+        part = self._parts[number]
+        return wire.PartFacts(part.name, part.size_bytes, part.check.to_bytes(8, "big"), part.packing)
+
+
+def _describe_parts(dataset: DatasetWritten, key: bytes, upkeep: PartUpkeep) -> wire.DatasetFound:
+    """Returns the parts of a dataset with all that give them: those that are there now first."""
+    facts = _PartList(dataset.parts)
+    numbers, places = dict[str, int](), list[tuple[int, ...]]()
+    for part in range(len(dataset.parts)):
+        holders = [worker for worker in upkeep.places.givers(dataset.id, part, facts) if upkeep.know(worker)]
+        holders.sort(key=lambda worker: worker not in upkeep.present)
+        places.append(tuple([numbers.setdefault(worker, len(numbers)) for worker in holders]))
+    known = [holder for holder in map(upkeep.know, numbers) if holder is not None]
+    return wire.DatasetFound(dataset.id, dataset.written_ms, key, tuple(facts), tuple(known), tuple(places))
+
+
+def _summarize(dataset: DatasetWritten, upkeep: PartUpkeep) -> wire.SeenDataset:
+    """Returns a dataset as a list of them has it."""
+    facts = _PartList(dataset.parts)
+    copies = [upkeep.copies(dataset.id, part, facts) for part in range(len(dataset.parts))]
+    least = min(copies, default=dataset.replicas)
+    size = sum(part.size_bytes for part in dataset.parts)
+    return wire.SeenDataset(dataset.name, dataset.written_ms, len(dataset.parts), size, dataset.replicas, least)
 
 
 def _unknown(name: str) -> str:

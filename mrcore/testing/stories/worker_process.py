@@ -16,7 +16,6 @@ from mrcore.testing.stories.context import COORDINATOR, TOKEN
 from mrcore.testing.stories.held_files import HeldFiles
 from mrcore.testing.stories.ports import addresses_of
 from mrcore.testing.stories.scenario import honest
-from mrcore.testing.stories.worker_faults import schedule_faults
 from mrcore.wire import cluster_fields as fields
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_messages import FROM_COORDINATOR, FROM_COORDINATOR_BYTES_MAX, FROM_WORKER
@@ -67,7 +66,7 @@ class WorkerProcess:
         if self.plan.slowness > 1:
             self.count("slow")
         self.context.outputs.holders[self.name] = self
-        schedule_faults(self, node.die)
+        self._schedule_faults()
         self._connect()
 
     def end_life(self) -> None:
@@ -364,6 +363,37 @@ class WorkerProcess:
         self.say(wire.AttemptFailed(message.attempt, message.generation, failure, "", message.reason.value))
 
     # What its faults do
+
+    def _schedule_faults(self) -> None:
+        """Plans when the process dies, stalls, drops what it runs, or wants to leave."""
+        if self.plan.dies_ns:
+            self._after_about(self.plan.dies_ns, self._die)
+        if self.plan.stalls_ns:
+            self._after_about(self.plan.stalls_ns, self._stall_repeatedly)
+        if self.plan.reregisters_ns:
+            self._after_about(self.plan.reregisters_ns, self._begin_anew_repeatedly)
+        if self.plan.drains:
+            self._after_about(6 * S, self.drain)
+
+    def _after_about(self, mean_ns: int, fault: Callable[[], None]) -> None:
+        self.after(self.rng.randint(1, 2 * mean_ns), fault)
+
+    def _die(self) -> None:
+        if not self.plan.dies_with_machine or self.rng.random() < 0.5:
+            self._node.die("die_process", self.rng.randint(0, 10 * S))
+        elif self.rng.random() < 0.5:
+            self.host.lose_power("die_machine")
+        else:
+            self.host.disk.cut_power_after(self.rng.randrange(6))
+
+    def _stall_repeatedly(self) -> None:
+        self.count("stall")
+        self.stall(self.rng.randint(1, 20 * S))
+        self._after_about(self.plan.stalls_ns, self._stall_repeatedly)
+
+    def _begin_anew_repeatedly(self) -> None:
+        self._after_about(self.plan.reregisters_ns, self._begin_anew_repeatedly)
+        self.begin_anew()
 
     def stall(self, stall_ns: int) -> None:
         """Does nothing for a while, and then what it would have done."""
