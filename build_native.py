@@ -1,17 +1,19 @@
 """How csrc and the kernels are built; ``setup.py`` names them. Run by setuptools only, never shipped.
 
 A *unit* is one object file: a C file of csrc, or a kernel that Cython translates to C first. Every product
-(C text, object, archive, shared object) is kept in ``build/units`` under a digest of all that its bytes depend on:
+(C text, object, shared object) is kept in ``build/units`` under a digest of all that its bytes depend on:
 sources, headers, flags, the compiler, Python, Cython. A product whose digest is there is used as it is, so that
 after a change of one Python file nothing is compiled. Nothing is compared by time. A digest takes
 in too much rather than too little: a unit depends on each header whose name occurs in anything that it sees.
 
-Units are built in as many processes as there are processors, the longest first; then the kernels are linked.
+Units are built in as many processes as there are processors, the longest first. Then all are linked into one
+shared object, from which ``mrcore/importing.py`` loads each kernel as a module of its own (PEP 489).
 """
 
 from __future__ import annotations
 
 import contextlib
+import gc
 import hashlib
 import os
 import re
@@ -32,6 +34,7 @@ from setuptools.command.build import build
 from setuptools.command.build_ext import build_ext
 
 STORE = "build/units"
+KERNELS = "mrcore/kernels"
 HEADER_PATHS = ("include", "platinclude")
 KEPT = 6  # products of one name, the newest: two Pythons, with and without sanitizers, before and after a change
 NO_COMPILER = "install gcc and Python's headers (Debian: apt install gcc libc6-dev python3-dev), or name another in CC"
@@ -51,8 +54,7 @@ class Unit(NamedTuple):
 class Native(NamedTuple):
     """What setup.py asks for."""
 
-    csrc: list[Unit]
-    kernels: list[Unit]
+    units: list[Unit]
     link_flags: list[str]
     directives: dict[str, object]
     shared: str  # the full name of the module that holds what all kernels use of Cython's own code
@@ -63,10 +65,9 @@ class Recipe(NamedTuple):
 
     compile: tuple[str, ...]
     link: tuple[str, ...]
-    archive: tuple[str, ...]
     tools: str  # what identifies compiler, system and Python
     headers: tuple[tuple[str, str], ...]  # name and text of each of csrc's
-    declarations: tuple[tuple[str, str], ...]  # name and text of each .pxd file of the kernels
+    declarations: tuple[tuple[str, str], ...]  # of each .pxd file of the kernels; a name begins with its folder
     cython: str  # its version
     directives: tuple[tuple[str, object], ...]
     shared: str
@@ -136,7 +137,7 @@ def build_object(unit: Unit, recipe: Recipe) -> tuple[Product, Product | None]:
         content = digest(source, texts)
     else:
         texts = kernel_text(unit, recipe)
-        content = digest(unit.name, texts, recipe.cython, recipe.directives, recipe.shared)
+        content = digest(source, texts, recipe.cython, recipe.directives, recipe.shared)
     command = (*recipe.compile, *unit.flags)
     key = digest("object", content, with_named(texts, recipe.headers), command, recipe.tools)
 
@@ -156,28 +157,45 @@ def read_text(path: str) -> str:
         return file.read()
 
 
-def read_named(pattern: str) -> tuple[tuple[str, str], ...]:
-    """The name without its suffix, and the text, of each file."""
-    return tuple([(os.path.splitext(os.path.basename(path))[0], read_text(path)) for path in sorted(glob(pattern))])
+def stem(path: str) -> str:
+    return os.path.splitext(os.path.basename(path))[0]
+
+
+def module_name(path: str) -> str:
+    return os.path.splitext(path)[0].replace("/", ".")
+
+
+def read_headers() -> tuple[tuple[str, str], ...]:
+    return tuple([(stem(path), read_text(path)) for path in sorted(glob("csrc/**/*.h", recursive=True))])
+
+
+def read_declarations() -> tuple[tuple[str, str], ...]:
+    paths = sorted(glob("**/*.pxd", root_dir=KERNELS, recursive=True))
+    return tuple([(module_name(path), read_text(f"{KERNELS}/{path}")) for path in paths])
 
 
 def with_named(texts: list[str], files: tuple[tuple[str, str], ...], first: Iterable[str] = ()) -> list[str]:
-    """Texts, and those of the files that are ``first`` or whose name occurs in any of these.
+    """Texts, and those of the files whose name occurs in any of these, or in ``first``.
 
-    That a name occurs is more than that it is included or cimported, never less.
+    A dotted name occurs if each of its parts does. That is more than that it is included or cimported, never less.
     """
-    found, left = list(texts), dict(files)
-    words, new = set(first), texts
+    found = list(texts)
+    left = dict(files)
+    words = set(first)
+    new = texts
     while new:
         words.update(re.findall(r"\w+", "\n".join(new)))
-        new = [left.pop(name) for name in sorted(words & left.keys())]
+        new = [left.pop(name) for name in sorted(left) if words.issuperset(name.split("."))]
         found += new
     return found
 
 
 def kernel_text(unit: Unit, recipe: Recipe) -> list[str]:
     """A kernel's source and all declarations that it may see."""
-    return with_named([read_text(unit.source)], recipe.declarations, ("__init__", unit.name)) if unit.source else []
+    if not unit.source:
+        return []
+    unnamed = ("__init__", *module_name(unit.source).split("."))  # Cython reads these without a cimport
+    return with_named([read_text(unit.source)], recipe.declarations, unnamed)
 
 
 def translate(unit: Unit, recipe: Recipe, path: str) -> None:
@@ -185,28 +203,26 @@ def translate(unit: Unit, recipe: Recipe, path: str) -> None:
     from Cython.Build import cythonize
     from setuptools import Extension
 
-    folder = os.path.dirname(path)
-    name = recipe.shared if not unit.source else f"{recipe.shared.rpartition('.')[0]}.{unit.name}"
-    (extension,) = cythonize(
-        [Extension(name, [unit.source] if unit.source else [])],
-        build_dir=folder,
-        force=True,
-        quiet=True,
-        compiler_directives=dict(recipe.directives),
-        shared_utility_qualified_name=recipe.shared,
-    )
+    name = module_name(unit.source) if unit.source else recipe.shared
+    gc.disable()  # the syntax tree grows until the end, and each collection would go through it again
+    try:
+        (extension,) = cythonize(
+            [Extension(name, [unit.source] if unit.source else [])],
+            build_dir=os.path.dirname(path),
+            force=True,
+            quiet=True,
+            compiler_directives=dict(recipe.directives),
+            shared_utility_qualified_name=recipe.shared,
+        )
+    finally:
+        gc.enable()
     os.replace(extension.sources[0], path)
 
 
-def archive_objects(objects: list[Product], recipe: Recipe) -> Product:
+def link_library(objects: list[Product], recipe: Recipe) -> Product:
     paths = [each.path for each in objects]  # which hold their names and keys
-    key = digest("archive", paths, recipe.archive)
-    return stored("mrcsrc", ".a", key, lambda made: call([*recipe.archive, made, *paths]))
-
-
-def link_kernel(objects: Product, archive: Product, name: str, suffix: str, recipe: Recipe) -> Product:
-    key = digest("linked", objects.key, archive.key, recipe.link, recipe.tools)
-    return stored(name, suffix, key, lambda path: call([*recipe.link, objects.path, archive.path, "-o", path]))
+    key = digest("library", paths, recipe.link, recipe.tools)
+    return stored("library", ".so", key, lambda path: call([*recipe.link, *paths, "-o", path]))
 
 
 def call(command: list[str]) -> None:
@@ -231,45 +247,37 @@ def identify_tools(compiler: list[str]) -> str:
     )  # fmt: skip
 
 
-def build_all(native: Native, recipe: Recipe, suffix: str) -> dict[str, Product]:
-    """Builds everything in parallel and says what each took; the shared objects by the kernels' names."""
+def build_all(units: list[Unit], recipe: Recipe) -> Product:
+    """Builds everything in parallel, says what each unit took, and returns the shared object."""
     began = time.monotonic()
-    ordered = sorted(native.kernels, key=expected_cost) + sorted(native.csrc, key=expected_cost)
     with ProcessPoolExecutor(len(os.sched_getaffinity(0)), get_context("fork")) as pool:
-        running = {unit: pool.submit(build_object, unit, recipe) for unit in ordered}
+        running = {unit: pool.submit(build_object, unit, recipe) for unit in sorted(units, key=expected_cost)}
         built = {unit: each.result() for unit, each in running.items()}
-        archive = archive_objects([built[unit][0] for unit in native.csrc], recipe)
-        linking = {
-            unit: pool.submit(link_kernel, built[unit][0], archive, unit.name, suffix, recipe)
-            for unit in native.kernels
-        }
-        linked = {unit.name: each.result() for unit, each in linking.items()}
-    report(ordered, built, linked, recipe, time.monotonic() - began)
-    return linked
+    library = link_library([built[unit][0] for unit in units], recipe)
+    report(built, library, recipe, time.monotonic() - began)
+    return library
 
 
 def expected_cost(unit: Unit) -> int:
-    """For sorting only, the longest first: nearly all of a kernel's time is its text's, and -O3 doubles it."""
+    """For sorting only, the longest first: a byte of Cython costs as much as five of C, and -O2 doubles that."""
     size = os.path.getsize(unit.source) if unit.source else 20_000
-    return -(size if "-O3" in unit.flags else size // 2)
+    if unit.source.endswith(".c"):
+        return -size // 5
+    return -size * 2 if "-O2" in unit.flags else -size
 
 
-def report(
-    ordered: list[Unit], built: dict[Unit, tuple[Product, Product | None]], linked: dict[str, Product], recipe: Recipe,
-    wall: float,
-) -> None:  # fmt: skip
+def report(built: dict[Unit, tuple[Product, Product | None]], library: Product, recipe: Recipe, wall: float) -> None:
     print(f"mrcore: {' '.join(recipe.compile)}")
     compiled = 0
-    total = sum(product.seconds for product in linked.values())
-    for unit in ordered:
-        made, text = built[unit]
+    total = library.seconds
+    for unit, (made, text) in built.items():
         level = [flag for flag in unit.flags if flag.startswith("-O")][-1]
         spent = made.seconds + (text.seconds if text else 0.0)
         total += spent
         compiled += spent > 0
         took = f"Cython {text.seconds if text else 0:5.2f} s, compiler {made.seconds:5.2f} s" if spent else "as it was"
-        print(f"mrcore: {unit.source or recipe.shared:34} {level}  {took}")
-    print(f"mrcore: {compiled} of {len(ordered)} units compiled: {total:.1f} s of processor time in {wall:.1f} s")
+        print(f"mrcore: {unit.source or recipe.shared:48} {level}  {took}")
+    print(f"mrcore: {compiled} of {len(built)} units compiled: {total:.1f} s of processor time in {wall:.1f} s")
 
 
 class BuildKernels(build_ext):
@@ -292,21 +300,20 @@ class BuildKernels(build_ext):
         recipe = Recipe(
             compile=(*self.compiler.compiler_so, *include),
             link=(*self.compiler.linker_so, *self.native.link_flags),
-            archive=(self.compiler.archiver[0], "rcsD"),
             tools=identify_tools(self.compiler.compiler_so),
-            headers=read_named("csrc/*.h"),
-            declarations=read_named("mrcore/kernels/*.pxd"),
+            headers=read_headers(),
+            declarations=read_declarations(),
             cython=Cython.__version__,
             directives=tuple(sorted(self.native.directives.items())),
             shared=self.native.shared,
         )
-        made = build_all(self.native, recipe, sysconfig.get_config_var("EXT_SUFFIX"))
-        for extension in self.extensions:
-            target = self.get_ext_fullpath(extension.name)
-            os.makedirs(os.path.dirname(target), exist_ok=True)
-            remove(target)  # never written into: a process may have it mapped
-            shutil.copyfile(made[extension.name.rpartition(".")[2]].path, target)
-            os.chmod(target, 0o755)
+        library = build_all(self.native.units, recipe)
+        (extension,) = self.extensions
+        target = self.get_ext_fullpath(extension.name)
+        os.makedirs(os.path.dirname(target), exist_ok=True)
+        remove(target)  # never written into: a process may have it mapped
+        shutil.copyfile(library.path, target)
+        os.chmod(target, 0o755)
 
 
 class BuildAfresh(build):

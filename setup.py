@@ -12,53 +12,76 @@ from setuptools import Extension, setup
 
 # pip does not put this folder on the path.
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from build_native import BuildAfresh, BuildKernels, Native, Unit
+from build_native import BuildAfresh, BuildKernels, Native, Unit, module_name, stem
 
 DEBUG = os.environ.get("MRCORE_DEBUG") == "1"
 SANITIZE = os.environ.get("MRCORE_SANITIZE", "")
 
-# Kernels whose inner loops are in the .pyx itself, a record or a row at a time. In all others they are in csrc, and
-# what Cython writes around them is glue: checks and conversions, once a call. -O1 compiles it in a third of the time.
-INNER_LOOPS = {
-    "accumulate", "adder", "best", "chain", "codec", "pairs", "flat_rows", "fold", "groups", "hash", "key_index",
-    "line_merge", "memory", "merge", "number", "ordered_rows", "output", "postings", "reduce", "rows",
-    "line_rows", "matcher", "regex_functions", "tokenize", "documents", "dedup", "contamination",
+# Most of the C that Cython writes is glue: checks and conversions, once a call. Optimising it takes most of the build's
+# time, so each kernel gets the level that its hottest code needs. -O2 takes twice as long as -O1, and -Og about half.
+# A kernel in neither set gets -O1.
+INNER_LOOPS = {  # these spend their time in the .pyx itself, a record or a row at a time
+    "accumulate", "adder", "best", "chain", "codec", "contamination", "dedup", "documents", "flat_rows", "fold",
+    "groups", "key_index", "line_merge", "line_rows", "matcher", "memory", "merge", "ordered_rows", "output", "pairs",
+    "reduce", "regex_functions", "rows",
 }  # fmt: skip
-SHARED = "memoryviews"  # Cython's code for memoryviews, once: in each kernel it was half of the time to compile
+ONLY_GLUE = {  # these hand each batch to csrc, and have no loop over its rows
+    "cpu", "dense", "fault", "function", "group_shuffle", "grouping", "hyperloglog", "json", "list_functions",
+    "math_functions", "ngrams", "process", "quality", "stop_words", "unicode",
+}  # fmt: skip
+
+DIRECTIVES = {
+    "language_level": "3",
+    "embedsignature": True,
+    "binding": False,  # built-in functions: Cython's own kind costs a code object each, at every import
+    "auto_pickle": False,  # kernels hold memory of their process, and are never sent to another
+    "autotestdict": False,
+    "emit_code_comments": DEBUG,
+}
+
+LIBRARY = "mrcore.kernels._library"  # the one shared object, which holds csrc and all kernels
+SHARED = "mrcore.kernels.memoryviews"  # Cython's code for memoryviews, once: in each kernel it was half of the build
 
 flags = ["-std=c11", "-Wall", "-Wextra", "-Wno-unused-parameter", "-fvisibility=hidden", "-D_GNU_SOURCE"]
-csrc_flags, loop_flags, glue_flags = ["-O3", "-g0"], ["-O3", "-g0"], ["-O1", "-g0"]
-link: list[str] = []
-if DEBUG:
-    csrc_flags = loop_flags = glue_flags = ["-O0", "-g", "-UNDEBUG"]
+link_flags: list[str] = []
 if SANITIZE:
     flags += [f"-fsanitize={SANITIZE}", "-fno-omit-frame-pointer", "-g1", "-UNDEBUG"]
-    link += [f"-fsanitize={SANITIZE}"]
-    csrc_flags, loop_flags, glue_flags = ["-O1"], ["-O0"], ["-O0"]
+    link_flags += [f"-fsanitize={SANITIZE}"]
+elif DEBUG:
+    flags += ["-g", "-UNDEBUG"]
+else:
+    flags += ["-g0"]
 
-KERNEL_WARNINGS = ["-Wno-sign-compare"]  # Cython compares lengths of both kinds
-SOURCES = sorted(glob("csrc/*.c"))  # each compiled from the baseline instruction set up
-KERNELS = sorted(os.path.splitext(os.path.basename(path))[0] for path in glob("mrcore/kernels/*.pyx"))
+
+def c_unit(path: str, *defines: str) -> Unit:
+    """A C file, which is compiled from the baseline instruction set up."""
+    level = "-O1" if SANITIZE else "-O0" if DEBUG else "-O3"
+    return Unit(stem(path), path, (*flags, *defines, level))
 
 
-def kernel(name: str) -> Unit:
-    level = loop_flags if name in INNER_LOOPS else glue_flags
-    return Unit(name, f"mrcore/kernels/{name}.pyx", (*flags, *KERNEL_WARNINGS, *level))
+def kernel_unit(name: str, path: str) -> Unit:
+    if SANITIZE or DEBUG:
+        level = "-O0"
+    elif name in INNER_LOOPS:
+        level = "-O2"
+    else:
+        level = "-Og" if name in ONLY_GLUE else "-O1"
+    return Unit(name, path, (*flags, "-Wno-sign-compare", level))  # Cython compares lengths of both kinds
+
+
+def all_units() -> list[Unit]:
+    kernels = sorted(glob("mrcore/kernels/**/*.pyx", recursive=True))
+    modules = " ".join([SHARED, *map(module_name, kernels)])
+    return [
+        *[c_unit(path) for path in sorted(glob("csrc/**/*.c", recursive=True))],
+        *[kernel_unit(stem(path), path) for path in kernels],
+        kernel_unit(SHARED.rpartition(".")[2], ""),
+        c_unit("mrcore/kernels/_library.c", f'-DMR_KERNELS="{modules}"'),
+    ]
 
 
 class Build(BuildKernels):
-    native = Native(
-        csrc=[Unit(os.path.basename(path)[:-2], path, (*flags, *csrc_flags)) for path in SOURCES],
-        kernels=[*map(kernel, KERNELS), Unit(SHARED, "", (*flags, *glue_flags))],
-        link_flags=link,
-        directives={"language_level": "3", "embedsignature": True},
-        shared=f"mrcore.kernels.{SHARED}",
-    )
+    native = Native(all_units(), link_flags, DIRECTIVES, SHARED)
 
 
-setup(
-    cmdclass={"build": BuildAfresh, "build_ext": Build},
-    ext_modules=[
-        Extension(f"mrcore.kernels.{unit.name}", [unit.source] if unit.source else []) for unit in Build.native.kernels
-    ],
-)
+setup(cmdclass={"build": BuildAfresh, "build_ext": Build}, ext_modules=[Extension(LIBRARY, [])])

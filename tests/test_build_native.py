@@ -29,7 +29,6 @@ PLAIN = native.Unit("mr_fold", "mr_fold.c", ("-O3",))
 RECIPE = native.Recipe(
     compile=("gcc",),
     link=("gcc", "-shared"),
-    archive=("ar", "rcsD"),
     tools="gcc 12, Python 3.11",
     headers=(("mr_key", "mr_bytes"), ("mr_bytes", "1"), ("mr_other", "1")),
     declarations=(("fold", "1"), ("table", "1"), ("radix", "")),
@@ -45,8 +44,8 @@ def work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     done: list[str] = []
 
     def call(command: list[str]) -> None:
-        done.append("archive" if command[0] == "ar" else "compile" if "-c" in command else "link")
-        Path(command[2] if command[0] == "ar" else command[-1]).write_text(" ".join(command))
+        done.append("compile" if "-c" in command else "link")
+        Path(command[-1]).write_text(" ".join(command))
 
     def translate(unit: object, recipe: object, path: str) -> None:
         done.append("translate")
@@ -126,18 +125,32 @@ def test_a_changed_source_or_flag_is_compiled(work: list[str]) -> None:
     assert work == ["compile", "translate", "compile", "compile"], "the C text is the same"
 
 
-def test_a_kernel_is_linked_again_when_csrc_changed(work: list[str]) -> None:
+def test_declarations_of_one_name_are_told_apart_by_their_folders(work: list[str]) -> None:
+    Path("text").mkdir()
+    Path("text/fold.pyx").write_text("from kernels.base cimport _c")
+    unit = KERNEL._replace(source="text/fold.pyx")
+    declarations = {"base._c": "1", "shuffle._c": "1", "text.fold": "1"}
+
+    def is_rebuilt(changed: dict[str, str]) -> bool:
+        work.clear()
+        native.build_object(unit, RECIPE._replace(declarations=tuple((declarations | changed).items())))
+        return bool(work)
+
+    assert is_rebuilt({})
+    assert [name for name in declarations if is_rebuilt({name: "2"})] == ["base._c", "text.fold"]
+
+
+def test_the_library_is_linked_again_when_csrc_changed(work: list[str]) -> None:
     def link() -> str:
-        archive = native.archive_objects([native.build_object(PLAIN, RECIPE)[0]], RECIPE)
-        made = native.link_kernel(native.build_object(KERNEL, RECIPE)[0], archive, "fold", ".so", RECIPE)
-        return str(made.path)
+        objects = [native.build_object(unit, RECIPE)[0] for unit in (PLAIN, KERNEL)]
+        return str(native.link_library(objects, RECIPE).path)
 
     first = link()
     work.clear()
     assert (link(), work) == (first, [])
     Path("mr_fold.c").write_text("int bend;")
     assert link() != first
-    assert work == ["compile", "archive", "link"]
+    assert work == ["compile", "link"]
 
 
 def test_what_was_not_finished_is_not_used(work: list[str], monkeypatch: pytest.MonkeyPatch) -> None:

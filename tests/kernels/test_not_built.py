@@ -5,19 +5,7 @@ import shutil
 import subprocess
 import sys
 
-import pytest
-
 import mrcore
-from mrcore.errors import UsageError
-from mrcore.kernels import NotBuiltError, check_built
-
-
-def test_the_folder_and_the_remedy_are_named(tmp_path):
-    folder = tmp_path / "clone" / "mrcore" / "kernels"
-    folder.mkdir(parents=True)
-    with pytest.raises(NotBuiltError, match=r"not compiled here: .*/clone: .*make develop") as caught:
-        check_built(str(folder))
-    assert isinstance(caught.value, UsageError) and isinstance(caught.value, ImportError)
 
 
 def test_a_program_in_the_clone_ends_with_that_line(tmp_path):
@@ -27,4 +15,5 @@ def test_a_program_in_the_clone_ends_with_that_line(tmp_path):
     env = os.environ | {"PYTHONPATH": str(tmp_path)}
     done = subprocess.run([sys.executable, "-P", "-c", code], cwd=tmp_path, capture_output=True, text=True, env=env)
     last = done.stderr.splitlines()[-1]
-    assert done.returncode == 1 and "mrcore is not compiled here" in last and "defect" not in done.stderr, done.stderr
+    assert done.returncode == 1 and "defect" not in done.stderr, done.stderr
+    assert f"NotBuiltError: mrcore is not compiled here: {tmp_path}: " in last and "make develop" in last

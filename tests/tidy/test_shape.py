@@ -63,8 +63,8 @@ def compiled_modules_are_typed(tree: Tree) -> Iterator[Breach]:
 
 def kernels_are_tested(tree: Tree) -> Iterator[Breach]:
     for path in tree:
-        kernel = re.fullmatch(r"mrcore/kernels/(\w+)\.pyx", path)
-        if kernel and f"tests/kernels/test_{kernel[1]}.py" not in tree:
+        kernel = re.fullmatch(r"mrcore/(kernels[\w/]*)/(\w+)\.pyx", path)
+        if kernel and f"tests/{kernel[1]}/test_{kernel[2]}.py" not in tree:
             yield Breach(path, "has no test")
 
 
