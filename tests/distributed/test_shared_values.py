@@ -1,5 +1,6 @@
 """What a driver holds and submits for a step grows with its tasks plus the files that they read, not their product."""
 
+import glob
 import operator
 import os
 import pickle
@@ -16,6 +17,7 @@ from mrcore.executors.inline import Inline
 from mrcore.plan.physical import sizing
 from mrcore.runtime.job_scope import JobScope
 from mrcore.runtime.stages import operator_tasks
+from mrcore.runtime.stages.stage_steps import StageSteps
 
 FEW, MANY = 12, 36
 
@@ -120,4 +122,26 @@ def test_workers_fetch_the_files_that_only_the_sheet_names(job, cluster, tmp_pat
     names = sorted(name for name in os.listdir(tmp_path / "here") if not name.startswith("_"))
     assert names
     for name in names:
+        assert (tmp_path / "there" / name).read_bytes() == (tmp_path / "here" / name).read_bytes()
+
+
+@pytest.mark.slow
+def test_lost_files_that_only_the_sheet_names_are_made_again(cluster, tmp_path, monkeypatch):
+    folder, lost, run = write_inputs(tmp_path / "in", ITEMS_MAX + 2), [], StageSteps.run
+    JOBS["dedup"](folder, tmp_path / "here", {"split": "file", "executor": mr.Inline()})
+
+    def lose_first_outputs(*args, **how):
+        results = run(*args, **how)
+        if not lost:
+            for result in results[0]:
+                lost.extend(glob.glob(b"%s/machine-*/jobs/*/%s.*" % (cluster.folder, os.path.basename(result.output))))
+            for path in lost:
+                os.unlink(path)
+        return results
+
+    monkeypatch.setattr(StageSteps, "run", lose_first_outputs)
+    there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
+    JOBS["dedup"](folder, tmp_path / "there", {"split": "file", "executor": there})
+    assert len(lost) > ITEMS_MAX
+    for name in (*os.listdir(folder), "_removed.jsonl"):
         assert (tmp_path / "there" / name).read_bytes() == (tmp_path / "here" / name).read_bytes()
