@@ -68,6 +68,29 @@ static void check_days(dice *dice)
     free(taken);
 }
 
+/* The first and the last end that a row gets with `together` stand for the windows that it gets without. */
+static void check_together(mr_windows windows, const uint64_t *times, const uint64_t *watermarks, size_t rows)
+{
+    uint32_t *row = fresh(rows * sizeof *row), taken[MR_BATCH];
+    uint64_t *first = fresh(rows * sizeof *first), *last = fresh(rows * sizeof *last), starts[MR_BATCH], ends[MR_BATCH];
+    mr_windows_at apart = {0}, together = {0};
+    windows.together = 1;
+    const size_t count = mr_windows_run(&windows, times, watermarks, rows, &together, row, first, last);
+    windows.together = 0;
+    size_t next = 0;
+    for (size_t found; (found = mr_windows_run(&windows, times, watermarks, rows, &apart, taken, starts, ends));) {
+        for (size_t i = 0; i < found; i++) {
+            CHECK(next < count && taken[i] == row[next] && (int64_t)ends[i] == mr_windows_end((int64_t)first[next]));
+            if (first[next] == last[next])
+                next++;
+            else
+                first[next] += (uint64_t)windows.every;
+        }
+    }
+    CHECK(next == count && together.row == rows && together.late == apart.late);
+    free(row), free(first), free(last);
+}
+
 void check_windows(void)
 {
     dice dice = {1021};
@@ -79,8 +102,9 @@ void check_windows(void)
         int small = roll(&dice, 3) > 0;
         size_t rows = check_clock(&dice, room, small, times, watermarks);
         mr_windows windows = {.every = 1 + (int64_t)roll(&dice, 20), .grace = (int64_t)roll(&dice, 20)};
-        windows.size = windows.every + (int64_t)roll(&dice, 30);
+        windows.size = windows.every + (round % 4 ? (int64_t)roll(&dice, 30) : 0);
         windows.offset = (int64_t)roll(&dice, 40);
+        check_together(windows, times, watermarks, rows);
         uint32_t *taken = fresh(MR_BATCH * 4);
         uint64_t *starts = fresh(MR_BATCH * 8), *ends = fresh(MR_BATCH * 8);
         mr_windows_at at = {0};
