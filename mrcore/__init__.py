@@ -84,17 +84,20 @@ class DataType(str):
 
     Attributes:
         family: the name in Polars of a type that takes parameters, such as ``Datetime``; else empty.
+        width: the name of a type such as ``int8``, whose range or precision ``cast()`` can apply; else empty.
         time_unit: of a ``Datetime``.
         inner: the type of the elements of a ``List``.
     """
 
     family: str
+    width = ""
     time_unit = "us"
     inner: object = None
 
-    def __new__(cls, name: str, family: str = "") -> DataType:
+    def __new__(cls, name: str, family: str = "", width: str = "") -> DataType:
         data_type = super().__new__(cls, name)
         data_type.family = family
+        data_type.width = width
         return data_type
 
     def __call__(self, *arguments: object, **keywords: object) -> DataType:
@@ -103,14 +106,15 @@ class DataType(str):
 
         parameters_of = importlib.import_module("mrcore.dataflow.data_types").parameters_of
         parameters = parameters_of(str(self), self.family, arguments, keywords)
-        data_type = DataType(parameters.name, self.family)
+        data_type = DataType(parameters.name, self.family, self.width)
         data_type.time_unit = parameters.time_unit
         data_type.inner = parameters.inner
         return data_type
 
 
-Int8 = Int16 = Int32 = Int64 = UInt8 = UInt16 = UInt32 = UInt64 = DataType("int")
-Float32 = Float64 = DataType("float")
+Int8, Int16, Int32, Int64 = [DataType("int", width=f"int{bits}") for bits in (8, 16, 32, 64)]
+UInt8, UInt16, UInt32, UInt64 = [DataType("int", width=f"uint{bits}") for bits in (8, 16, 32, 64)]
+Float32, Float64 = [DataType("float", width=f"float{bits}") for bits in (32, 64)]
 String = Utf8 = Categorical = DataType("string")
 Boolean, Date, Binary = map(DataType, ("bool", "date", "binary"))
 Datetime = DataType("timestamp", "Datetime")

@@ -36,9 +36,9 @@ from mrcore.engine.expr.expression_types import type_of
 from mrcore.engine.expr.expressions import Col, Lit, columns_in
 from mrcore.engine.row_spec import TypesOf
 from mrcore.errors import UsageError
+from mrcore.plan.coercion import fit_expression
 from mrcore.plan.functions.other_keys import unused_name
 from mrcore.plan.properties import columns_of, schema_of
-from mrcore.plan.text_numbers import fit_expression
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -16,6 +16,7 @@ from mrcore.streaming.planner.begun_columns import (
     with_begun_columns,
     with_begun_dialect,
 )
+from mrcore.streaming.planner.begun_expressions import with_begun_expressions
 from mrcore.streaming.planner.stream_ends import code_of_ends
 from mrcore.streaming.planner.up_to_cut import with_close_delay
 from mrcore.streaming.planner.upgraded_programs import code_like
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.runner.state_folder import Identity
 
 _PARSES_SINCE = 3  # the version of the state
+_LOGICAL_TYPES_SINCE = 5
 
 
 def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade: bool = False) -> Sequence[Sink]:
@@ -39,6 +41,11 @@ def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade
     """
     if begun.close_delay != CLOSE_DELAY:
         sinks = _with_begun_sessions(sinks, state, begun)
+    sinks = _with_begun_columns(sinks, state, begun, is_upgrade=is_upgrade)
+    return _with_begun_expressions(sinks, state, begun, is_upgrade=is_upgrade)
+
+
+def _with_begun_columns(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade: bool) -> Sequence[Sink]:
     if isinstance(begun.program, CountProgram) or begun.program.source is None:
         return sinks
     if isinstance(begun.program.source.form, TextLines):  # its columns are stated, not guessed
@@ -65,6 +72,26 @@ def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade
         )
         return fitted
     return sinks
+
+
+def _with_begun_expressions(
+    sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade: bool
+) -> Sequence[Sink]:
+    """Returns the ends of a stream without the conversions and checks that the release which began it did not add."""
+    if (begun.began or begun.version) >= _LOGICAL_TYPES_SINCE:
+        return sinks
+    steps = None if is_upgrade else begun.steps
+    try:
+        fitted = [sink._replace(end=with_begun_expressions(sink.end, steps)) for sink in sinks]
+    except UsageError:  # it is another program, which needs an upgrade or has had one
+        return sinks
+    if all(new.end.input == old.end.input for new, old in zip(fitted, sinks, strict=True)):
+        return sinks
+    note(
+        f"{shown(state)}: the stream keeps the expressions of the release that began it, without units of durations, "
+        "ranges of casts or nested types after map_batches(): to get these, use a new state and a new output"
+    )
+    return fitted
 
 
 def _with_begun_sessions(sinks: Sequence[Sink], state: bytes, begun: Identity) -> list[Sink]:

@@ -29,11 +29,11 @@ from mrcore.dataflow.corpus_methods import CorpusMethods
 from mrcore.dataflow.executors import Executor, options_of
 from mrcore.dataflow.sink import Sink, explain_end, in_memory, place_at
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import Clock, TypesOf, check_condition, columns_made
+from mrcore.engine.row_spec import Clock, TypesOf, check_condition
 from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import UsageError
 from mrcore.executors.local.early import start_for_plan
-from mrcore.formats.row_form import Column, Columnar, check_type, file_format
+from mrcore.formats.row_form import Column, check_type
 from mrcore.gc_pause import PausedGC
 from mrcore.plan import nodes
 from mrcore.plan.key_checks import check_across_lines, check_keys, word_keys
@@ -282,7 +282,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
         The output schema must be known before the job runs, so this method calls the function once with an empty batch.
         If the function cannot handle that, pass ``schema``. Batch boundaries are arbitrary: the result for a row must
-        not depend on other rows.
+        not depend on other rows. Nested values may arrive as JSON text, and keep their type if they are left alone.
 
         **Text**: the call must directly follow :func:`mrcore.read_text`, or its ``words()`` or ``lines()``. The new
         elements are what ``function(data, offsets)`` yields: ``(key, value)`` pairs, or pairs of two arrays of equal
@@ -299,12 +299,15 @@ class Dataset(CorpusMethods, Generic[T_co]):
                 pyarrow is missing; or the function fails on an empty batch.
         """
         checked = function_of("map_batches", function)
-        columns = columns_of(self._plan)
-        if columns is None:
+        given = schema_of(self._plan)
+        if given is None:
             if schema is not None or batch_rows != 65536:
                 raise UsageError("map_batches() takes batch_rows and schema only for rows whose columns are known")
             return self._transform(_map_text_batches, checked)
-        return self._transform(_map_row_batches, checked, columns, whole_number(batch_rows, 1, "batch_rows"), schema)
+        from mrcore.plan.row_batches import map_row_batches
+
+        stated = types_of(schema) if isinstance(schema, dict) else schema
+        return self._transform(map_row_batches, checked, given, whole_number(batch_rows, 1, "batch_rows"), stated)
 
     def limit(self, count: int) -> Dataset[T_co]:
         """Keeps the first ``count`` elements, in the order of :meth:`collect`.
@@ -797,7 +800,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         """The same as :meth:`filter` with one condition or UDF."""
         from mrcore.dataflow.expressions import Expr
         from mrcore.dataflow.placeholders import placeholders_in
-        from mrcore.plan.text_numbers import fit_expression
+        from mrcore.plan.coercion import fit_expression
 
         if isinstance(condition, str):
             raise UsageError(f"where() needs an expression, such as mr.col('n') > 1, or a function, got {condition!r}")
@@ -861,12 +864,12 @@ class Dataset(CorpusMethods, Generic[T_co]):
         dropped = existing_names("drop", rows.plan, columns, strict=strict)
         return with_only("drop", rows, {name: name for name in rows.columns if name not in dropped})
 
-    def cast(self, dtypes: Mapping[str, Any]) -> Dataset[dict[str, Any]]:
+    def cast(self, dtypes: Mapping[str, Any], *, strict: bool = False, narrow: bool = False) -> Dataset[dict[str, Any]]:
         """Converts columns as :meth:`mrcore.Expr.cast` does, given their new types by name."""
         from mrcore.dataflow.expressions import col
 
         kinds = dtypes if hasattr(dtypes, "items") and not isinstance(dtypes, type) else {"*": dtypes}
-        return self.with_columns([col(name).cast(kind) for name, kind in kinds.items()])
+        return self.with_columns([col(name).cast(kind, strict=strict, narrow=narrow) for name, kind in kinds.items()])
 
     def drop_nulls(self, subset: str | Iterable[str] | None = None) -> Dataset[dict[str, Any]]:
         """Removes the rows that have a null in one of the columns ``subset``; by default in any column."""
@@ -1041,7 +1044,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         from mrcore.dataflow.grouped import check_keys_of
         from mrcore.dataflow.selection import plain_names
         from mrcore.plan import joins
-        from mrcore.plan.text_numbers import NO_COLUMNS, fit_columns, tell_of_keys
+        from mrcore.plan.coercion import fit_join_keys
 
         if how not in (hows := (*joins.HOWS, "full", "cross")):
             raise UsageError(f"unknown join type {how!r}: use one of {', '.join(hows)}")
@@ -1057,13 +1060,8 @@ class Dataset(CorpusMethods, Generic[T_co]):
             from mrcore.dataflow.row_methods import join_apart
 
             return join_apart(*both, keys, suffix)
-        how, sides = "outer" if how == "full" else how, []
-        for rows, names, partner, partners in zip(both, keys, both[::-1], keys[::-1], strict=True):
-            schema = schema_of(partner.plan) or NO_COLUMNS
-            met = {name: schema[one] for name, one in zip(names, partners, strict=True) if one in schema}
-            tell_of_keys(rows.plan, names, meets_others=True)
-            sides.append(fit_columns(rows.plan, met))
-        made = nodes.Join(sides[0], sides[1], keys[0], keys[1], how, suffix)
+        sides = fit_join_keys([rows.plan for rows in both], keys)
+        made = nodes.Join(sides[0], sides[1], keys[0], keys[1], "outer" if how == "full" else how, suffix)
         known = [fields_of(side) for side in sides]
         for side, names in zip(sides, keys, strict=True):
             check_keys_of(side, names)
@@ -1220,6 +1218,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         """
         from mrcore.dataflow.windowed import Windowed
         from mrcore.plan.clocks import clocked
+        from mrcore.plan.time_zones import fit_windows
         from mrcore.windowing.times import parse_duration
         from mrcore.windowing.windows import Sessions, Sliding, Tumbling
 
@@ -1230,7 +1229,8 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
             check_zone(windows.zone)
         often = 0 if early is None else parse_duration(early, "early", least=1)
-        return Windowed(clocked(self._plan), windows, (parse_duration(grace, "grace"), often), Dataset)
+        rows = clocked(self._plan)
+        return Windowed(rows, fit_windows(rows, windows), (parse_duration(grace, "grace"), often), Dataset)
 
     def changes(self, *, every: str | Timedelta = "1s") -> Dataset[T_co]:
         """Emits the changelog of a stream's running counts or groups.
@@ -1857,7 +1857,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
     def _select(self, unnamed: Sequence[Any], named: Mapping[str, Any], *, keeps: bool) -> Dataset[Any]:
         from mrcore.dataflow.placeholders import placeholders_in
         from mrcore.dataflow.selection import named_columns
-        from mrcore.plan.text_numbers import fit_expression
+        from mrcore.plan.coercion import fit_expression
 
         method, plan = "with_columns" if keeps else "select", self._plan
         found = named_columns(method, plan, unnamed, named)
@@ -1874,9 +1874,9 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
             made = [(name, function_returning(name, one) if callable(one) else one) for name, one in columns]
             return self._transform(with_functions, tuple(made), keeps)
-        if (known := schema_of(self._plan)) is not None:
-            columns_made(known, columns)
-        return self._transform(nodes.Select, columns, keeps)
+        selected = self._transform(nodes.Select, columns, keeps)
+        schema_of(selected.plan)  # which checks the types
+        return selected
 
     def _deduplicate(self, columns: tuple[str, ...], within: str | Timedelta | None) -> Dataset[T_co]:
         """Drops duplicate events; see :meth:`distinct`."""
@@ -2113,43 +2113,6 @@ def _extract_rows(text: nodes.Node, code: Any) -> nodes.Node:
         scan = msgspec.structs.replace(below, encoding="utf-8")
         text = text.reading((scan,)) if isinstance(text, nodes.Tokens) else scan
     return nodes.Apply(text, "flat_map", code)
-
-
-def _map_row_batches(
-    plan: nodes.Node, function: Callable[..., Any], columns: tuple[Column, ...], rows: int, schema: Any
-) -> nodes.Node:
-    from mrcore.engine.python.program import BatchFunction
-    from mrcore.engine.udf.trial_state import state_restored
-    from mrcore.formats import arrow_types, record_batches
-    from mrcore.formats.arrow_library import import_pyarrow
-    from mrcore.plan.functions.known_columns import without_others
-
-    import_pyarrow()
-    stored = _stored_schema(plan, columns)
-    if schema is None:
-        given = arrow_types.schema_of(columns) if stored is None else stored
-        with state_restored(function):
-            made = record_batches.columns_made(function, given)
-    else:
-        made = record_batches.columns_stated(types_of(schema) if isinstance(schema, dict) else schema)
-    if plan.is_bounded and not isinstance(plan, nodes.Table):  # directly after a scan, the UDF reports other keys
-        plan = without_others(plan, columns)
-    return nodes.RowBatches(plan, BatchFunction(function, rows, columns, made, stored is not None))
-
-
-def _stored_schema(plan: nodes.Node, columns: tuple[Column, ...]) -> Any:
-    """Returns the Arrow schema of batches that come directly from files with nested columns; otherwise None."""
-    if not isinstance(plan, nodes.Table) or not isinstance(plan.form, Columnar) or not plan.is_bounded:
-        return None
-    if any(column.in_path for column in columns) or all(column.type != "json" for column in columns):
-        return None
-    from mrcore.formats.inputs import find_inputs
-    from mrcore.storage.mapped import open_input
-
-    for first in find_inputs(plan.paths)[:1]:
-        with open_input(first.path, first.state) as fd:
-            return file_format(plan.form).open(fd, first.path).schema_given(columns)
-    return None
 
 
 def _map_text_batches(plan: nodes.Node, function: Callable[..., Any]) -> nodes.Node:

@@ -270,7 +270,7 @@ class Expr(NumberMethods, Operand):
         taken = list(itertools.islice(values, VALUES_MAX + 1))
         if len(taken) > VALUES_MAX:
             raise UsageError(f"is_in() has more than {VALUES_MAX:,} values: {remedy}")
-        if len(taken) < 2 or isinstance(self._calls, Lit) or Expr in map(type, taken):
+        if len(taken) < 2 or isinstance(self._calls, Lit) or Expr in map(type, taken) or _has_timedelta(taken):
             tests = [call("equal", self, one) for one in taken]
             return functools.reduce(operator.or_, tests) if tests else lit(False).alias(self._name)
         made = set_of([one if type(one) is str else _entry_of(one) for one in taken])
@@ -615,13 +615,15 @@ class Expr(NumberMethods, Operand):
         return found
 
     def _call(self, operation: str, arguments: tuple[Any, ...]) -> Expr:
-        if any(isinstance(one, datetime.timedelta) for one in arguments):
-            from mrcore.dataflow.namespaces.times import with_timedelta
+        has_timedelta = _has_timedelta(arguments)
+        if has_timedelta and operation in ("less", "equal", "divide", "floor"):
+            from mrcore.dataflow.namespaces.times import compared_with_timedelta
 
-            return with_timedelta(operation, arguments)
+            return compared_with_timedelta(operation, arguments)
         given = [Expr(one) if isinstance(one, Call | Col) else expression_of(one) for one in arguments]
         like = next((one for one in given if one._rows is not None), self)
-        return like._like(Call(operation, tuple([one._calls for one in given])), given[0]._name, given)
+        name = self._name if has_timedelta and operation == "add" else given[0]._name
+        return like._like(Call(operation, tuple([one._calls for one in given])), name, given)
 
     def _aggregate(self, method: str, option: Any = None) -> Expr:
         return Expr(aggregated(method, self._calls, option), self._name)
@@ -720,6 +722,10 @@ def _rows_back(count: Any, least: int, method: str) -> int:
     return found
 
 
+def _has_timedelta(values: Iterable[Any]) -> bool:
+    return any(issubclass(kind, datetime.timedelta) for kind in dict.fromkeys(map(type, values)))
+
+
 def _is_type(given: Any) -> bool:
     """Whether an argument is a type of Python, of Polars or of mrcore."""
     kind = type(given)
@@ -740,11 +746,13 @@ def _names(method: str, given: Iterable[Any]) -> tuple[str, ...]:
 
 
 @explains_calls(dtype="write lit(value).cast(type)")
-def lit(value: bool | int | float | str | bytes | datetime.date | Decimal | None) -> Expr:
+def lit(value: bool | int | float | str | bytes | datetime.date | datetime.timedelta | Decimal | None) -> Expr:
     """Returns a literal: the same value for each row. Next to an expression, plain values need no ``lit``.
 
     A ``datetime`` with a time zone is converted to UTC.
     """
+    if isinstance(value, datetime.timedelta):
+        return Expr(Call("dt.from_microseconds", (_literal(value // datetime.timedelta(microseconds=1)),)))
     return Expr(_literal(value))
 
 
@@ -870,7 +878,7 @@ def expression_of(value: Any) -> Expr:
     if isinstance(value, Expr):
         return value
     if not is_aggregate(value):
-        return Expr(_literal(value))
+        return lit(value) if isinstance(value, datetime.timedelta) else Expr(_literal(value))
     given = [one for one in (getattr(value, name, None) for name in ("column", "other")) if one is not None]
     columns = [Expr(Col(one)) if isinstance(one, str) else expression_of(one) for one in given]
     made = Aggregated(repr(value), "of", tuple([one.unresolved for one in columns]), value)

@@ -14,7 +14,8 @@ from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
 from mrcore.kernels.value import DECIMALS
 from mrcore.plan.nodes import GroupBy
 from mrcore.plan.properties import columns_of, fields_of, schema_of
-from mrcore.plan.text_numbers import NO_COLUMNS, PARSED, fit_aggregates, fit_order, tell_of_keys, why_text_in
+from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
+from mrcore.plan.text_numbers import PARSED, fit_aggregates, fit_order, tell_of_keys, why_text_in
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -167,7 +168,8 @@ class Grouped(Generic[DatasetT]):
         from mrcore.dataflow.summary import is_number
 
         others = [one for one in columns_of(self._plan) or () if one.name not in self._by and one.type != "bool"]
-        if method in ("sum", "mean", "median") and (texts := [one.name for one in others if not is_number(one)]):
+        texts = [one.name for one in others if not is_number(one) and not _is_timedelta(self._plan, one.name)]
+        if method in ("sum", "mean", "median") and texts:
             remedy = f"write agg(mr.col(mr.Int64, mr.Float64).{method}())"
             if why := why_text_in(self._plan, texts[0]):
                 remedy = f"{why}; or {remedy}"
@@ -236,13 +238,14 @@ def are_plain(results: dict[str, Any]) -> bool:
 def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowAggregate, ...]]:
     """Returns the input node and the checked aggregates. Errors are those of :meth:`Grouped.agg`."""
     plan, aggregates = fit_aggregates(plan, [_checked(name, aggregate) for name, aggregate in results.items()])
-    columns = fields_of(plan)
-    types = None if columns is None else types_of(columns)
+    types = _key_types(plan)
     for made, given in zip(aggregates, results.values(), strict=True):
         for column in [name for name in made.columns if not name.startswith(PARSED)]:
             is_counted, is_key = made.function == "count", made.definition.takes == "any"
             if not is_counted:
                 _refuse_arrow_value(plan, column)
+            if made.function in ("var", "corr") and _is_timedelta(plan, column):
+                raise UsageError(f"{made.name}={given!r} does not take timedeltas: apply dt.total_seconds() first")
             check_column(column, types, is_counted=is_counted, is_key=is_key)
             if types is not None and types[column] == UNSEEN and not is_key:
                 raise UsageError(f"no value of {column!r} in the first MiB: declare its type {_as_floats(column)}")
@@ -275,6 +278,19 @@ def types_of(columns: Iterable[Column]) -> dict[str, str]:
     return {one.name: UNSEEN if one.unseen else one.type for one in columns if not one.name.startswith(HIDDEN)}
 
 
+def _key_types(plan: Node) -> dict[str, str] | None:
+    """Returns :func:`types_of` the columns as groups, joins and sorts take them: timedeltas count microseconds."""
+    columns = fields_of(plan)
+    if columns is None:
+        return None
+    timedeltas = [one.name for one in columns if one.type == "json" and _is_timedelta(plan, one.name)]
+    return types_of(columns) | dict.fromkeys(timedeltas, "int")
+
+
+def _is_timedelta(plan: Node, name: str) -> bool:
+    return (schema_of(plan) or NO_COLUMNS).logical_type(name).unit == TIMEDELTA
+
+
 def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = False, is_key: bool = False) -> None:
     """Checks that a column exists and has values of one type, as far as columns are known.
 
@@ -305,8 +321,7 @@ def check_keys_of(plan: Node, names: Sequence[str]) -> None:
     Raises:
         UsageError: they cannot.
     """
-    known = fields_of(plan)
-    types = None if known is None else types_of(known)
+    types = _key_types(plan)
     for name in names:
         _refuse_arrow_value(plan, name)
         check_column(name, types, is_key=True)
@@ -319,7 +334,7 @@ def _refuse_arrow_value(plan: Node, name: str) -> None:
     """Refuses a column of Parquet or Arrow that has lists, maps, times of day or the like."""
     schema = schema_of(plan) or NO_COLUMNS
     column = schema.get(name) if isinstance(name, str) else None
-    if column is not None and column.type == "json" and column.arrow not in _KEYS:
+    if column is not None and column.type == "json" and column.arrow not in _KEYS and not _is_timedelta(plan, name):
         inner = next((f"use a field, such as {one!r}, or " for one in schema if one.startswith(f"{name}.")), "")
         raise UsageError(
             f"column {name!r} is not scalar: {inner}convert it with a function, as in "
@@ -335,11 +350,12 @@ def order_of(
     Raises:
         UsageError: a column does not exist, or ``descending`` has the wrong length.
     """
-    known = fields_of(plan)
     descends = [descending] * len(columns) if isinstance(descending, bool) else list(descending)
     if not columns or len(descends) != len(columns):
         raise UsageError(f"{name}() needs at least one column, and one descending flag for all or for each")
-    types = None if known is None else types_of(known) | {one.name: one.numbers for one in known if one.numbers}
+    types = _key_types(plan)
+    if types is not None:
+        types |= {one.name: one.numbers for one in fields_of(plan) or () if one.numbers}
     for column in columns:
         _refuse_arrow_value(plan, column)
         check_column(column, types)

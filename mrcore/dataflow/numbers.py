@@ -24,6 +24,10 @@ _TYPES = {
     "to_timestamp": "datetime timestamp",
 }
 _CASTS = {name: operation for operation, names in _TYPES.items() for name in names.split()}
+_INT_RANGES = {
+    **{f"int{bits}": (-(1 << bits - 1), (1 << bits - 1) - 1) for bits in (8, 16, 32)},
+    **{f"uint{bits}": (0, min((1 << bits) - 1, INT_MAX)) for bits in (8, 16, 32, 64)},
+}
 
 
 @explains_methods
@@ -109,24 +113,55 @@ class NumberMethods(Operand):
             raise UsageError(f"hash({seed!r}): the seed must be an int from 0 to 2**63 - 1")
         return call("math.hash", self, seed)
 
-    def cast(self, kind: Any, *, strict: bool = False) -> Expr:
+    def cast(self, kind: Any, *, strict: bool = False, narrow: bool = False) -> Expr:
         """Converts the value to ``int`` (dropping the fraction), ``float``, ``str``, ``bool``, ``bytes`` or a time.
 
         Args:
             kind: such a type, ``datetime.date``, ``datetime.datetime``, a type of Polars such as ``pl.Int64``, or a
-                name such as ``"int64"``. Ints and floats of any width become those of 64 bits. ``list[int]`` and the
-                like convert the elements of lists, and always fail on one that cannot be converted.
+                name such as ``"int64"``. ``list[int]`` and the like convert the elements of lists, and always fail on
+                one that cannot be converted.
             strict: fail on a value that cannot be converted, such as a string that is not a number, or bytes that are
-                not UTF-8. By default, and unlike in Polars, it becomes null, and a note says so.
+                not UTF-8. By default, and unlike in Polars, it becomes null, and a note says so. An int beyond the
+                range of a type such as ``mr.Int8`` fails too; by default it is kept, with a note.
+            narrow: give Parquet and Arrow output the width of a type such as ``mr.Int8`` or ``mr.Float32``. Floats are
+                rounded to it, and ints beyond its range cannot be converted. By default, numbers have 64 bits.
         """
         if _family_of(kind) == "list":
             from mrcore.dataflow.namespaces.lists import cast_elements
 
+            if narrow:
+                raise UsageError("cast(narrow=True) does not take lists: explode() them first, or remove narrow=")
             return cast_elements(self, kind)
         made = call(cast_operation(kind), self)
         if getattr(kind, "time_unit", "") == "ms":
             made = made.dt.truncate("1ms")
-        return call("math.required", made, self) if strict else made
+        if strict:
+            made = call("math.required", made, self)
+        return with_width(made, kind, strict=strict, narrow=narrow)
+
+
+def with_width(numbers: Expr, kind: Any, *, strict: bool, narrow: bool = False) -> Expr:
+    """Applies the range or precision of a type, if it is a narrow one, to numbers of 64 bits; see ``cast``."""
+    name = _name_of(kind).lower()
+    is_float32 = name == "float32" or (name == "float" and hasattr(kind, "bit_width"))  # as pyarrow calls it
+    if narrow and is_float32:
+        return call("math.float32", numbers)
+    if name not in _INT_RANGES:
+        return numbers
+    least, most = _INT_RANGES[name]
+    if strict:
+        numbers = call("math.check_range", numbers, least, most)
+    if narrow:
+        return call("math.narrow", numbers, least, most)
+    if strict:
+        return numbers
+    # in_range() counts the values that do not fit and makes them null, for which greatest() takes the original.
+    return call("math.greatest", call("math.in_range", numbers, least, most), numbers)
+
+
+def _name_of(kind: Any) -> str:
+    """Returns the name of a type of Python, mrcore, Polars, NumPy or Arrow."""
+    return str(getattr(kind, "width", "") or getattr(kind, "__name__", "") or kind)
 
 
 def _family_of(kind: Any) -> str:
@@ -136,7 +171,7 @@ def _family_of(kind: Any) -> str:
 
 def cast_operation(kind: Any) -> str:
     """Returns the operation that converts to a type. Those of Polars, NumPy and Arrow are known by their names."""
-    name = getattr(kind, "__name__", None) or str(kind)
+    name = _name_of(kind)
     if hasattr(kind, "time_unit") and getattr(kind, "time_zone", "") in (None, "UTC"):
         name = "datetime"
     if name.lower() not in _CASTS:

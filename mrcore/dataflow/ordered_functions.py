@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import collections
+import datetime
 import functools
 import math
 import operator
 from typing import Any
 
-from mrcore.dataflow.expressions import row_count
+from mrcore.dataflow.expressions import Expr, row_count
 from mrcore.dataflow.row_methods import as_read, column, new_name
 from mrcore.dataflow.selection import is_bool
+from mrcore.engine.expr.expressions import Col
+from mrcore.plan.logical_types import annotated
+from mrcore.plan.properties import schema_of
+from mrcore.plan.schemas import NO_COLUMNS, PLAIN, TIMEDELTA
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,9 +41,12 @@ def computed(rows: Dataset[Any], number: str, found: Ordered, name: str) -> Data
     elif is_reversed:
         rows = rows.sort_by(number, descending=True)
     is_float = method == "rolling_mean" or setting == "average"
-    kind = "float" if is_float else "int" if method in ("rank", "cum_count") else rows.schema[value]
+    is_count = method in ("rank", "cum_count")
+    logical = PLAIN if is_count else (schema_of(rows.plan) or NO_COLUMNS).logical_type(value)
+    kind = "float" if is_float and logical.unit != TIMEDELTA else "int" if is_count else rows.schema[value]
     groups = rows.map(functools.partial(_pair, found.keys, (number, value, ties))).group_by_key()
-    return groups.flat_map(functools.partial(_results, method, setting)).named(**{number: "int", name: kind})
+    results = groups.flat_map(functools.partial(_results, method, setting)).named(**{number: "int", name: kind})
+    return results if logical == PLAIN else results.with_columns(Expr(annotated(Col(name), logical)))
 
 
 def _pair(keys: tuple[str, ...], names: tuple[str, ...], row: dict[str, Any]) -> tuple[str, tuple[Any, ...]]:
@@ -106,7 +114,9 @@ class _Rolling(_Step):
         if self.name in ("min", "max"):
             return math.nan if any(one != one for one in values) else _extreme(self.name, values)
         total = functools.reduce(operator.add, values)  # sum() rounds differently from one Python to the next
-        return total if self.name == "sum" else float(total) / len(values)
+        if self.name == "sum":
+            return total
+        return (total if isinstance(total, datetime.timedelta) else float(total)) / len(values)
 
 
 class _Rank(_Step):

@@ -13,7 +13,7 @@ from mrcore.plan import nodes
 from mrcore.plan.functions.known_columns import without_others
 from mrcore.plan.functions.other_keys import unused_name
 from mrcore.plan.properties import columns_of, schema_of
-from mrcore.plan.text_numbers import NO_COLUMNS
+from mrcore.plan.schemas import NO_COLUMNS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,9 +13,10 @@ from mrcore.engine.expr.expression_types import type_of
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.row_spec import HIDDEN, TypesOf
 from mrcore.errors import UsageError, did_you_mean
+from mrcore.plan.coercion import fit_expression
 from mrcore.plan.nodes import Items
 from mrcore.plan.properties import columns_of, maker_of, schema_of
-from mrcore.plan.text_numbers import NO_COLUMNS, fit_expression
+from mrcore.plan.schemas import NO_COLUMNS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -220,6 +220,12 @@ class _Original(NamedTuple):
     indices: tuple[int, int] | None  # their bits and signedness, if it is a dictionary
 
 
+def zone_in(name: str) -> str:
+    """Returns the time zone of a timestamp's type, given as ``Column.arrow`` has it; empty if it has none."""
+    (original,) = _originals(name.removeprefix("ipc:").encode(), 1) if name.startswith("ipc:") else (None,)
+    return "" if original is None else original.zone.decode(errors="replace")
+
+
 def _originals(stored: bytes, count: int) -> Sequence[_Original | None]:
     """Returns the fields of the stored schema, with None for those that only pyarrow can interpret."""
     try:

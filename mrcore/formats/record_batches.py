@@ -63,14 +63,13 @@ def table_made(found: Any, columns: Sequence[Column] | None = None) -> Any:
     return arrow.table(made, [column.name for column in columns])
 
 
-def columns_made(function: Callable[[Batch], Any], schema: Any) -> tuple[Column, ...]:
-    """Returns the columns of what a function makes. It is called with a batch of this schema that has no rows.
+def trial_result(function: Callable[[Batch], Any], nothing: Batch) -> Any:
+    """Returns the table that a function makes of a batch without rows.
 
     Raises:
         UsageError: it raises, or returns columns without types.
     """
     arrow = import_pyarrow()
-    nothing = arrow.RecordBatch.from_arrays([arrow.nulls(0, field.type) for field in schema], schema=schema)
     remedy = "declare what it returns, as in schema={'a': int}"
     try:
         found = table_made(function(nothing))
@@ -80,7 +79,7 @@ def columns_made(function: Callable[[Batch], Any], schema: Any) -> tuple[Column,
     for field in found.schema:
         if arrow.types.is_null(field.type):
             raise UsageError(f"map_batches(): cannot infer the type of column {field.name!r} without values: {remedy}")
-    return _columns_of(found.schema)
+    return found
 
 
 def columns_stated(schema: Any) -> tuple[Column, ...]:
@@ -95,10 +94,11 @@ def columns_stated(schema: Any) -> tuple[Column, ...]:
         return tuple([Column(name, kind) for name, kind in schema.items()])
     if not isinstance(schema, import_pyarrow().Schema):
         raise UsageError(f"schema={schema!r}: write a dict of types, as {{'a': int}}, or a pyarrow.Schema")
-    return _columns_of(schema)
+    return columns_of(schema)
 
 
-def _columns_of(schema: Any) -> tuple[Column, ...]:
+def columns_of(schema: Any) -> tuple[Column, ...]:
+    """Returns the columns of a ``pyarrow.Schema`` that a function returns; raises a UsageError if two have one name."""
     names = [field.name for field in schema]
     if len(set(names)) < len(names) or not names:
         raise UsageError(f"map_batches(): the function returns columns {names}: give each a unique name")

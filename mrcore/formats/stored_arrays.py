@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 OBJECT_ROWS = 128  # that are Python objects at a time, which take ten times the memory of a vector of floats
 _IN_JSON = ("string", "int", "float", "bool")
-_OF_TEXT: dict[str, Callable[[str], Any]] = {
+OF_TEXT: dict[str, Callable[[str], Any]] = {
     "date": datetime.date.fromisoformat, "timestamp": datetime.datetime.fromisoformat, "binary": base64.b64decode,
 }  # fmt: skip
 
@@ -116,7 +116,7 @@ def _object_of(cell: bytes, wanted: Any) -> Any:
     if not types.is_list(wanted):
         return value_of_text(cell.decode(), wanted)
     values = json.loads(cell, parse_float=Decimal if types.is_decimal(wanted.value_type) else float)
-    read = _OF_TEXT.get(type_of_array(types, wanted.value_type))
+    read = OF_TEXT.get(type_of_array(types, wanted.value_type))
     return values if read is None else [None if value is None else read(value) for value in values]
 
 
@@ -125,8 +125,8 @@ def value_of_text(text: str, wanted: Any) -> Any:
     types = import_pyarrow().types
     if types.is_time(wanted):
         return datetime.time.fromisoformat(text)
-    if types.is_duration(wanted):  # as str() writes it: "-1 day, 23:59:59.999999"
-        days, _, clock = text.rpartition(", ")
+    if types.is_duration(wanted):  # as str() writes it: "-1 day, 23:59:59.999999", and in pandas "-1 days +23:59:59"
+        days, _, clock = text.rpartition(" ")
         hours, minutes, seconds = map(float, clock.split(":"))
         return datetime.timedelta(int(days.partition(" ")[0] or 0), seconds, hours=hours, minutes=minutes)
     return int(text) if types.is_integer(wanted) else Decimal(text) if types.is_decimal(wanted) else uuid.UUID(text)

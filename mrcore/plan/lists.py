@@ -17,7 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.plan.list_shapes import Shape
+    from mrcore.plan.logical_types import Value
+    from mrcore.plan.nested_types import Shape
     from mrcore.plan.nodes import Node
 
 
@@ -27,7 +28,7 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
     Raises:
         UsageError: a column does not exist, is named twice, or has no lists.
     """
-    from mrcore.plan.list_shapes import FIELDS_MAX, shape_of, shape_of_elements, type_of_shape
+    from mrcore.plan.nested_types import FIELDS_MAX, shape_of, shape_of_elements, type_of_shape
 
     if not names or not all(isinstance(name, str) for name in names) or len(set(names)) < len(names):
         raise UsageError("explode() needs the names of one or more different columns, as in explode('tags')")
@@ -42,7 +43,7 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
         if (kind := schema[name].type) != "json":
             remedy = f": split it first: with_columns(mr.col({name!r}).str.split(' '))" * (kind == "string")
             raise UsageError(f"explode() needs lists, but column {name!r} is {kind}{remedy}")
-        shape = shape_of(rows, name)
+        shape = shape_of(schema.field(name).lineage)
         if isinstance(shape, dict):
             field = f"{name}.{next(iter(shape), 'key')}"
             raise UsageError(f"explode() needs lists, but column {name!r} has objects: name a field, as in {field!r}")
@@ -90,27 +91,28 @@ def fit_lists(rows: Node, expression: Expression) -> Expression:
     """Returns an expression whose operations on lists know the types of the elements, and which finds their fields."""
     schema = schema_of(rows)
     used = [name for name in columns_in(expression) if schema and name in schema]
-    fields, needs_shapes = _read_fields(rows, used), has_lists(expression)
-    if schema is None or not (fields or needs_shapes):
+    fields = _read_fields(rows, used)
+    if schema is None or not (fields or has_lists(expression)):
         return expression
-    from mrcore.plan.list_shapes import shape_of, shape_of_call, shape_of_elements, type_of_shape
+    from mrcore.plan.logical_types import apply, value_of
+    from mrcore.plan.nested_types import shape_of, shape_of_elements, type_of_shape
 
-    def of_leaf(leaf: Col | Lit) -> tuple[Expression, Shape]:
-        if not isinstance(leaf, Col) or leaf.name not in used:
-            return leaf, "json"
-        return fields.get(leaf.name, leaf), shape_of(rows, leaf.name) if needs_shapes else "json"
+    def of_leaf(leaf: Col | Lit) -> Value:
+        value = value_of(schema, leaf)
+        return value._replace(expression=fields.get(leaf.name, leaf)) if isinstance(leaf, Col) else value
 
-    def of_call(call: Call, given: list[tuple[Expression, Shape]]) -> tuple[Expression, Shape]:
-        arguments, shapes = [one for one, _ in given], [shape for _, shape in given]
-        if call.operation.startswith("list.") and call.operation != "list.decoded":
-            if isinstance(first := arguments[0], Col) and first.name in used and schema[first.name].type == "json":
-                arguments[0] = _lists_in(rows, first.name)
-            if arguments[-1] == Lit(""):
-                arguments[-1] = Lit(type_of_shape(shape_of_elements(shapes[0])))
-        made = Call(call.operation, tuple(arguments))
-        return made, shape_of_call(made, shapes)
+    def of_call(call: Call, arguments: list[Value]) -> Value:
+        lists, *options = arguments
+        if not call.operation.startswith("list.") or call.operation == "list.decoded":
+            return apply(call.operation, *arguments)
+        if isinstance(lists.expression, Col) and lists.type == "json":
+            lists = lists._replace(expression=_lists_in(rows, lists.expression.name))
+        if options[-1].expression == Lit(""):
+            element_type = type_of_shape(shape_of_elements(shape_of(lists.lineage)))
+            return apply(call.operation, lists, *options[:-1], element_type)
+        return apply(call.operation, lists, *options)
 
-    return compact(fold(expression, of_leaf, of_call)[0])
+    return compact(fold(expression, of_leaf, of_call).expression)
 
 
 def _lists_in(rows: Node, name: str) -> Expression:

@@ -221,6 +221,7 @@ class RowBatches(Step, frozen=True, eq=False):
     """Calls a vectorized UDF with Arrow record batches."""
 
     code: BatchFunction
+    inner: tuple[Column, ...] = ()  # the fields of the objects that it leaves alone
 
 
 class Where(Step, frozen=True, eq=False):
@@ -387,9 +388,7 @@ class Union(Branches, frozen=True, eq=False):
     """The elements of all branches, one branch after the other.
 
     Attributes:
-        columns: the cached schema, valid if ``is_known``. Loops nest unions, so deriving it from the branches each time
-            would take exponential time. :meth:`reading` discards it when a branch changes.
-        inner: the cached nested fields.
+        columns, is_known, inner: unused; the pickled plans of mrcore 0.9.0 and 0.10.0 have them.
     """
 
     columns: tuple[Column, ...] | None = None
@@ -649,6 +648,16 @@ def cached_in_nodes(
 @cached_in_nodes()
 def _is_bounded(node: Node) -> bool:
     return all(one.is_bounded for one in node.inputs)
+
+
+def first_source(node: Node) -> Node:
+    """Returns the source that a node reads through the first input of each step."""
+    return _first_source_below(node) if node.inputs else node
+
+
+@cached_in_nodes(lambda node: [first for first in node.inputs[:1] if first.inputs])
+def _first_source_below(node: Node) -> Node:
+    return first_source(node.inputs[0])
 
 
 def walk(plan: Node) -> list[Node]:

@@ -7,18 +7,18 @@ from __future__ import annotations
 
 import codecs
 
-from mrcore.engine import row_spec
 from mrcore.engine.expr import expressions
-from mrcore.engine.row_spec import Grouping, columns_after, columns_made, columns_used
+from mrcore.engine.row_spec import columns_used
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES, Column, JsonLines
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
-from mrcore.plan.schemas import Schema
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
+
+    from mrcore.plan.schemas import Schema
 
 _SAME = (  # nodes that leave elements as they are
     nodes.Verify, nodes.Checkpoint, nodes.Cache, nodes.Collect, nodes.Where, nodes.Order, nodes.Best, nodes.Limit,
@@ -93,65 +93,26 @@ def fields_of(node: Node) -> tuple[Column, ...] | None:
 
 
 def _rows_read(node: Node) -> Sequence[Node]:
-    """Returns the inputs whose columns decide those of a node."""
-    return node.inputs if _leaves_alone(node) or isinstance(node, _OF_ROWS) else ()
+    """Returns the inputs from whose schemas that of a node follows."""
+    makes_rows = isinstance(node, nodes.Apply) and hasattr(node.code, "columns")  # as a RowMaker does
+    is_of_rows = makes_rows or isinstance(node, _OF_ROWS | nodes.RowBatches)
+    return node.inputs if is_of_rows or _leaves_alone(node) else ()
 
 
 @nodes.cached_in_nodes(_rows_read)
 def schema_of(node: Node) -> Schema | None:
-    """Returns the same as :func:`fields_of`, by name. Its cost does not grow with the columns that a step keeps."""
+    """Returns the same as :func:`fields_of` by name, with logical types and lineage.
+
+    Its cost does not grow with the columns that a step keeps.
+    """
     if _leaves_alone(node):
         return schema_of(node.inputs[0])
-    if isinstance(node, nodes.RowBatches):
-        return Schema(node.code.made)
-    if isinstance(node, nodes.Apply):
-        from mrcore.plan.functions.row_makers import RowMaker
-
-        made = node.code.columns if isinstance(node.code, RowMaker) else None
-        return None if made is None else Schema(made, node.code.inner)  # type: ignore[attr-defined]
-    if isinstance(node, nodes.Table):
-        fields = (*node.columns, *node.inner)
-        return Schema(columns_after(fields, node.steps)) if node.steps else Schema(node.columns, node.inner)
-    if isinstance(node, nodes.Union | nodes.Join):
-        return _schema_of_several(node)
-    if isinstance(node, nodes.Explode) and (lists := schema_of(node.input)) is not None:
-        exploded = lists.with_columns(node.step.columns)
-        return Schema(exploded.columns, (*exploded.inner, *node.inner))
-    if isinstance(node, nodes.RowIndex):
-        below = schema_of(node.input)
-        return None if below is None else Schema((Column(node.name, "int"), *below.columns), below.inner)
-    if isinstance(node, nodes.GroupBy):
-        columns = fields_of(node.input) or node.columns
-        return Schema(Grouping(columns, node.by, node.aggregates, node.shown).results) if columns else None
-    known = schema_of(node.input) if isinstance(node, nodes.Select | _TIMED | nodes.LateForSessions) else None
-    if known is None:
+    inputs = _rows_read(node)
+    if not inputs and not isinstance(node, nodes.Table):
         return None
-    if isinstance(node, nodes.Select):
-        new = columns_made(known, node.columns)
-        return known.with_columns(new) if node.keeps else Schema(new)
-    if isinstance(node, _TIMED):
-        step = row_spec.Windows(1, 1) if isinstance(node, nodes.InSessions) else node.step
-        return Schema(columns_after(known.columns, (step,)), known.inner)
-    return Schema([one for one in known.columns if not one.name.startswith(row_spec.HIDDEN)])
+    from mrcore.plan.schema_inference import infer_schema  # which jobs on text do not load
 
-
-def _schema_of_several(node: nodes.Union | nodes.Join) -> Schema | None:
-    if isinstance(node, nodes.Join):
-        from mrcore.plan.joins import joined_columns
-
-        left, right = columns_of(node.left), columns_of(node.right)
-        columns = None if left is None or right is None else joined_columns(node, left, right)
-    elif node.is_known:
-        columns = node.columns
-    else:
-        found = [columns_of(branch) for branch in node.branches]
-        kinds = [one and [(column.name, column.type) for column in one] for one in found]
-        columns = found[0] if found and all(one == kinds[0] for one in kinds) else None
-    if columns is None or all(column.type != "json" for column in columns):
-        return None if columns is None else Schema(columns)
-    inner = inner_of_union(node) if isinstance(node, nodes.Union) else _inner_of_join(node)
-    names = {column.name for column in columns}
-    return Schema(columns, [one for one in inner if one.name not in names])
+    return infer_schema(node, [schema_of(rows) for rows in inputs])
 
 
 @nodes.cached_in_nodes()
@@ -164,39 +125,6 @@ def has_all_columns(node: Node) -> bool:
     if isinstance(node, nodes.Apply) and getattr(node.code, "is_implied", False):  # see mrcore.plan.text_rows
         return can_be_left(columns_of(node) or ())
     return (_leaves_alone(node) or isinstance(node, _OF_ROWS)) and all(map(has_all_columns, node.inputs))
-
-
-def inner_of_union(union: nodes.Union) -> tuple[Column, ...]:
-    """Returns the columns inside the values of a union's rows. One whose types differ is of type ``json``."""
-    if union.is_known:
-        return union.inner
-    found: dict[str, Column] = {}
-    for branch in union.branches:
-        for column in _inner(branch):
-            if found.setdefault(column.name, column).type != column.type:
-                found[column.name] = Column(column.name, "json", path=column.path)
-    return tuple(found.values())
-
-
-def _inner_of_join(node: nodes.Join) -> tuple[Column, ...]:
-    """Returns the columns inside the values of joined rows. Their paths begin with the new names of right columns."""
-    from mrcore.plan.joins import renamed
-
-    found = list(_inner(node.left))
-    if node.how not in ("semi", "anti"):
-        left, right = [[column.name for column in columns_of(side) or ()] for side in node.inputs]
-        names = {old: new for new, old in renamed(node, left, right)}
-        for column in _inner(node.right):
-            if column.path[0] in names:
-                path = (names[column.path[0]], *column.path[1:])
-                found.append(Column(".".join(path), column.type, column.guessed, path=path))
-    return tuple(found)
-
-
-def _inner(node: Node) -> tuple[Column, ...]:
-    """Returns the columns inside the values of rows."""
-    known = schema_of(node)
-    return known.inner if known is not None and any(column.type == "json" for column in known.columns) else ()
 
 
 def partitioned_by(node: Node) -> str | None:

@@ -7,7 +7,6 @@ column of ``true`` and ``false`` is text, and is parsed where an expression need
 
 from __future__ import annotations
 
-import functools
 import re
 import shlex
 
@@ -32,11 +31,12 @@ from mrcore.formats.row_form import NUMBERS, JsonLines
 from mrcore.kernels.csv import is_missing
 from mrcore.kernels.value import DECIMALS
 from mrcore.notes import note
-from mrcore.plan.lists import fit_lists
-from mrcore.plan.nodes import Select, Table, walk
+from mrcore.plan.nodes import Select, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.rewrite.json_columns import plain_operands
-from mrcore.plan.text_times import as_time, first_text, fit_times
+from mrcore.plan.schemas import NO_COLUMNS as NO_COLUMNS
+from mrcore.plan.schemas import TIMEDELTA
+from mrcore.plan.text_times import as_time, first_text
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -52,7 +52,6 @@ if TYPE_CHECKING:
 
 PARSED = f"{HIDDEN}parsed "
 """Begins the names of the columns that aggregates read in place of text. A plan is shown as if they read the text."""
-NO_COLUMNS: Mapping[str, Column] = {}
 _NUMERIC = (*NUMBERS, *DECIMALS)
 _TRUTHS = ("true", "false")
 _QUOTED = r"-?(0|[1-9]\d{0,14})(\.\d+)?"
@@ -63,7 +62,7 @@ def as_number(rows: Node, column: Column) -> Expression:
     if column.markers:
         marker = column.markers[0]
         others = f" (and {', '.join(map(repr, column.markers[1:4]))})" * (len(column.markers) > 1)
-        _tell(
+        note_once(
             rows, f"column {column.name!r} is used as numbers, and {marker!r}{others} as a missing value: "
             f"--null={shlex.quote(marker)} (nulls=[{marker!r}]) makes that null in all steps",
         )  # fmt: skip
@@ -104,28 +103,27 @@ def why_text(column: Column) -> str:
 
 def why_text_in(rows: Node, name: str) -> str:
     """Does the same for a text column of rows, also behind steps that keep only its name and type."""
-    tables = [node for node in walk(rows) if isinstance(node, Table)]
-    read = [column for table in tables for column in table.columns if column.name == name]
-    column = (schema_of(rows) or NO_COLUMNS).get(name)
-    if column is None or column.type != "string":
+    schema = schema_of(rows) or NO_COLUMNS
+    if name not in schema or schema[name].type != "string":
         return ""
-    return next(filter(None, map(why_text, [column, *read])), "")
+    read = [origin.column for origin in schema.field(name).lineage.origins]
+    return next(filter(None, map(why_text, [schema[name], *read])), "")
 
 
 def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
     """Says so if a column that is ordered is text, or may be, although its file has numbers in it."""
     if column is not None and (why := why_text(column)):
-        _tell(rows, f"column {name!r} is compared as text, because {why}")
+        note_once(rows, f"column {name!r} is compared as text, because {why}")
     elif column is not None and re.fullmatch(_QUOTED, first := first_text(rows, name, JsonLines)):
-        _tell(
+        note_once(
             rows,
             f"column {name!r} has numbers in quotes, such as {first!r}, which are compared as text: "
             f"--type {shlex.quote(f'{name}=float')} reads them, with --null for texts such as NA",
         )
     elif column is None or (column.type == "string" and not column.guessed):
-        read = (schema_of(_source_of(rows)) or NO_COLUMNS).get(name)
+        read = (schema_of(first_source(rows)) or NO_COLUMNS).get(name)
         if read is not None and read.numbers and read.markers:
-            _tell(
+            note_once(
                 rows,
                 f"column {name!r} has {read.markers[0]!r} among its numbers, and is compared as text after a "
                 f"conversion to text: --null={shlex.quote(read.markers[0])} (nulls={[read.markers[0]]}) reads numbers",
@@ -136,30 +134,28 @@ def tell_of_keys(rows: Node, names: Sequence[str], *, meets_others: bool = False
     """Says so if keys of floats may be different texts: behind the sample, or in the files of another dataset."""
     schema = schema_of(rows) or NO_COLUMNS
     for name in [name for name in names if name in schema and schema[name].type == "float"]:
-        tables = [node for node in walk(rows) if isinstance(node, Table)]
-        for column in [one for table in tables for one in table.columns if one.name == name and one.type == "float"]:
-            if column.markers and (column.is_sampled or meets_others or len(tables) > 1):
-                _tell(
+        origins = schema.field(name).lineage.origins
+        for column in [origin.column for origin in origins if origin.column.type == "float"]:
+            if column.markers and (column.is_sampled or meets_others or len(origins) > 1):
+                note_once(
                     rows,
-                    f"keys of column {name!r} are numbers, so {column.markers[0]} equals its other spellings: "
-                    f"--type {shlex.quote(f'{name}=string')} keeps them apart",
+                    f"keys of column {column.name!r} are numbers, so {column.markers[0]} equals its other spellings: "
+                    f"--type {shlex.quote(f'{column.name}=string')} keeps them apart",
                 )
                 break
 
 
-def _source_of(rows: Node) -> Node:
-    while rows.inputs:
-        rows = rows.inputs[0]
-    return rows
+def note_once(rows: Node, text: str) -> None:
+    """Prints a note on rows, unless another step on the same source has printed it."""
+    printed = _notes_on(first_source(rows))
+    if text not in printed:
+        printed.add(text)
+        note(text)
 
 
-def _tell(rows: Node, text: str) -> None:
-    _tell_once(_source_of(rows).digest, text)
-
-
-@functools.lru_cache(256)
-def _tell_once(source: bytes, text: str) -> None:
-    note(text)
+@cached_in_nodes(lambda node: ())
+def _notes_on(source: Node) -> set[str]:
+    return set()
 
 
 class _Typed(NamedTuple):
@@ -167,13 +163,13 @@ class _Typed(NamedTuple):
     type: str
 
 
-def fit_expression(rows: Node, expression: Expression) -> Expression:
+def fit_numbers(rows: Node, expression: Expression) -> Expression:
     """Returns an expression of rows in which columns are parsed where it needs numbers or truth values.
 
     Raises:
         UsageError: as of :func:`mrcore.engine.expr.expression_types.type_of`, if it has such a column.
     """
-    schema, expression = schema_of(rows), fit_times(rows, fit_lists(rows, expression))
+    schema = schema_of(rows)
     used = [schema[name] for name in columns_in(expression) if name in schema] if schema is not None else []
     has_numbers = any(_may_be_numbers(one) or one.is_empty or why_text(one) for one in used)
     if schema is None or not (has_numbers or any(one.guessed and one.type == "string" for one in used)):
@@ -186,7 +182,8 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
             value, kind = arguments[at]
             if isinstance(value, Col) and kind == "string" and first_text(rows, value.name).lower() in _TRUTHS:
                 if is_cast:
-                    _tell(rows, f"column {value.name!r} is text: to get 1 for true, write cast(bool) before this cast")
+                    remedy = "to get 1 for true, write cast(bool) before this cast"
+                    note_once(rows, f"column {value.name!r} is text: {remedy}")
                     continue
                 arguments[at] = _Typed(Call("str.to_bool", (value,)), "bool")
                 truths.add(value.name)
@@ -312,11 +309,14 @@ def _unused(name: str, schema: Mapping[str, Column]) -> str:
 
 
 def fit_order(rows: Node, order: Order, make: Callable[[Node, Order], Node]) -> Node:
-    """Returns the node that ``make`` builds on rows and an order, in which text columns of numbers count as these."""
+    """Returns the node that ``make`` builds on rows and an order, by the values that texts and timedeltas stand for."""
     schema, made, fitted = schema_of(rows) or NO_COLUMNS, dict[str, "Expression"](), []
     for name, descends in order:
         if (column := schema.get(name)) is not None and column.numbers:
             made[name := _unused(f"{name} as number", schema)] = as_number(rows, column)
+        elif schema.logical_type(name).unit == TIMEDELTA:
+            microseconds = Call("dt.to_microseconds", (Col(name),))
+            made[name := _unused(f"{name} as number", schema)] = microseconds
         elif column is not None and (times := as_time(rows, name)) is not None:
             made[name := _unused(f"{name} as time", schema)] = times
         else:
@@ -343,7 +343,7 @@ def fit_columns(rows: Node, beside: Mapping[str, Column]) -> Node:
         if other is None or other.is_empty:
             continue
         if other.type in _NUMERIC and (why := why_text(column)):
-            _tell(rows, f"column {column.name!r} is text, unlike the one that it meets, because {why}")
+            note_once(rows, f"column {column.name!r} is text, unlike the one that it meets, because {why}")
         if column.is_empty:
             made[column.name] = Lit(None, other.type)
         elif column.type in DECIMALS and other.type in DECIMALS and scale_of(column.type) < scale_of(other.type):

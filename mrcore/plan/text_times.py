@@ -1,12 +1,13 @@
 """Lets a text column stand for its times where a step needs times, in the format that its first values show.
 
 Files are sampled when a step first asks about a column, so jobs that ask nothing read nothing more. Only the columns of
-CSV and JSON files and of partition folders are sampled, and those that steps pass on unchanged.
+CSV and JSON files and of partition folders are sampled, and those that have them in their lineage.
 """
 
 from __future__ import annotations
 
 import contextlib
+import itertools
 import re
 
 import msgspec
@@ -21,17 +22,18 @@ from mrcore.kernels.csv import is_missing
 from mrcore.kernels.value import read_time
 from mrcore.notes import note
 from mrcore.plan.folder_columns import folder_texts
-from mrcore.plan.nodes import GroupBy, Join, Select, Table, Union, cached_in_nodes
-from mrcore.plan.properties import maker_of, schema_of
+from mrcore.plan.nodes import Table, cached_in_nodes
+from mrcore.plan.properties import schema_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.inputs import Input
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
+    from mrcore.plan.schemas import Origin
 
 SAMPLE_BYTES, FILES_MAX = 1 << 20, 64  # of each file, as for the types of columns
 SEARCH_BYTES = 64 << 20  # of all files together, while the order of day and month is open
@@ -85,7 +87,7 @@ def as_time(rows: Node, name: str) -> Call | None:
     origins = _origins(rows, name)
     if not origins or not all(column.guessed for _, column in origins):
         return None
-    first = _first_text(*origins[0])
+    first = first_text_in(*origins[0])
     if first is not None and (not _is_time(first) or (_sorts_as_text(first) and not _offset_of(first))):
         return None
     sample = _sample(origins)
@@ -115,20 +117,18 @@ def first_text(rows: Node, name: str, form: type = object) -> str:
         return ""
     if column.in_path and form is not object:  # the files have no such column
         return ""
-    return _first_text(table, column) or ""
+    return first_text_in(table, column) or ""
 
 
 def fit_times(rows: Node, expression: Expression) -> Expression:
     """Returns an expression in which text columns are read by their formats, where it converts or compares times.
-
-    Differences of times keep their unit; see :mod:`mrcore.plan.time_differences`.
 
     Raises:
         UsageError: as of :func:`detected_format`.
     """
     schema, changed = schema_of(rows), list[Call]()
     strings = {name for name in columns_in(expression) if schema and name in schema and schema[name].type == "string"}
-    if not strings and not (schema and _has_total(expression)):
+    if not strings:
         return expression
 
     def is_text(one: Expression) -> bool:
@@ -140,10 +140,6 @@ def fit_times(rows: Node, expression: Expression) -> Expression:
             if form := detected_format(rows, first.name):
                 made = time_of_text(first, "date" if call.operation == "to_date" else "timestamp", form)
                 made = Call(call.operation, (made,)) if call.operation in TIME_PARTS else made
-        elif call.operation == "dt.total":
-            from mrcore.plan.time_differences import total_of
-
-            made = total_of(rows, Call(call.operation, tuple(arguments)))
         elif call.operation.startswith("dt.") and isinstance(first, Col) and is_text(first):
             made = _with_order(rows, call.operation, first, arguments[1:])
         elif call.operation in ("less", "equal") and any(map(is_text, arguments)):
@@ -154,12 +150,6 @@ def fit_times(rows: Node, expression: Expression) -> Expression:
 
     made = fold(expression, lambda leaf: leaf, of_call)
     return compact(made) if changed else expression
-
-
-def _has_total(expression: Expression) -> bool:
-    return isinstance(expression, Call) and (
-        expression.operation == "dt.total" or any(map(_has_total, expression.arguments))
-    )
 
 
 def _with_order(rows: Node, operation: str, text: Col, options: Sequence[Expression]) -> Call | None:
@@ -220,42 +210,18 @@ def _tell(sample: _Sample, text: str) -> None:
         note(text)
 
 
-def _origins(rows: Node, name: str) -> tuple[tuple[Table, Column], ...]:
+def _origins(rows: Node, name: str) -> list[tuple[Table, Column]]:
     """Returns the columns of files whose texts a column has."""
-    found, left, seen = list[tuple[Table, "Column"]](), [(rows, name)], set[tuple[bytes, str]]()
-    wanted = name
-    while left:
-        node, name = left.pop()
-        if (known := _origins_of(node).get(name)) is not None:  # so that a long chain is not walked for each step
-            found += known
-            continue
-        node = maker_of(node)
-        column = _column_of(node, name)
-        if column is None or column.type != "string" or (node.digest, name) in seen:
-            continue
-        seen.add((node.digest, name))
-        if isinstance(node, Table):
-            found.append((node, column))
-        elif isinstance(node, Select):
-            value = dict(node.columns).get(name, Col(name))
-            value = value.arguments[0] if isinstance(value, Call) and value.operation == "strip" else value
-            left += [(node.input, value.name)] if isinstance(value, Col) else []
-        elif isinstance(node, Union):
-            left += [(one, name) for one in reversed(node.inputs)]
-        elif isinstance(node, Join):
-            sides = [(side, name) for side in node.inputs if _column_of(side, name)]
-            left.append(sides[0] if sides else (node.right, name.removesuffix(node.suffix)))
-        elif isinstance(node, GroupBy):
-            names = [one.column for one in node.aggregates if one.name == name] or [name]
-            left.append((node.input, names[0]))
-    _origins_of(rows)[wanted] = made = tuple({(table.digest, one.name): (table, one) for table, one in found}.values())
-    return made
+    schema = schema_of(rows)
+    if schema is None or name not in schema or schema[name].type != "string":
+        return []
+    return text_columns(schema.field(name).lineage.origins)
 
 
-@cached_in_nodes(lambda node: ())
-def _origins_of(rows: Node) -> dict[str, tuple[tuple[Table, Column], ...]]:
-    """Returns the origins of those columns of some rows for which they were looked up so far."""
-    return {}
+def text_columns(origins: Iterable[Origin]) -> list[tuple[Table, Column]]:
+    """Returns those origins that are text columns of files, with their tables."""
+    texts = [origin for origin in origins if origin.column.type == "string" and not origin.list_depth]
+    return [(origin.source, origin.column) for origin in texts if isinstance(origin.source, Table)]
 
 
 class _Sample(TimeSample):
@@ -306,6 +272,14 @@ def _sample(origins: Sequence[tuple[Table, Column]]) -> _Sample:
     return known[key]
 
 
+def first_texts_of_files(table: Table, column: Column) -> Iterator[str]:
+    """Yields the first values of a text column in each of the first files, without markers of missing ones."""
+    with contextlib.suppress(InputError):
+        for batches in _files([(table, column)], _Sample()):
+            for (texts,) in itertools.islice(batches, 1):
+                yield from filter(_is_value, map(str.strip, dict.fromkeys(texts)))
+
+
 def _files(origins: Sequence[tuple[Table, Column]], sample: _Sample) -> Iterator[Iterator[list[list[str]]]]:
     """Yields the values at the beginning of each file, and then more of each while the order is open."""
     from mrcore.formats.column_sample import texts_of
@@ -349,7 +323,8 @@ def _folder_texts_of(table: Node) -> dict[str, list[str]]:
     return {}
 
 
-def _first_text(table: Table, column: Column) -> str | None:
+def first_text_in(table: Table, column: Column) -> str | None:
+    """Returns a first value of a text column of files, a time if it can; None if the sample has none."""
     if not column.in_path:
         return _first_texts(table).get(column.name)
     return next(filter(_is_value, map(str.strip, _folder_texts(table, column.name))), None)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from mrcore.engine.expr.expression_types import common, converted
 from mrcore.engine.expr.expressions import Col
+from mrcore.plan.coercion import fit_units
 from mrcore.plan.nodes import Select, Union
-from mrcore.plan.properties import columns_of, has_all_columns, inner_of_union, maker_of
+from mrcore.plan.properties import columns_of, has_all_columns, maker_of
 from mrcore.plan.text_numbers import fit_branches
 
 TYPE_CHECKING = False
@@ -22,10 +23,8 @@ def union_of(branches: Sequence[Node]) -> Union:
     An int becomes a float if another branch has floats in its column. Otherwise 2 and 2.0 would be two groups. Rows of
     other columns, and of types that do not go together, stay as they are; :func:`difference` names them.
     """
-    branches = fit_branches(branches)
-    made = _alike(branches, [columns_of(branch) for branch in branches])
-    columns = columns_of(Union(made))
-    return Union(made, columns, True, inner_of_union(Union(made)) if columns else ())
+    branches = fit_branches(fit_units(branches))
+    return Union(_alike(branches, [columns_of(branch) for branch in branches]))
 
 
 def _alike(branches: Sequence[Node], found: Sequence[tuple[Column, ...] | None]) -> tuple[Node, ...]:

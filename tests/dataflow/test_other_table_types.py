@@ -45,7 +45,8 @@ def test_batches_have_the_arrays_of_the_files(rows):
 
 def test_batches_behind_other_steps_have_text(rows):
     for some in (rows.where(mr.col("k") == 1), rows.where(lambda row: row["k"] == 1), rows.sample(1.0)):
-        row = some.map_batches(lambda batch: batch).collect(HERE)[0]
+        assert some.map_batches(lambda batch: batch).collect(HERE)[0] == ROWS[0]
+        row = some.map_batches(lambda batch: batch, schema=dict.fromkeys(some.columns, str)).collect(HERE)[0]
         assert [json.loads(row[name]) for name in ("list", "object", "time")] == [[1, 2], {"n": 1}, "12:30:00"]
 
 

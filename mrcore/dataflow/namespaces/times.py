@@ -1,7 +1,7 @@
 """The methods of ``.dt``, and those of ``.str`` that parse times.
 
-Timestamps are in UTC and have no zone. ``convert_time_zone`` and ``replace_time_zone`` therefore give the operation
-``dt.in_zone``, which no column can hold: the next method of ``.dt`` takes the moment and the zone out of it.
+The values of timestamps are in UTC. ``convert_time_zone`` and ``replace_time_zone`` give the operation ``dt.in_zone``,
+which sets the zone of their logical type. :mod:`mrcore.plan.time_zones` applies it to the methods that follow.
 """
 
 from __future__ import annotations
@@ -11,10 +11,9 @@ from typing import Any
 
 from mrcore.dataflow.namespaces import Namespace
 from mrcore.dataflow.operands import Operand, call
-from mrcore.engine.expr.expressions import Call, Lit
 from mrcore.engine.expr.time_zones import check_zone
 from mrcore.errors import UsageError
-from mrcore.formats.polars_formats import has_offset, has_zone, reading_format, writing_pattern
+from mrcore.formats.polars_formats import has_offset, reading_format, writing_pattern
 from mrcore.windowing.times import DAY, parse_period, show_period
 
 TYPE_CHECKING = False
@@ -24,7 +23,6 @@ if TYPE_CHECKING:
     from mrcore.dataflow.expressions import Expr
 
 _UNITS = ("ns", "us", "ms")
-_CLOCKS_FIRST = "write .dt.replace_time_zone(None) first, which gives what clocks show there"
 
 
 class TimeMethods(Namespace):
@@ -34,71 +32,71 @@ class TimeMethods(Namespace):
 
     def year(self) -> Expr:
         """The year."""
-        return self._of_clock("year")
+        return self._call("year")
 
     def iso_year(self) -> Expr:
         """The year to which the week belongs in ISO 8601."""
-        return self._of_clock("dt.iso_year")
+        return self._call("dt.iso_year")
 
     def is_leap_year(self) -> Expr:
         """Whether the year has 366 days."""
-        return self._of_clock("dt.is_leap_year")
+        return self._call("dt.is_leap_year")
 
     def quarter(self) -> Expr:
         """The quarter of the year, from 1 to 4."""
-        return self._of_clock("dt.quarter")
+        return self._call("dt.quarter")
 
     def month(self) -> Expr:
         """The month, from 1 to 12."""
-        return self._of_clock("month")
+        return self._call("month")
 
     def days_in_month(self) -> Expr:
         """The number of days of the month."""
-        return self._of_clock("dt.days_in_month")
+        return self._call("dt.days_in_month")
 
     def week(self) -> Expr:
         """The week of ISO 8601, from 1 to 53."""
-        return self._of_clock("dt.week")
+        return self._call("dt.week")
 
     def weekday(self) -> Expr:
         """The day of the week, from 1 for Monday to 7 for Sunday."""
-        return self._of_clock("dt.weekday")
+        return self._call("dt.weekday")
 
     def day(self) -> Expr:
         """The day of the month, from 1."""
-        return self._of_clock("day")
+        return self._call("day")
 
     def ordinal_day(self) -> Expr:
         """The day of the year, from 1."""
-        return self._of_clock("dt.ordinal_day")
+        return self._call("dt.ordinal_day")
 
     def hour(self) -> Expr:
         """The hour; 0 for a date."""
-        return self._of_clock("hour")
+        return self._call("hour")
 
     def minute(self) -> Expr:
         """The minute; 0 for a date."""
-        return self._of_clock("minute")
+        return self._call("minute")
 
     def second(self, *, fractional: bool = False) -> Expr:
         """The second; with ``fractional``, as a float with its fraction."""
-        return self._of_clock("second") + self.microsecond() / 1e6 if fractional else self._of_clock("second")
+        return self._call("second") + self.microsecond() / 1e6 if fractional else self._call("second")
 
     def millisecond(self) -> Expr:
         """The milliseconds since the last whole second."""
-        return self._of_clock("dt.millisecond")
+        return self._call("dt.millisecond")
 
     def microsecond(self) -> Expr:
         """The microseconds since the last whole second."""
-        return self._of_clock("dt.microsecond")
+        return self._call("dt.microsecond")
 
     def nanosecond(self) -> Expr:
         """The nanoseconds since the last whole second, which are whole microseconds."""
-        return self._of_clock("dt.nanosecond")
+        return self._call("dt.nanosecond")
 
     def date(self) -> Expr:
         """The date, without the time of day."""
-        return self._of_clock("to_date")
+        return self._call("to_date")
 
     def truncate(self, every: str | datetime.timedelta) -> Expr:
         """The start of the period that has the time. Periods count from 1970, and weeks begin on Monday.
@@ -106,31 +104,29 @@ class TimeMethods(Namespace):
         Args:
             every: such as ``"15m"``, ``"1h"``, ``"1d"``, ``"1w"``, ``"1mo"``, ``"1q"`` or ``"1y"``.
         """
-        return self._moved("truncate", _length(every))
+        return self._call("dt.truncate", _length(every))
 
     def round(self, every: str | datetime.timedelta) -> Expr:
         """Like :meth:`truncate`, but a time in the second half of its period gives the start of the next one."""
-        return self._moved("round", _length(every))
+        return self._call("dt.round", _length(every))
 
     def offset_by(self, by: str | datetime.timedelta) -> Expr:
         """The time a duration later, such as ``"90m"`` or ``"-1mo"``. A day that the month lacks becomes its last."""
-        return self._moved("offset_by", show_period(parse_period(_fixed(by, "by"), "by")))
+        return self._call("dt.offset_by", show_period(parse_period(_fixed(by, "by"), "by")))
 
     def month_start(self) -> Expr:
         """The first day of the month, at the same time of day."""
-        return self._moved("month_start")
+        return self._call("dt.month_start")
 
     def month_end(self) -> Expr:
         """The last day of the month, at the same time of day."""
-        return self._moved("month_end")
+        return self._call("dt.month_end")
 
     def to_string(self, format: str | None = None) -> Expr:  # noqa: A002
         """The time as text, in a format such as ``"%d %b %Y %H:%M"``; by default ``2026-01-31 12:30:00.000000``."""
         form = "iso" if format is None else _fixed(format, "format")
         writing_pattern(form)
-        if (zone := self._split()[1]) and (has_zone(form) or format in (None, "iso", "iso:strict")):
-            raise UsageError(f"to_string({format!r}) cannot write the offset of {zone}: use a format without a zone")
-        return self._of_clock("dt.to_string", form)
+        return self._call("dt.to_string", form)
 
     def strftime(self, format: str) -> Expr:  # noqa: A002
         """The same as :meth:`to_string`."""
@@ -138,14 +134,14 @@ class TimeMethods(Namespace):
 
     def epoch(self, time_unit: str = "us") -> Expr:
         """The whole units since 1970-01-01T00:00 UTC: ``ns``, ``us``, ``ms``, ``s`` or ``d``."""
-        return call("dt.epoch", self._split()[0], epoch_unit(time_unit))
+        return self._call("dt.epoch", epoch_unit(time_unit))
 
     def timestamp(self, time_unit: str = "us") -> Expr:
         """The same as :meth:`epoch`."""
         return self.epoch(time_unit)
 
     def total_days(self, *, fractional: bool = False) -> Expr:
-        """The whole days in a difference of two timestamps (a float of seconds) or of two dates (an int of days).
+        """The whole days in a duration: a difference of two dates or timestamps, or a ``timedelta``.
 
         Args:
             fractional: gives a float with the fraction.
@@ -153,39 +149,38 @@ class TimeMethods(Namespace):
         return self._call("dt.total", "d", bool(fractional))
 
     def total_hours(self, *, fractional: bool = False) -> Expr:
-        """The whole hours in a difference; see :meth:`total_days`."""
+        """The whole hours in a duration; see :meth:`total_days`."""
         return self._call("dt.total", "h", bool(fractional))
 
     def total_minutes(self, *, fractional: bool = False) -> Expr:
-        """The whole minutes in a difference; see :meth:`total_days`."""
+        """The whole minutes in a duration; see :meth:`total_days`."""
         return self._call("dt.total", "m", bool(fractional))
 
     def total_seconds(self, *, fractional: bool = False) -> Expr:
-        """The whole seconds in a difference; see :meth:`total_days`."""
+        """The whole seconds in a duration; see :meth:`total_days`."""
         return self._call("dt.total", "s", bool(fractional))
 
     def total_milliseconds(self, *, fractional: bool = False) -> Expr:
-        """The whole milliseconds in a difference; see :meth:`total_days`."""
+        """The whole milliseconds in a duration; see :meth:`total_days`."""
         return self._call("dt.total", "ms", bool(fractional))
 
     def total_microseconds(self, *, fractional: bool = False) -> Expr:
-        """The microseconds in a difference; see :meth:`total_days`."""
+        """The microseconds in a duration; see :meth:`total_days`."""
         return self._call("dt.total", "us", bool(fractional))
 
     def convert_time_zone(self, time_zone: str) -> Expr:
         """The same moment in a zone such as ``"Europe/Berlin"``.
 
-        No column holds a zone other than UTC, so another method of ``.dt`` must follow: ``hour()``, ``date()``,
-        ``to_string(format)``, or ``replace_time_zone(None)`` for what clocks show there.
+        Later methods, such as ``hour()``, ``date()`` and ``truncate()``, use the zone, also in later steps. Parquet and
+        Arrow output has it too, but all other output has UTC: ``replace_time_zone(None)`` gives what clocks show there.
         """
         check_zone(time_zone)
-        moment = self._split()[0]
-        return call("to_timestamp", moment) if time_zone == "UTC" else call("dt.in_zone", moment, time_zone)
+        return self._call("dt.in_zone", time_zone)
 
     def replace_time_zone(
         self, time_zone: str | None, *, ambiguous: str = "raise", non_existent: str = "raise"
     ) -> Expr:
-        """The moment at which clocks in a zone show this time; ``convert_time_zone("UTC")`` then makes a column of it.
+        """The moment at which clocks in a zone show this time. It has that zone; see :meth:`convert_time_zone`.
 
         Args:
             time_zone: None keeps the time that clocks show, without a zone.
@@ -195,25 +190,9 @@ class TimeMethods(Namespace):
         twice = _one_of(ambiguous, "ambiguous", ("raise", "earliest", "latest", "null"))
         never = _one_of(non_existent, "non_existent", ("raise", "null"))
         if time_zone in (None, "UTC"):
-            return self._of_clock("to_timestamp")
+            return self._call("dt.local_time")
         check_zone(time_zone)
-        return call("dt.in_zone", self._of_clock("dt.to_utc", time_zone, twice, never), time_zone)
-
-    def _split(self) -> tuple[Expr, str]:
-        """Returns the times in UTC, and the name of their zone; empty if they have none."""
-        made = self._values._calls
-        if isinstance(made, Call) and made.operation == "dt.in_zone" and isinstance(zone := made.arguments[1], Lit):
-            return type(self._values)(made.arguments[0], self._values.output_name), str(zone.value)
-        return self._values, ""
-
-    def _of_clock(self, operation: str, *options: Any) -> Expr:
-        moment, zone = self._split()
-        return call(operation, call("dt.to_local", moment, zone) if zone else moment, *options)
-
-    def _moved(self, name: str, *options: Any) -> Expr:
-        if zone := self._split()[1]:
-            raise UsageError(f"dt.{name}() of times in the zone {zone}: {_CLOCKS_FIRST}")
-        return self._call(f"dt.{name}", *options)
+        return call("dt.in_zone", self._call("dt.to_utc", time_zone, twice, never), time_zone)
 
 
 class ParsingMethods(Namespace):
@@ -284,22 +263,13 @@ def epoch_unit(time_unit: str) -> str:
     return _one_of(time_unit, "time_unit", (*_UNITS, "s", "d"))
 
 
-def with_timedelta(operation: str, arguments: Sequence[Any]) -> Expr:
-    """Returns an operation of which an argument is a ``datetime.timedelta``.
-
-    Raises:
-        UsageError: it is not a sum with a time, or a comparison or quotient with a difference of times.
-    """
-    a, b = arguments[0], arguments[-1]
-    values: Any = next(one for one in arguments if isinstance(one, Operand))
-    if operation == "add" or (operation == "subtract" and values is a):
-        return TimeMethods(values).offset_by(-b if operation == "subtract" else b if values is a else a)
-    if operation in ("less", "equal", "divide", "floor"):
-        counted = TimeMethods(values).total_microseconds()
-        return call(operation, *[counted if one is values else parse_period(one, "by").microseconds for one in (a, b)])
-    raise UsageError(
-        "a timedelta can be added to a time, or compared with a difference of times: elsewhere, use its total_seconds()"
-    )
+def compared_with_timedelta(operation: str, arguments: Sequence[Any]) -> Expr:
+    """Returns a comparison or a quotient of a duration and a ``datetime.timedelta``, both in microseconds."""
+    counts = [
+        parse_period(one, "by").microseconds if isinstance(one, datetime.timedelta) else one.dt.total_microseconds()
+        for one in arguments
+    ]
+    return call(operation, *counts)
 
 
 def _fixed(value: Any, name: str) -> Any:

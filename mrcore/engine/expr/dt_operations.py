@@ -11,9 +11,10 @@ from decimal import Decimal
 from typing import Any
 
 from mrcore.engine.expr import expressions
-from mrcore.engine.expr.expression_types import to_float
-from mrcore.engine.expr.expressions import SHOWN_MAX, TIMES, Call, Expression, Lit, Operation, show
+from mrcore.engine.expr.expression_types import to_float, typed_call
+from mrcore.engine.expr.expressions import INT_MAX, SHOWN_MAX, TIMES, Call, Expression, Lit, Operation, show
 from mrcore.errors import UsageError
+from mrcore.findings import Kind, report
 from mrcore.formats.polars_formats import reading_format, writing_pattern
 from mrcore.kernels.dt_functions import CHOICES, PARTS, TimeFunction
 from mrcore.kernels.value import DECIMALS
@@ -28,6 +29,8 @@ _OUT_OF_RANGE = "is out of range, or its result: times have the years 1 to 9999,
 _TYPES: dict[type, str] = {
     datetime.datetime: "timestamp", datetime.date: "date", str: "string", int: "int", float: "float"
 }  # fmt: skip
+_MICROSECOND = datetime.timedelta(microseconds=1)
+_TRUNCATED = Kind("times_cut", "nanoseconds of durations are truncated", "only copies keep them")
 _ISO = {"iso": "%F %T%.6f", "iso:strict": "%FT%T%.6f"}
 _WANTED = {
     "time": "it takes dates and timestamps: mr.from_epoch() makes them of numbers, and str.to_datetime() of text",
@@ -98,13 +101,6 @@ def _to_utc(given: str, zone: str, twice: str, never: str) -> _Recipe:
         "'null'; for the second, replace_time_zone(..., non_existent='null')"
     )
     return _Recipe("convert", "timestamp", (1, CHOICES.index(twice), CHOICES.index(never)), zone.encode(), problem)
-
-
-def _in_zone(given: str, zone: str) -> _Recipe:
-    raise UsageError(
-        f"a column cannot hold times in the zone {zone}: timestamps are in UTC. Add .dt.replace_time_zone(None) for "
-        "what clocks show there, or .dt.convert_time_zone('UTC') for the same moment"
-    )
 
 
 def _converted(takes: str, kind: str) -> str:
@@ -190,6 +186,34 @@ def _seconds(value: Any) -> float:
     return value.total_seconds()
 
 
+def _to_microseconds(duration: datetime.timedelta) -> int:
+    if getattr(duration, "nanoseconds", 0):  # only those of pandas have some
+        report(_TRUNCATED, 0, str(duration))
+    return duration // _MICROSECOND
+
+
+def _from_microseconds(count: Any) -> Any:
+    """Returns the timedelta of a number, or those of a list that an aggregate has collected."""
+    if isinstance(count, list):
+        return list(map(_from_microseconds, count))
+    if not abs(count) <= INT_MAX:  # which also holds for NaN
+        raise OverflowError(f"{count} microseconds are no duration of at most 292,000 years: filter such rows out")
+    return datetime.timedelta(microseconds=count if isinstance(count, int) else float(count))
+
+
+def _typed_in_zone(call: Call, given: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
+    """The zone belongs to the logical type, so only the timestamps are left."""
+    times, kind = given[0]
+    if kind not in ("null", "string", *TIMES):
+        raise UsageError(f"{show(call)}: not defined for {kind}: {_WANTED['time']}")
+    return given[0] if kind == "timestamp" else typed_call(Call("to_timestamp", (times,)), given[:1])
+
+
+def _typed_days_as_seconds(call: Call, given: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
+    seconds_a_day = Lit(86_400.0)
+    return typed_call(Call("multiply", (given[0][0], seconds_a_day)), [given[0], (seconds_a_day, "float")])
+
+
 _RECIPES: dict[str, tuple[str, int, Callable[..., _Recipe]]] = {
     **{name: ("time", 0, functools.partial(_part, name)) for name in PARTS},
     "truncate": ("time", 1, functools.partial(_truncate, False)),
@@ -201,13 +225,26 @@ _RECIPES: dict[str, tuple[str, int, Callable[..., _Recipe]]] = {
     "epoch": ("time", 1, lambda given, unit: _scaled("int", "d" if given == "date" else "us", unit)),
     "from_epoch": ("number", 1, _from_epoch),
     "total": ("difference", 2, _total),
-    "total_of_seconds": ("difference", 2, _total),  # see mrcore.plan.time_differences
+    "total_of_seconds": ("difference", 2, _total),  # see mrcore.plan.durations
     "to_datetime": ("text", 2, functools.partial(_parse, "timestamp")),
     "to_date": ("text", 2, functools.partial(_parse, "date")),
     "of_digits": ("text", 1, _of_digits),
     "to_local": ("timestamp", 1, lambda _, zone: _Recipe("convert", "timestamp", (0,), zone.encode())),
     "to_utc": ("timestamp", 3, _to_utc),
-    "in_zone": ("timestamp", 1, _in_zone),
 }
 OPERATIONS = {name: _operation(name, *about) for name, about in _RECIPES.items()}
-OPERATIONS["seconds"] = Operation(("any",), "float", _seconds, native=False)
+OPERATIONS |= {
+    # Only Python has timedeltas.
+    "seconds": Operation(("any",), "float", _seconds, native=False),
+    "to_microseconds": Operation(("any",), "int", _to_microseconds, native=False),
+    "from_microseconds": Operation(("any",), "json", _from_microseconds, native=False, may_fail=True),
+    # With known types, these become other operations; see mrcore.plan.logical_types.
+    "in_zone": Operation(
+        ("any", "any"), "timestamp", lambda time, _: expressions.OPERATIONS["to_timestamp"].compute(_plain(time)),
+        options=1, typed=_typed_in_zone,
+    ),
+    "days_as_seconds": Operation(("number",), "float", lambda days: days * 86_400.0, typed=_typed_days_as_seconds),
+    "annotate": Operation(("any",) * 5, "any", lambda value, *_: value, options=4, typed=lambda _, given: given[0]),
+    # mrcore.plan.time_zones replaces this one, which is replace_time_zone(None).
+    "local_time": Operation(("any",), "timestamp", lambda time: time),
+}  # fmt: skip

@@ -62,6 +62,9 @@ SET = "set"
 pair with its ``kind``. If all have one type, the kind may be ``set TYPE``, and the entries are the values alone. One
 text is hashed, compared and sent much faster than as many objects."""
 
+ANNOTATE = "dt.annotate"
+"""The operation that gives its first argument, whose logical type the others state. Typing removes it."""
+
 
 class Col(msgspec.Struct, frozen=True, array_like=True, tag="col"):
     """The value of a column."""
@@ -525,7 +528,7 @@ def _pieces(expression: Expression) -> Iterator[str]:
             yield str(one.object) if one.kind else repr(one.value)
         elif one.operation == LET:
             left.append(_expanded(one))
-        elif one.operation in (*PARSES, "math.required", "math.addend", "str.to_bool"):  # nobody wrote it
+        elif one.operation in (*PARSES, ANNOTATE, "math.required", "math.addend", "str.to_bool"):  # nobody wrote it
             left.append(one.arguments[0])
         elif one.operation == IS_IN:
             value, values = one.arguments

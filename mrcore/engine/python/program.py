@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.aggregates import Aggregation
     from mrcore.engine.operators import Step
+    from mrcore.formats.kept_columns import KeptColumn
 
 
 class Shuffle(NamedTuple):
@@ -53,6 +54,7 @@ class BatchFunction(NamedTuple):
         rows: most rows of a batch.
         given, made: the columns that it gets, and those that it returns.
         as_stored: it gets columns of type ``json`` as files of Parquet or Arrow have them, and not as text.
+        kept: the columns that it leaves alone, as far as they are nested or have a logical type.
     """
 
     function: Callable[[Any], Any]
@@ -60,6 +62,7 @@ class BatchFunction(NamedTuple):
     given: tuple[Column, ...]
     made: tuple[Column, ...]
     as_stored: bool = False
+    kept: tuple[KeptColumn, ...] = ()
 
 
 class RowWriting(NamedTuple):

@@ -12,7 +12,8 @@ from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import shown
 from mrcore.formats.arrow_arrays import addresses_of, batch_of, json_array, native_array, native_type, typed_array
 from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.arrow_types import schema_of
+from mrcore.formats.arrow_types import schema_of, type_of_array
+from mrcore.formats.kept_columns import restored_texts, restored_values
 from mrcore.formats.record_batches import batch_of_rows, table_made
 from mrcore.formats.row_form import JsonLines
 from mrcore.kernels.arrow import ArrowReader, buffers_of
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.formats.arrow_arrays import Batch
+    from mrcore.formats.kept_columns import KeptColumn
     from mrcore.kernels.chain import Chain
 
 BYTES_MAX = 32 << 20  # of rows that wait to become a batch
@@ -64,6 +66,8 @@ class RowBatches:
         self._pipeline = RowPipeline(source.columns, source.steps) if source and source.steps else None
         self._names = tuple([column.name for column in code.made])
         self._columns = Columns([native_type(column.type) for column in code.made])
+        self._nested = [] if code.as_stored else [kept for kept in code.kept if kept.given.type == "json"]  # as text
+        self._nulls = source.form.nulls if source and isinstance(source.form, JsonLines) else ()
         self._reader = ArrowReader(self._columns)
         self._waiting: list[Batch] = []
         self._rows = self._bytes = 0
@@ -141,15 +145,30 @@ class RowBatches:
         self.records += batch.num_rows
         for made in table_made(self._code.function(batch), self._code.made).to_batches():
             if self._taker is None:
-                self._feed.feed(made.to_pylist())
+                self._feed.feed(self._rows_of(made, batch))
             else:
-                self._pass_on(made, self._taker)
+                self._pass_on(made, batch, self._taker)
         self._cell[0] = NO_RECORD
 
-    def _pass_on(self, made: Batch, taker: RowTaker) -> None:
-        """Gives rows to native code."""
+    def _kept_texts(self, made: Batch) -> list[KeptColumn]:
+        """Returns the nested columns that the function has returned as text, and has not parsed itself."""
+        types = import_pyarrow().types
+        return [kept for kept in self._nested if type_of_array(types, made.column(kept.name).type) == "string"]
+
+    def _rows_of(self, made: Batch, given: Batch) -> list[dict[str, Any]]:
+        """Returns what the function has made of a batch as rows."""
+        rows: list[dict[str, Any]] = made.to_pylist()
+        for kept in self._kept_texts(made):
+            values = restored_values(kept, made.column(kept.name), given, self._nulls)
+            for row, value in zip(rows, values, strict=True):
+                row[kept.name] = value
+        return rows
+
+    def _pass_on(self, made: Batch, given: Batch, taker: RowTaker) -> None:
+        """Gives what the function has made of a batch to native code."""
+        texts = {kept.name: restored_texts(kept, made.column(kept.name), given) for kept in self._kept_texts(made)}
         pairs = zip(self._code.made, made.columns, strict=True)
-        arrays = [native_array(array, column.type) for column, array in pairs]
+        arrays = [native_array(texts.get(column.name, array), column.type) for column, array in pairs]
         self._reader.begin(made.num_rows, addresses_of(arrays), arrays)
         while self._reader.read():
             if not taker.take(self._columns):  # a function has the better error

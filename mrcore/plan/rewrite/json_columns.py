@@ -1,7 +1,7 @@
 """Lets columns of type ``json``, whose values may each have another type, be keys, numbers and operands.
 
 Groups and joins know only plain types. So such a key is a string while they work, and becomes its value again behind
-them (:mod:`mrcore.engine.expr.json_values`).
+them (:mod:`mrcore.engine.expr.json_values`). Likewise a timedelta is an int of microseconds, for keys and aggregates.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ from mrcore.plan.nodes import (
     Where,
     rebuild,
 )
-from mrcore.plan.properties import columns_of, fields_of
+from mrcore.plan.properties import columns_of, fields_of, schema_of
+from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -121,7 +122,10 @@ def _parsed_by_reader(groups: GroupBy) -> GroupBy:
 
 
 def _groups(node: GroupBy) -> Node:
-    keyed = [one for one in node.aggregates if one.definition.takes == "any" and one.function != "count"]
+    keyed = [
+        one for one in node.aggregates
+        if one.function != "count" and (one.definition.takes == "any" or _is_timedelta(node.input, one.column))
+    ]  # fmt: skip
     names = _of_json(node.input, (*node.by, *[one.column for one in keyed]))
     if not names:
         return node
@@ -142,15 +146,15 @@ def _groups(node: GroupBy) -> Node:
     kept = [name for name in columns_used(renamed(node.by), aggregates) if name not in keys.values()]
     if windows is not None:
         kept = [*[name for name in kept if name not in BOUNDS], *TIMES]
-    columns = [(name, Col(name)) for name in kept], [(key, _key(name)) for name, key in keys.items()]
+    columns = [(name, Col(name)) for name in kept], [(key, _key(node.input, name)) for name, key in keys.items()]
     rows: Node = Select((windows or node).input, (*columns[0], *columns[1]))
     if isinstance(windows, InSessions):
         windows = msgspec.structs.replace(windows, by=renamed(windows.by))
     rows = rows if windows is None else windows.reading((rows,))
-    results = [(name, _value(keys[name]) if name in keys else Col(name)) for name in node.shown or node.by]
+    results = [(name, _value(node, name, keys[name]) if name in keys else Col(name)) for name in node.shown or node.by]
     for one in node.aggregates:
-        is_key = one in keyed and one.definition.returns == "value" and one.column in keys
-        results.append((one.name, _value(one.name) if is_key else Col(one.name)))
+        is_key = one in keyed and one.definition.returns != "int" and one.column in keys
+        results.append((one.name, _value(node.input, one.column, one.name) if is_key else Col(one.name)))
     return Select(GroupBy(rows, renamed(node.by), aggregates, shown=renamed(node.shown)), tuple(results))
 
 
@@ -164,7 +168,7 @@ def _join(node: Join) -> Node:
     for a, b in zip(node.left_on, node.right_on, strict=True):
         if a in mixed[0] or (b in mixed[1] and node.how in ("right", "outer")):
             left.append(a)
-            right[b] = _key(b)
+            right[b] = _key(node.right, b)
         elif b in mixed[1]:  # the left key keeps its type, and values of other types have no partner
             right[b] = Call(f"json_if_{types[a]}", (Col(b),))
     made = node.reading((_keyed(node.left, left), Select(node.right, tuple(right.items()), keeps=True)))
@@ -176,21 +180,26 @@ def _of_json(rows: Node, names: Iterable[str]) -> list[str]:
     return [name for name in dict.fromkeys(names) if name in found]
 
 
-def _key(name: str) -> Expression:
-    return Call("json_key", (Col(name),))
+def _is_timedelta(rows: Node, name: str) -> bool:
+    return (schema_of(rows) or NO_COLUMNS).logical_type(name).unit == TIMEDELTA
 
 
-def _value(name: str) -> Expression:
-    return Call("json_of_key", (Col(name),))
+def _key(rows: Node, name: str) -> Expression:
+    return Call("dt.to_microseconds" if _is_timedelta(rows, name) else "json_key", (Col(name),))
+
+
+def _value(rows: Node, name: str, key: str) -> Expression:
+    """Returns the values of a column of some rows, given the column that has their keys."""
+    return Call("dt.from_microseconds" if _is_timedelta(rows, name) else "json_of_key", (Col(key),))
 
 
 def _keyed(rows: Node, names: list[str]) -> Node:
-    return Select(rows, tuple([(name, _key(name)) for name in names]), keeps=True) if names else rows
+    return Select(rows, tuple([(name, _key(rows, name)) for name in names]), keeps=True) if names else rows
 
 
 def _restored(rows: Node, meant: Node, names: list[str]) -> Node:
     """Returns rows with the columns of ``meant``. A key from inside an object was a column only for a while."""
     wanted = dict.fromkeys(column.name for column in columns_of(meant) or ())
     if all(name in wanted for name in names):
-        return Select(rows, tuple([(name, _value(name)) for name in names]), keeps=True) if names else rows
-    return Select(rows, tuple([(name, _value(name) if name in names else Col(name)) for name in wanted]))
+        return Select(rows, tuple([(name, _value(meant, name, name)) for name in names]), keeps=True) if names else rows
+    return Select(rows, tuple([(name, _value(meant, name, name) if name in names else Col(name)) for name in wanted]))

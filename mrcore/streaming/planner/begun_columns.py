@@ -10,9 +10,10 @@ from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import PARSES, Call, Col, compact, fold
 from mrcore.engine.row_spec import HIDDEN
+from mrcore.plan.coercion import fit_expression
 from mrcore.plan.nodes import FollowedTable, GroupBy, InSessions, InWindows, Select, Table, Where, Write, rebuild, walk
 from mrcore.plan.properties import columns_of
-from mrcore.plan.text_numbers import PARSED, fit_aggregates, fit_expression
+from mrcore.plan.text_numbers import PARSED, fit_aggregates
 from mrcore.streaming.planner.kept_schema import with_kept_dialect
 
 TYPE_CHECKING = False

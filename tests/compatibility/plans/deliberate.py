@@ -49,4 +49,10 @@ DELIBERATE = [
         program=r'rename\({"id": "10"}\)',
         aspect="^(content|counter bytes_out)",
     ),
+    Change(
+        "nested columns that a batch function leaves alone keep their type, and were text",
+        example="functions-3",
+        program=r"read_files\('events\..*map_batches\(lambda batch: batch\.append_column",
+        aspect="^(schema|elements|content|counter bytes_out)",
+    ),
 ]

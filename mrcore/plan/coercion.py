@@ -1,0 +1,115 @@
+"""Type coercion: fits expressions, join keys and the branches of unions to the schema of their rows.
+
+The API calls this when it builds a step. So the conversions are part of the plan, where ``explain()`` shows them, and
+notes appear beside the call that causes them. Each subject has a module of its own:
+
+===================================  ==========================================================
+:mod:`mrcore.plan.lists`             the types of elements, and the fields of exploded objects
+:mod:`mrcore.plan.durations`         operands with different units, and timedeltas
+:mod:`mrcore.plan.time_zones`        local times, and zones that an expression ignores
+:mod:`mrcore.plan.truth_values`      text in which ``true`` has different spellings
+:mod:`mrcore.plan.text_times`        text that stands for times
+:mod:`mrcore.plan.text_numbers`      text that stands for numbers or truth values
+===================================  ==========================================================
+"""
+
+from __future__ import annotations
+
+from mrcore.engine.expr.expressions import IS_IN, Col, compact
+from mrcore.errors import UsageError
+from mrcore.plan.lists import fit_lists
+from mrcore.plan.logical_types import apply, evaluate, value_of
+from mrcore.plan.nodes import Select
+from mrcore.plan.properties import schema_of
+from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
+from mrcore.plan.text_numbers import fit_columns, fit_numbers, tell_of_keys
+from mrcore.plan.text_times import fit_times
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.plan.logical_types import Value
+    from mrcore.plan.nodes import Node
+
+
+def fit_expression(rows: Node, expression: Expression) -> Expression:
+    """Returns an expression of some rows with the conversions that their columns need.
+
+    Raises:
+        UsageError: no conversion can make its operands fit. Other type errors are left to schema inference.
+    """
+
+    def fit_call(operation: str, *arguments: Value) -> Value:
+        fitted = None
+        has_duration = any(argument.logical.unit for argument in arguments)
+        if operation in ("dt.in_zone", "dt.local_time") or (arguments[0].logical.zone and not has_duration):
+            from mrcore.plan.time_zones import fit_zone
+
+            fitted = fit_zone(rows, operation, arguments)
+        elif has_duration:
+            from mrcore.plan.durations import fit_durations
+
+            fitted = fit_durations(operation, arguments)
+        elif operation in ("equal", "less", IS_IN) and arguments[0].type == "string":
+            from mrcore.plan.truth_values import check_comparison
+
+            check_comparison(rows, arguments)
+        return fitted or apply(operation, *arguments)
+
+    expression = fit_lists(rows, expression)
+    expression = compact(evaluate(schema_of(rows) or NO_COLUMNS, expression, fit_call).expression)
+    return fit_numbers(rows, fit_times(rows, expression))
+
+
+def fit_join_keys(sides: Sequence[Node], keys: Sequence[Sequence[str]]) -> list[Node]:
+    """Returns the left and the right rows of a join, whose keys have the same units and types where they can.
+
+    Raises:
+        UsageError: a key of timedeltas meets one that has no durations.
+    """
+    pairs = list(zip(*keys, strict=True))
+    sides = _fit_meeting_columns(sides, pairs, is_join=True)
+    schemas = [schema_of(side) or NO_COLUMNS for side in sides]
+    for pair in pairs:
+        units = [schema.logical_type(name).unit for schema, name in zip(schemas, pair, strict=True)]
+        if units.count(TIMEDELTA) == 1 and all(name in schema for schema, name in zip(schemas, pair, strict=True)):
+            raise UsageError(
+                f"join keys differ in type: of {pair[0]!r} and {pair[1]!r}, only one is a duration: convert it to a "
+                "number first, as with dt.total_seconds()"
+            )
+    fitted = []
+    for rows, names, partner, partners in zip(sides, keys, schemas[::-1], keys[::-1], strict=True):
+        tell_of_keys(rows, names, meets_others=True)
+        beside = {name: partner[other] for name, other in zip(names, partners, strict=True) if other in partner}
+        fitted.append(fit_columns(rows, beside))
+    return fitted
+
+
+def fit_units(branches: Sequence[Node]) -> list[Node]:
+    """Returns the branches of a union, whose durations have the same units."""
+    columns = (schema_of(branches[0]) or NO_COLUMNS).columns
+    return _fit_meeting_columns(branches, [[column.name] * len(branches) for column in columns], is_join=False)
+
+
+def _fit_meeting_columns(inputs: Sequence[Node], meetings: Sequence[Sequence[str]], *, is_join: bool) -> list[Node]:
+    """Returns the inputs of a join or a union. A meeting names a column of each input, whose values meet."""
+    schemas = [schema_of(rows) or NO_COLUMNS for rows in inputs]
+    converted: list[dict[str, Expression]] = [{} for _ in inputs]
+    for names in meetings:
+        values = [value_of(schema, Col(name)) for schema, name in zip(schemas, names, strict=True)]
+        if any(value.logical.unit for value in values):
+            from mrcore.plan.durations import in_common_unit
+
+            for columns, name, value in zip(converted, names, in_common_unit(values), strict=True):
+                if value.expression != Col(name):
+                    columns[name] = value.expression
+        elif sum(value.type == "string" for value in values) > 1:
+            from mrcore.plan.truth_values import check_columns
+
+            check_columns(inputs[0], values, all_files=is_join)
+    return [
+        Select(rows, tuple(columns.items()), keeps=True) if columns else rows
+        for rows, columns in zip(inputs, converted, strict=True)
+    ]

@@ -1,0 +1,230 @@
+"""The logical type and the lineage of what an expression computes; see :mod:`mrcore.plan.schemas`.
+
+:func:`apply` has the rules, for one operation at a time. Schema inference folds it over an expression, and the
+coercions of :mod:`mrcore.plan.coercion` build their replacements with it, so both always agree.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Any
+
+from mrcore.engine.expr.expression_types import type_of_leaf, typed_call
+from mrcore.engine.expr.expressions import ANNOTATE, TIMES, Call, Col, Lit, fold
+from mrcore.errors import UsageError
+from mrcore.formats.row_form import Column
+from mrcore.plan.schemas import (
+    DAYS,
+    ELEMENTS,
+    PLAIN,
+    SECONDS,
+    TIMEDELTA,
+    Lineage,
+    LogicalType,
+    Origin,
+    computed_lineage,
+)
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.plan.schemas import Schema
+
+ALIKE_OPERATIONS = ("add", "subtract", "remainder", "choose", "math.least", "math.greatest", "math.clip")
+"""Their operands and their result are quantities of one kind, such as durations."""
+SCALING_OPERATIONS = ("multiply", "divide", "floor")
+_KEEPING_OPERATIONS = (
+    "absolute", "round", "to_int", "to_float", "math.floor", "math.ceil", "math.required", "math.addend",
+    "math.float32", "math.check_range", "math.narrow", "math.in_range", "list.sum", "list.mean", "list.cast",
+    "dt.truncate", "dt.round", "dt.offset_by", "dt.month_start", "dt.month_end", "dt.to_datetime",
+)  # fmt: skip
+"""Their result has the logical type of their first argument."""
+_UNITS = {"dt.seconds": SECONDS, "dt.days_as_seconds": SECONDS, "dt.from_microseconds": TIMEDELTA}
+_UTC_NAMES = ("utc", "etc/utc", "gmt", "etc/gmt", "z", "+00:00", "-00:00")
+
+TIMEDELTA_LINEAGE = Lineage(Origin(Column("", "json", arrow="duration[us]")))
+"""That of computed timedeltas, which are durations in Parquet and Arrow output."""
+
+
+class Value(NamedTuple):
+    """An expression, and what is known of its values.
+
+    Attributes:
+        type: as of :func:`mrcore.engine.expr.expression_types.type_of`. It is empty if the columns of the rows are not
+            known, or if the types do not fit the operation: a later coercion may parse a text, or report the error.
+    """
+
+    expression: Expression
+    type: str
+    logical: LogicalType
+    lineage: Lineage
+
+
+def evaluate(schema: Schema, expression: Expression, rule: Callable[..., Value] | None = None) -> Value:
+    """Returns what is known of an expression of rows.
+
+    Args:
+        rule: takes the place of :func:`apply`, to replace some calls.
+    """
+
+    def of_call(call: Call, arguments: list[Value]) -> Value:
+        return (rule or apply)(call.operation, *arguments)
+
+    return fold(expression, lambda leaf: value_of(schema, leaf), of_call)
+
+
+def value_of(schema: Schema, leaf: Col | Lit) -> Value:
+    """Returns what is known of a column or a literal."""
+    if isinstance(leaf, Lit):
+        return _of_literal(leaf)
+    if leaf.name not in schema:
+        return Value(leaf, "", PLAIN, computed_lineage("json"))
+    field = schema.field(leaf.name)
+    return Value(leaf, field.column.type, field.logical, field.lineage)
+
+
+def apply(operation: str, *given: Value | bool | float | str) -> Value:
+    """Returns a call of an operation. Arguments that are no :class:`Value` are literals."""
+    arguments = [argument if isinstance(argument, Value) else _of_literal(Lit(argument)) for argument in given]
+    call = Call(operation, tuple([argument.expression for argument in arguments]))
+    kind = _type_of(call, arguments)
+    if operation.startswith("list.") and (value := _of_lists(call, kind, arguments)) is not None:
+        return value
+    # A date plus some days is no duration, for example, and a text has no zone.
+    logical = PLAIN if kind in ("date", "bool", "string") else _logical_type_of(operation, arguments)
+    return Value(call, kind, logical, _lineage_of(operation, kind, logical, arguments))
+
+
+def part_of(
+    logical: LogicalType, lineage: Lineage, kind: str, path: Sequence[str | None]
+) -> tuple[LogicalType, Lineage]:
+    """Returns the logical type and the lineage of the values of a type that a path leads to inside of others."""
+    for key in path:
+        lineage = lineage.part(key)
+    is_of_arrow = lineage.first.column.arrow.startswith(("ipc:", "duration"))  # only such origins can have one inside
+    if logical == PLAIN and kind in ("json", "timestamp") and is_of_arrow:
+        from mrcore.formats.arrow_types import name_of
+        from mrcore.plan.nested_types import arrow_type_of
+
+        arrow_name = name_of(arrow_type_of(Lineage(lineage.first), {}), kind)
+        logical = logical_type_of_column(Column("", kind, arrow=arrow_name))
+    # Expressions compute the fields of objects, except that they pass timedeltas on as they are.
+    is_computed = any(key is not ELEMENTS for key in path) and logical.unit != TIMEDELTA
+    return logical, lineage.as_computed() if is_computed else lineage
+
+
+def annotated(expression: Expression, logical: LogicalType) -> Expression:
+    """Returns an expression that states the logical type of values which the rules here cannot follow."""
+    attributes: Iterable[Any] = logical
+    return expression if logical == PLAIN else Call(ANNOTATE, (expression, *map(Lit, attributes)))
+
+
+def literal_in(value: Value) -> bool | int | float | str | None:
+    """Returns the value of a literal; None for any other expression."""
+    return value.expression.value if isinstance(value.expression, Lit) else None
+
+
+def logical_type_of_column(column: Column) -> LogicalType:
+    """Returns the logical type of a column that has the type of Arrow in which a file or a function gives it."""
+    if column.arrow.startswith("duration"):
+        return LogicalType(unit=TIMEDELTA)
+    if column.type != "timestamp" or not column.arrow:
+        return PLAIN
+    from mrcore.formats.parquet_schema import zone_in
+
+    zone = zone_in(column.arrow)
+    return LogicalType(zone=zone, is_zone_ignored=True) if zone and zone.lower() not in _UTC_NAMES else PLAIN
+
+
+def common_logical_type(logical_types: Iterable[LogicalType]) -> LogicalType:
+    """Returns the logical type of values that come together, after coercion has given them one unit.
+
+    Plain values fit any other, as in ``days.fill_null(0)``. So do rescaled ones: ``days * 86400 + seconds`` is seconds.
+    """
+    known = [logical for logical in logical_types if logical != PLAIN]
+    return min(known, key=lambda logical: logical.is_rescaled, default=PLAIN)
+
+
+def _of_literal(literal: Lit) -> Value:
+    kind = type_of_leaf(literal, {})
+    return Value(literal, kind, PLAIN, computed_lineage(kind))
+
+
+def _of_lists(call: Call, kind: str, arguments: Sequence[Value]) -> Value | None:
+    """Returns a call that makes lists or takes values out of them; None for other operations on lists."""
+    from mrcore.engine.expr.list_operations import GIVE_ELEMENT, KEEP_ELEMENTS, type_of_elements
+
+    lists = arguments[0]
+    if call.operation in KEEP_ELEMENTS:
+        return Value(call, kind, lists.logical, lists.lineage)
+    if call.operation in GIVE_ELEMENT:
+        logical, lineage = part_of(lists.logical, lists.lineage, kind, [ELEMENTS])
+        return Value(call, kind, logical, lineage if kind == "json" else lineage.as_computed())
+    if call.operation == "list.field":
+        return Value(call, kind, *part_of(lists.logical, lists.lineage, kind, [str(literal_in(arguments[1]))]))
+    if elements := type_of_elements(call):
+        return Value(call, kind, lists.logical, computed_lineage(elements).collected())
+    return None
+
+
+def _type_of(call: Call, arguments: Sequence[Value]) -> str:
+    kinds = [argument.type for argument in arguments]
+    if all(kinds):
+        with contextlib.suppress(UsageError):
+            return typed_call(call, [(argument.expression, argument.type) for argument in arguments])[1]
+    # A time stays one if text must be parsed first, as a condition or as a number of days.
+    return next((kind for kind in kinds if kind in TIMES), "") if call.operation in ("choose", "add") else ""
+
+
+def _logical_type_of(operation: str, arguments: Sequence[Value]) -> LogicalType:
+    first = arguments[0].logical
+    if operation == ANNOTATE:
+        return LogicalType._make(map(literal_in, arguments[1:]))
+    if operation == "dt.in_zone":
+        return LogicalType(zone=str(literal_in(arguments[1])))
+    if operation in _UNITS:
+        return LogicalType(unit=_UNITS[operation])
+    if operation == "subtract" and all(argument.type in TIMES for argument in arguments):
+        return LogicalType(unit=DAYS if arguments[0].type == arguments[1].type == "date" else SECONDS)
+    if operation in ALIKE_OPERATIONS:
+        return common_logical_type([argument.logical for argument in arguments])
+    if operation in SCALING_OPERATIONS:
+        return _scaled(operation, *arguments)
+    if operation in ("math.pow", "math.sqrt") and first.unit:  # as in a root mean square
+        return first._replace(is_rescaled=True)
+    return first if operation in _KEEPING_OPERATIONS else PLAIN
+
+
+def _scaled(operation: str, left: Value, right: Value) -> LogicalType:
+    """Returns the logical type of a product or a quotient.
+
+    Durations are numbers, so programs convert them by arithmetic, and ``days * 24 + seconds / 3600`` must stay a number
+    of hours. To reach a common unit, days take a factor that is a multiple of 24, or seconds such a divisor of 60.
+    """
+    duration, number = (right, left) if operation == "multiply" and right.logical.unit else (left, right)
+    if not duration.logical.unit or number.logical.unit:
+        return PLAIN
+    factor = literal_in(number)
+    if not isinstance(factor, int | float) or not factor or duration.logical.unit == TIMEDELTA:
+        return duration.logical
+    is_days = duration.logical.unit == DAYS
+    ratio = factor if (operation == "multiply") == is_days else 1 / factor
+    is_conversion = ratio >= 1 and round(ratio, 6) % (24 if is_days else 60) == 0
+    return duration.logical._replace(is_rescaled=True) if is_conversion else duration.logical
+
+
+def _lineage_of(operation: str, kind: str, logical: LogicalType, arguments: Sequence[Value]) -> Lineage:
+    if logical.unit == TIMEDELTA:
+        return TIMEDELTA_LINEAGE
+    if operation == "strip":  # the texts keep their format
+        return arguments[0].lineage.as_computed()
+    if operation == "math.float32":
+        return Lineage(Origin(Column("", "float", arrow="float")))
+    if operation == "math.narrow":
+        least, most = [int(literal_in(bound) or 0) for bound in arguments[1:]]
+        bits = 1 << ((most - least).bit_length() - 1).bit_length()  # rounds the 63 bits of uint64 up
+        return Lineage(Origin(Column("", "int", arrow=f"int{bits}" if least else f"uint{bits}")))
+    return computed_lineage(kind or "json")

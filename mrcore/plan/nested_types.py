@@ -1,0 +1,188 @@
+"""Says what the values of a column are made of, given its lineage: their shape, and their type in Arrow.
+
+The type ``json`` does not say it, and most jobs never ask. So the input is looked at only when a step takes values
+apart, or writes them to Parquet or Arrow. An origin tells it by its type in Arrow, by its objects, or by the first rows
+of its JSON files, which also decided the types of their columns.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import datetime
+import itertools
+from typing import Any
+
+import msgspec
+
+from mrcore.engine.expr.expressions import INT_MAX
+from mrcore.errors import MrcoreError
+from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import LIST_OF, changed, common_type, has_own_type, output_type, type_of_array
+from mrcore.formats.row_form import PLAIN_TYPES, JsonLines
+from mrcore.plan import nodes
+from mrcore.plan.schemas import ELEMENTS
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+    from typing import TypeAlias
+
+    from mrcore.plan.nodes import Node
+    from mrcore.plan.schemas import Lineage, Origin
+
+    Shape: TypeAlias = "str | list[Shape] | dict[str, Shape]"
+    """The type of a column, a list with the shape of all elements, or the shapes of an object's values by key."""
+
+    JsonTypes: TypeAlias = Mapping[Node, Mapping[str, Any]]
+    """For tables of JSON, the types in Arrow of those keys whose values have one shape in all rows."""
+
+FIELDS_MAX = 1000  # of an object, because keys may be data
+DEPTH_MAX = 16  # of lists and objects in each other, below which values have the type json
+ITEMS_SEEN = 10_000  # of objects in memory
+_TYPES: dict[type, str] = {
+    str: "string", bool: "bool", int: "int", float: "float", bytes: "binary", datetime.date: "date",
+    datetime.datetime: "timestamp",
+}  # fmt: skip
+
+
+# ---- types in Arrow
+
+
+def arrow_type_of(lineage: Lineage, json_types: JsonTypes) -> Any:
+    """Returns the type in Arrow that has all values of a column; None if they have only the column's plain type."""
+    if lineage.is_computed:
+        return None
+    types = [_arrow_type_of(origin, json_types) for origin in lineage.origins]
+    return None if any(arrow_type is None for arrow_type in types) else common_type(types)
+
+
+def is_json_value(origin: Origin) -> bool:
+    """Whether an origin is a key of JSON files that has objects, arrays or values of several types."""
+    is_json = isinstance(origin.source, nodes.Table) and isinstance(origin.source.form, JsonLines)
+    return is_json and origin.column.type == "json"
+
+
+def _arrow_type_of(origin: Origin, json_types: JsonTypes) -> Any:
+    arrow = import_pyarrow()
+    column, path = origin.column, origin.path
+    arrow_type: Any
+    if origin.source is not None and is_json_value(origin):
+        arrow_type = json_types.get(origin.source, {}).get(column.path[0]) if column.guessed else None
+        path = (*column.path[1:], *path)
+    else:
+        arrow_type = None if column.type == "json" and not has_own_type(column) else output_type(column)
+    for key in path:
+        is_list = key is ELEMENTS and hasattr(arrow_type, "value_field")
+        has_field = isinstance(arrow_type, arrow.StructType) and key in arrow_type.names
+        arrow_type = arrow_type.field(0 if is_list else key).type if is_list or has_field else None
+    for _ in range(origin.list_depth):
+        arrow_type = None if arrow_type is None else arrow.list_(changed(arrow_type))
+    return arrow_type
+
+
+# ---- shapes
+
+
+def shape_of(lineage: Lineage) -> Shape:
+    """Returns the shape of a column's values. Origins whose objects lack the field that was taken do not count."""
+    shapes = [shape for shape in map(_shape_of_origin, lineage.origins) if shape is not None]
+    return _common(shapes or ["json"])
+
+
+def type_of_shape(shape: Shape) -> str:
+    """Returns the type of a column with such values."""
+    return shape if isinstance(shape, str) else "json"
+
+
+def shape_of_elements(shape: Shape) -> Shape:
+    """Returns the shape of the elements of such lists."""
+    return shape[0] if isinstance(shape, list) else "json"
+
+
+def _shape_of_origin(origin: Origin) -> Shape | None:
+    column, source, path = origin.column, origin.source, origin.path
+    shape: Shape | None
+    if column.type != "json":
+        shape = column.type
+    elif isinstance(source, nodes.Items):
+        shape = _of_values(_values_in(source.items[:ITEMS_SEEN], column.name, origin.position))
+    elif source is not None and is_json_value(origin):
+        shape = _of_json_files(source)
+        path = (*(column.path or (column.name,)), *path)
+    elif column.arrow.startswith(LIST_OF):  # which needs no pyarrow
+        shape = [column.arrow.removeprefix(LIST_OF)]
+    else:
+        shape = _of_arrow(output_type(column)) if has_own_type(column) else "json"
+    for key in path:
+        if key is ELEMENTS:
+            shape = shape_of_elements(shape)
+        elif not isinstance(shape, dict) or (shape := shape.get(key)) is None:
+            return None
+    for _ in range(origin.list_depth):
+        shape = [shape]
+    return shape
+
+
+def _values_in(items: Iterable[Any], name: str, place: int) -> list[Any]:
+    """Returns the values that ``named()`` takes of elements for a column."""
+    found = [one.get(name) for one in items if isinstance(one, dict)]
+    return found + [one[place] for one in items if isinstance(one, tuple) and place < len(one)]
+
+
+def _common(shapes: Sequence[Shape]) -> Shape:
+    """Returns a shape that has the values of all of these."""
+    if all(isinstance(one, list) for one in shapes):
+        return [_common([shape_of_elements(one) for one in shapes])]
+    if objects := [one for one in shapes if isinstance(one, dict)]:
+        keys = dict.fromkeys(itertools.chain(*objects))
+        return {key: _common([one[key] for one in objects if key in one]) for key in keys}
+    kinds = {type_of_shape(one) for one in shapes}
+    return kinds.pop() if len(kinds) == 1 else "float" if kinds == {"int", "float"} else "json"
+
+
+def _of_arrow(found: Any) -> Shape:
+    types = import_pyarrow().types
+    if types.is_list(found) or types.is_large_list(found) or types.is_fixed_size_list(found):
+        return [_of_arrow(found.value_type)]
+    if types.is_struct(found):
+        return {field.name: _of_arrow(field.type) for field in found}
+    return kind if (kind := type_of_array(types, found)) in PLAIN_TYPES else "json"
+
+
+@nodes.cached_in_nodes(lambda node: ())
+def _of_json_files(table: Node) -> Shape:
+    """Returns the shape of the first rows. Whoever reads the files reports what is wrong with them."""
+    from mrcore.formats.csv_schema import FILES_MAX
+    from mrcore.formats.inputs import find_inputs, sampled
+    from mrcore.formats.json_schema import first_lines
+    from mrcore.formats.json_text import json_decoder
+
+    assert isinstance(table, nodes.Table) and isinstance(table.form, JsonLines)
+    decode, rows = json_decoder(table.form.nulls), list[Any]()
+    nested = {(column.path or (column.name,))[0] for column in table.columns if column.type == "json"}
+    with contextlib.suppress(MrcoreError):
+        inputs = sampled(find_inputs(table.paths, raw=table.raw, look=True), from_start=True)
+        for source in sorted(inputs, key=lambda source: source.path)[:FILES_MAX]:
+            for line in first_lines(source)[0].split(b"\n"):
+                with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+                    if type(row := decode(line)) is dict:
+                        rows.append({key: value for key, value in row.items() if key in nested})
+    return _of_values(rows)
+
+
+def _of_values(values: Sequence[Any], depth: int = 0) -> Shape:
+    """Returns the shape of some objects. Lists and dicts count before other values, which are faults among them."""
+    classes = [one for one in dict.fromkeys(map(type, values)) if one is not type(None)]
+    if (list in classes or tuple in classes) and depth < DEPTH_MAX and (not depth or dict not in classes):
+        lists = [one for one in values if type(one) in (list, tuple)]
+        return [_of_values(list(itertools.chain.from_iterable(lists)), depth + 1)]
+    if dict in classes and depth < DEPTH_MAX:
+        fields: dict[str, list[Any]] = {}
+        for key, value in itertools.chain.from_iterable(one.items() for one in values if type(one) is dict):
+            if key in fields or (len(fields) < FIELDS_MAX and type(key) is str):
+                fields.setdefault(key, []).append(value)
+        return {key: _of_values(some, depth + 1) for key, some in fields.items()}
+    largest = 1 << 53 if float in classes else INT_MAX  # beyond which the type does not have all ints
+    if int in classes and any(type(one) is int and not -largest - 1 <= one <= largest for one in values):
+        return "json"
+    return _common([_TYPES.get(one, "json") for one in classes] or ["json"])

@@ -1,0 +1,92 @@
+"""Gives the plan of a stream that goes on the expressions with which an earlier release began it.
+
+Up to mrcore 0.10.0, durations with different units were plain numbers, casts checked no range, and nested values were
+text after a batch function. The state and the output of such a stream have those results, and the state knows the
+stream's steps by their text.
+"""
+
+from __future__ import annotations
+
+import functools
+
+from msgspec.structs import replace
+
+from mrcore.engine.expr.expressions import SHOWN_WHOLE, Call, Lit, compact, fold, show
+from mrcore.formats.row_form import Column
+from mrcore.plan.functions.function_columns import Function, FunctionColumns
+from mrcore.plan.nodes import Apply, RowBatches, Select, Where, Write, rebuild
+from mrcore.plan.properties import columns_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.plan.nodes import End, Node
+
+_ADDED = ("dt.days_as_seconds", "math.check_range", "math.in_range")  # around what those releases used as it is
+_SECONDS_A_DAY = Lit(86_400.0)
+
+
+def with_begun_expressions(end: End, begun_steps: str | None) -> End:
+    """Returns an end as an earlier release has planned it.
+
+    Args:
+        begun_steps: the text of the stream's steps. None: an upgrade replaces them, so only the types of columns stay.
+
+    Raises:
+        UsageError: a later step needs the nested values of a batch function.
+    """
+
+    def change(node: Node) -> Node:
+        if isinstance(node, RowBatches):
+            return _with_nested_text(node)
+        return node if begun_steps is None else _begun_step(node, begun_steps)
+
+    rows = rebuild(end.input, change)
+    columns = columns_of(rows) or ()
+    if isinstance(end, Write) and end.columns == columns_of(end.input):
+        return replace(end, input=rows, columns=columns)
+    return replace(end, input=rows)
+
+
+def _begun_step(node: Node, begun_steps: str) -> Node:
+    def as_begun(expression: Expression, *, is_typed: bool = False) -> Expression:
+        return compact(fold(expression, lambda leaf: leaf, functools.partial(_begun_call, begun_steps, is_typed)))
+
+    if isinstance(node, Select):
+        return replace(node, columns=tuple([(name, as_begun(value)) for name, value in node.columns]))
+    if isinstance(node, Apply) and isinstance(code := node.code, FunctionColumns):
+        made = [(name, one if isinstance(one, Function) else as_begun(one, is_typed=True)) for name, one in code.made]
+        if tuple(made) != code.made:
+            return replace(node, code=FunctionColumns(tuple(made), code.keeps, code.columns, code.inner))
+    return replace(node, condition=as_begun(node.condition)) if isinstance(node, Where) else node
+
+
+def _begun_call(begun_steps: str, is_typed: bool, call: Call, arguments: list[Expression]) -> Expression:
+    def is_known(candidate: Call) -> bool:
+        return show(candidate, SHOWN_WHOLE) in begun_steps
+
+    rebuilt = Call(call.operation, tuple(arguments))
+    first = call.arguments[0]
+    is_default_cast = isinstance(first, Call) and first.operation == "math.in_range"  # see numbers.with_width()
+    is_days_as_seconds = is_typed and call.operation == "multiply" and call.arguments[1] == _SECONDS_A_DAY
+    if call.operation in _ADDED or is_default_cast or is_days_as_seconds:
+        return rebuilt if is_known(rebuilt) else arguments[0]  # an upgrade may have added it
+    if call.operation not in ("dt.total", "dt.total_of_seconds") or is_known(rebuilt):
+        return rebuilt
+    # Which unit those releases took for a total depended on the steps before it, so the text must tell.
+    duration, *options = arguments
+    if call.operation == "dt.total_of_seconds" and isinstance(duration, Call):  # which is a product
+        duration = duration.arguments[0]
+    products = [Call("multiply", (duration, factor)) for factor in (_SECONDS_A_DAY, Lit(1.0))]
+    totals = [Call("dt.total_of_seconds", (seconds, *options)) for seconds in products]
+    return next(filter(is_known, [*totals, Call("dt.total", (duration, *options))]), rebuilt)
+
+
+def _with_nested_text(node: RowBatches) -> RowBatches:
+    """Returns a batch function whose nested columns stay text, as it returns them."""
+    names = {kept.name for kept in node.code.kept if kept.given.type == "json"}
+    if not names or node.code.as_stored:
+        return node
+    made = tuple([Column(column.name, "string") if column.name in names else column for column in node.code.made])
+    kept = tuple([kept for kept in node.code.kept if kept.name not in names])
+    return replace(node, code=node.code._replace(made=made, kept=kept), inner=())
