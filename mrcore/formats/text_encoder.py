@@ -5,15 +5,11 @@ from __future__ import annotations
 import contextlib
 import os
 
-from mrcore.storage.partfile import PartWriter
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
-    from types import TracebackType
 
     from mrcore.formats.text_options import TextOptions
-    from mrcore.storage.budget import DiskBudget
 
 _PIECE_BYTES = 1 << 20
 
@@ -50,31 +46,6 @@ class TextEncoder:
         for piece in pieces:
             yield from self.feed(piece)
         yield from self.finish()
-
-
-class TextPart(PartWriter):
-    """A part file of lines. ``size`` and ``check`` are those of the file, and final when it is closed."""
-
-    def __init__(
-        self, path: bytes, options: TextOptions | None, *, sync: bool, disk: DiskBudget | None = None
-    ) -> None:  # fmt: skip
-        self._encoder = None if options is None else TextEncoder(options)
-        super().__init__(path, sync=sync, disk=disk)
-
-    def write(self, data: bytes | memoryview) -> None:
-        """Appends text."""
-        for piece in (data,) if self._encoder is None else self._encoder.feed(data):
-            super().write(piece)
-
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
-        try:
-            for piece in self._encoder.finish() if self._encoder is not None and kind is None else ():
-                super().write(piece)
-        except BaseException as late:
-            kind = type(late)
-            raise
-        finally:
-            super().__exit__(kind, error, tb)
 
 
 @contextlib.contextmanager

@@ -9,8 +9,8 @@ import msgspec
 
 from mrcore.engine.expr.failing_rows import SoundRows
 from mrcore.engine.least_memory import MERGE_LEAST
+from mrcore.engine.parts import open_part
 from mrcore.engine.row_spec import columns_used
-from mrcore.engine.rows.column_part import ColumnPart
 from mrcore.engine.rows.group_distributor import GroupDistributor
 from mrcore.engine.rows.group_layout import is_distributed, layout_of, overlap_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
@@ -23,13 +23,10 @@ from mrcore.errors import BudgetError, MrcoreError, shown
 from mrcore.findings import now_reading
 from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.row_form import Parquet
-from mrcore.formats.text_encoder import TextPart
-from mrcore.kernels.columns import LineWriter
 from mrcore.kernels.gather import GroupReader, Selection
 from mrcore.kernels.group_shuffle import blocks_of
 from mrcore.kernels.grouping import States
 from mrcore.kernels.merge import Merge
-from mrcore.storage.partfile import PartWriter
 from mrcore.storage.runfile import RunWriter
 
 TYPE_CHECKING = False
@@ -37,19 +34,17 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
     from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.parts import Part
     from mrcore.engine.row_spec import Grouping
-    from mrcore.engine.rows.parquet_part import ParquetPart
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
     from mrcore.kernels.buckets import BucketReader
     from mrcore.kernels.columns import Columns
-    from mrcore.storage.budget import DiskBudget
 
 
 LIST_SHARE = 10  # the lists of a row may take a tenth of the memory
 SELECTION_SHARE = 2  # the values of a group whose quantiles are selected may take half of it
 _VALUES = b".merge-999999998"  # the name of the file for more values, behind that of the attempt
-_FORMS = {"csv": "csv", "tabs": "tabs", "jsonl": "jsonl", "typed lines": "tsv"}
 
 
 def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -152,29 +147,21 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         )  # fmt: skip
         merging = stack.enter_context(open_merge(spec, env, memory, kind, states))
         merge, blocks = _sorted_groups(merging, states, folded=target.form == "records")
-        disk = None if target.is_result else env.disk  # the budget counts intermediate files, not the job's result
-        part: PartWriter | ParquetPart | ColumnPart
-        payload = raw_bytes = 0
-        if target.form == "records":
-            with PartWriter(env.output, sync=spec.sync, disk=disk) as part:
+        # Batches of groups end with the chunks of the merge, which depend on the splits and the memory.
+        target = msgspec.structs.replace(target, rebatches=target.is_result)
+        with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
+            if target.form == "records":
+                assert isinstance(blocks, Merge)
                 for block in blocks:
                     part.write(block)
                     env.progress(0)
-            assert isinstance(blocks, Merge)
-            rows = blocks.records_out
-        elif target.columns is not None:
-            with ColumnPart(
-                env.output, target.columns, sync=spec.sync, disk=disk, measures_text=target.measures_text
-            ) as part:
-                rows = write_groups(part, _rows_of(blocks, reader, env.progress), grouping, list_max)
-            payload, raw_bytes = part.text_bytes or part.raw_bytes, part.raw_bytes
-        else:
-            with _part(target, grouping, env.output, spec.sync, disk) as part:
+                rows = blocks.records_out
+            else:
                 rows = write_groups(part, _rows_of(blocks, reader, env.progress), grouping, list_max)
     return TaskResult(
         spec.task, env.output, merging.bytes_in, part.size, merge.records_in, rows,
         part.check, passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
-        payload=payload, raw_bytes=raw_bytes,
+        payload=part.payload, raw_bytes=part.raw_bytes,
     )  # fmt: skip
 
 
@@ -191,10 +178,10 @@ def _sorted_groups(
     return buckets, blocks_of(buckets, states)
 
 
-def write_groups(
-    part: _TextPart | ParquetPart | ColumnPart, batches: Iterable[Columns], grouping: Grouping, list_max: int
-) -> int:
+def write_groups(part: Part, batches: Iterable[Columns], grouping: Grouping, list_max: int) -> int:
     """Writes all rows, and returns how many they are: the merge counts the records of series, too."""
+    form = "tsv" if part.target.form == "typed lines" else part.target.form
+    part.line_format = (form, [column.name for column in grouping.results])
     rows = 0
     try:
         for columns in batches:
@@ -206,7 +193,6 @@ def write_groups(
         if not error.args or not isinstance(error.args[0], int):
             raise
         raise _too_long(grouping, error.args[0], list_max) from error
-    part.finish()
     return rows
 
 
@@ -217,41 +203,6 @@ def _rows_of(
         yield from reader.read(block)
         progress(0)
     yield from reader.finish()
-
-
-class _TextPart(TextPart):
-    """A part file of lines."""
-
-    def __init__(self, target: PartWrite, grouping: Grouping, path: bytes, sync: bool, disk: DiskBudget | None) -> None:
-        super().__init__(path, target.text, sync=sync, disk=disk)
-        self._lines = LineWriter(_FORMS[target.form], [column.name for column in grouping.results])
-        self._head = target.head
-
-    def __enter__(self) -> _TextPart:
-        super().__enter__()
-        self.write(self._head)
-        return self
-
-    def add(self, columns: Columns) -> None:
-        """Appends a batch of rows."""
-        for text in self._lines.write(columns):
-            self.write(text)
-
-    def finish(self) -> None:
-        """Writes what is left."""
-        for text in self._lines.finish():
-            self.write(text)
-
-
-def _part(
-    target: PartWrite, grouping: Grouping, path: bytes, sync: bool, disk: DiskBudget | None
-) -> _TextPart | ParquetPart:
-    if target.table is None:
-        return _TextPart(target, grouping, path, sync, disk)
-    from mrcore.engine.rows.parquet_part import ParquetPart
-
-    # Batches of groups end with the chunks of the merge, which depend on the splits and the memory.
-    return ParquetPart(path, target.table, sync=sync, disk=disk, rebatch=target.is_result)
 
 
 def _too_large(grouping: Grouping, result: int) -> MrcoreError:

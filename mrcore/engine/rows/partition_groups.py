@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 
-from mrcore.engine.rows.column_part import ColumnPart
+from mrcore.engine.parts import open_part
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.group_tasks import write_groups
 from mrcore.engine.rows.row_pipeline import pipeline_of, tables_of
@@ -67,13 +67,11 @@ def run_partition_groups(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     try:
         with contextlib.ExitStack() as stack:
             files = [stack.enter_context(ColumnFile(env.file(span.path), names, batch)) for span in source.spans]
-            with ColumnPart(
-                env.output, target.columns, sync=spec.sync, disk=env.disk, measures_text=target.measures_text
-            ) as part:
+            with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
                 write_groups(part, groups(files), grouping, memory)
     except _TableFull:
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt="memory")
     return TaskResult(
         spec.task, env.output, sum(file.bytes_read for file in files), part.size, rows_in, part.rows, part.check,
-        memory=held + table_bytes, payload=part.text_bytes or part.raw_bytes, raw_bytes=part.raw_bytes,
+        memory=held + table_bytes, payload=part.payload, raw_bytes=part.raw_bytes,
     )  # fmt: skip
