@@ -1,12 +1,9 @@
-"""A corpus job as the one stage of a graph: what it is called, how its input is split, and what it needs."""
+"""A chain of corpus steps as the reducer of a stage: what it is called, how its input is split, and what it needs."""
 
 from __future__ import annotations
 
 import itertools
-import os
-from typing import Any
 
-import msgspec
 from msgspec.structs import replace
 
 from mrcore.config import GIB, MIB
@@ -15,7 +12,8 @@ from mrcore.engine.scan.splits import plan_splits
 from mrcore.errors import UsageError
 from mrcore.formats.compressed import READABLE, kind_of
 from mrcore.formats.compression import ENDINGS, MEMORY
-from mrcore.formats.row_form import Columnar, JsonLines, RowForm, file_format
+from mrcore.formats.row_form import Columnar, RowForm, file_format
+from mrcore.plan.physical.reducers import MultiPass
 from mrcore.storage.mapped import open_input
 
 TYPE_CHECKING = False
@@ -25,6 +23,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Span
     from mrcore.formats.inputs import Input
     from mrcore.plan.physical.input_splits import Splits
+    from mrcore.plan.physical.stages import Stage
 
 FRAME = MIB  # compressed frames end before the first record from each multiple of this offset of the input on
 SPLIT_LEAST, SPLIT_MOST, FILE_MOST = 4 * MIB, 256 * MIB, 16 * GIB
@@ -33,8 +32,8 @@ TASK_LEAST, TOKENIZER_BYTES = 16 * MIB, 128 * MIB
 _SAMPLED_FILES, _SAMPLED_BYTES = 4, 256 << 10
 
 
-class CorpusJob(msgspec.Struct, frozen=True):
-    """The steps of a job.
+class CorpusJob(MultiPass, frozen=True):
+    """The steps of a stage.
 
     The first source of its stage is the corpus, which has ``form``. The others are the reference documents of the
     steps that have some.
@@ -56,13 +55,15 @@ class CorpusJob(msgspec.Struct, frozen=True):
         return (*self.filters, *filter(None, [self.shuffle]), self.end)
 
     @property
-    def operators(self) -> list[str]:
-        """The names of the methods."""
-        return [f"read_{file_format(self.form).method}", *[step.name for step in self.steps]]
+    def method(self) -> str:
+        is_stored = isinstance(self.end, Write) and self.end.is_stored
+        return ", ".join([step.name for step in (self.steps[:-1] if is_stored else self.steps)])
+
+    def describe(self) -> str:
+        return " ▸ ".join([step.describe() for step in self.steps if not isinstance(step, Write)])
 
     @property
     def phases(self) -> int:
-        """How many sets of tasks run one after the other, if the memory is ample."""
         count = 1 + bool(self.shuffle) * (1 + bool(self.filters))
         for step in self.filters:
             if isinstance(step, Dedup):
@@ -71,7 +72,7 @@ class CorpusJob(msgspec.Struct, frozen=True):
                 count += 4 + 2 * bool(step.ignore_common)
         return count
 
-    def describe(self) -> dict[str, object]:
+    def manifest(self, stage: Stage | None = None) -> dict[str, object]:
         """Returns the verb and its options; of a chain, those of each step."""
         ending: dict[str, object] = {"mark": self.mark or None, "by": self.end.by or None}
         if isinstance(self.end, Write) and self.end.has_report_folder:
@@ -80,10 +81,10 @@ class CorpusJob(msgspec.Struct, frozen=True):
         if not others:
             return {"verb": last.name, **({} if isinstance(last, Write) else last.options), **ending}
         steps = [{"verb": step.name, **step.options} for step in (*others, last)]
-        return {"verb": "run", "name": ".".join(self.operators), "steps": steps, **ending}
+        name = ".".join([f"read_{file_format(self.form).method}", *[step.name for step in self.steps]])
+        return {"verb": "run", "name": name, "steps": steps, **ending}
 
-    def explain(self) -> list[str]:
-        """Returns lines for ``--dry-run``."""
+    def dry_run(self) -> list[str]:
         lines = []
         for step in self.steps:
             lines += [] if isinstance(step, Write) else [f"step       {step}"]
@@ -125,12 +126,14 @@ class CorpusJob(msgspec.Struct, frozen=True):
             first += len(inputs)
         return found._replace(tasks=tasks, split_bytes=0 if split == 0 else size, is_equal=split is None)
 
-    def task_least(self, inputs: Sequence[Input]) -> int:
-        """Returns the least memory of a task, without that for reading."""
-        writer = max([MEMORY[self.compression_of(source)] for source in inputs], default=0)
+    def least_memory(self, stage: Stage, splits: Splits, partitions: int) -> int:
+        writer = max([MEMORY[self.compression_of(source)] for source in splits.inputs], default=0)
         return (
             TASK_LEAST + 2 * MIB * len(self.filters) + writer + TOKENIZER_BYTES * bool(getattr(self.end, "tokens", ""))
         )
+
+    def shuffled_bytes(self, stage: Stage, splits: Splits) -> int:
+        return self.tmp_bytes(splits)
 
     def tmp_bytes(self, found: Splits, steps: Sequence[Step] | None = None) -> int:
         """Estimates the intermediate files of some steps, by default all, from the beginnings of a few inputs."""
@@ -142,26 +145,6 @@ class CorpusJob(msgspec.Struct, frozen=True):
             else 32 * (lines if step.of == "lines" else documents)
             for step in dedups
         )  # fmt: skip
-
-    def read(self, path: str) -> Iterator[Any]:
-        """Yields the rows or lines of an output file."""
-        import json
-
-        from mrcore.formats.inputs import find_inputs
-        from mrcore.formats.text_encoder import plain_copy
-
-        (source,) = find_inputs([path], look=True) if not isinstance(self.form, Columnar) else [None]
-        if source is None:
-            with open_input(name := os.fsencode(path)) as fd:
-                for batch in file_format(self.form).open(fd, name).all_batches():
-                    yield from batch.to_pylist()
-        elif source.packing:
-            with plain_copy(source.path, kind_of(source.packing)) as copy:
-                yield from self.read(os.fsdecode(copy))
-        else:
-            with open(path, "rb") as lines:
-                for line in lines:
-                    yield json.loads(line, strict=False) if isinstance(self.form, JsonLines) else line[:-1]
 
 
 def _aligned(spans: Sequence[Span], first: int) -> Iterator[Span]:

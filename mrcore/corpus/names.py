@@ -9,6 +9,7 @@ from mrcore.errors import OutputExistsError, shown
 from mrcore.formats.compressed import READABLE, has_packed_name, kind_of
 from mrcore.formats.compression import ENDINGS
 from mrcore.formats.inputs import OUTPUT_EXTRAS
+from mrcore.formats.paths import PIPE_COPY
 from mrcore.formats.row_form import TextLines, file_format
 from mrcore.storage.manifest import is_relative
 from mrcore.storage.mapped import STDIN, shown_name
@@ -20,8 +21,6 @@ if TYPE_CHECKING:
 
     from mrcore.formats.inputs import Input
     from mrcore.formats.row_form import RowForm
-
-PIPE = b"mrcore-pipe"  # the name of a pipe's copy
 
 
 def part_name(number: int, form: RowForm, compression: str) -> str:
@@ -47,7 +46,7 @@ def relative_names(paths: Iterable[str | bytes], inputs: Sequence[Input], form: 
         name = next(
             filter(is_relative, map(os.path.normpath, map(os.fsdecode, below))), os.fsdecode(os.path.basename(path))
         )
-        is_unnamed = shown_name(path) == STDIN or path.endswith(PIPE) or not is_relative(name)
+        is_unnamed = shown_name(path) == STDIN or path.endswith(PIPE_COPY) or not is_relative(name)
         names.append(part_name(number, form, kind_of(source.packing)) if is_unnamed else name)
     return names
 

@@ -7,14 +7,12 @@ import itertools
 import os
 from typing import Any
 
-import msgspec
-
 from mrcore import config
 from mrcore.corpus import names
 from mrcore.corpus.lines import LineWriter
 from mrcore.corpus.report import Report
-from mrcore.corpus.scan import REMOVED, SUMMARY
 from mrcore.corpus.steps import Write
+from mrcore.corpus.task import REMOVED, SUMMARY
 from mrcore.engine.spec import TaskResult
 from mrcore.errors import UsageError, shown
 from mrcore.formats.compressed import kind_of
@@ -25,18 +23,16 @@ from mrcore.notes import note
 from mrcore.runtime.sinks.directory import DirectorySink
 from mrcore.runtime.stages.left_parts import remove_file
 from mrcore.storage.manifest import REPORTS
-from mrcore.storage.mapped import open_input
 from mrcore.storage.part_list import beside, read_list
 from mrcore.storage.partfile import PartWriter, pieces_of_part
 from mrcore.storage.remote_files import local_copy
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from mrcore.corpus.job import CorpusJob
-    from mrcore.engine.spec import Span
-    from mrcore.formats.inputs import Input
+    from mrcore.corpus.tables import Layout
     from mrcore.kernels.documents import Places
     from mrcore.runtime.stages.stage_steps import StageSteps
     from mrcore.storage.part_list import FolderPart
@@ -58,6 +54,7 @@ class Output:
 
     Args:
         relative: the names of the inputs.
+        layout_of: returns the layout of an input that is a table, by its number.
         stack: closes its files after an error.
 
     Attributes:
@@ -66,16 +63,19 @@ class Output:
     """
 
     def __init__(
-        self, job: CorpusJob, steps: StageSteps, inputs: Sequence[Input], relative: Sequence[str],
-        stack: contextlib.ExitStack,
+        self, job: CorpusJob, steps: StageSteps, index: int, relative: Sequence[str],
+        layout_of: Callable[[int], Layout], stack: contextlib.ExitStack,
     ) -> None:  # fmt: skip
-        self._job, self._steps, self._inputs, self._delivery = job, steps, inputs, steps.deliveries[0]
+        splits = steps.sizing.splits[index, 0]
+        inputs = splits.inputs
+        self._job, self._steps, self._inputs, self._delivery = job, steps, inputs, steps.deliveries[index]
+        self._layout_of = layout_of
         self._sink: Any = self._delivery.sink
         end = job.end if isinstance(job.end, Write) else Write(single=True)
         self.report, self.is_single = Report(job), end.single
         self._report_sink: Any = steps.report_sink or self._sink
         self._has_reports = end.writes_reports and bool(job.filters or end.by or not job.shuffle)
-        self.parts = end.reducers or config.reducers(steps.sizing.splits[0, 0].text_bytes)
+        self.parts = end.reducers or config.reducers(splits.text_bytes)
         self.compressions = [job.compression_of(source) for source in inputs]
         self._names = self._choose_names(end, relative)
         self._files, self._joined = (
@@ -116,30 +116,12 @@ class Output:
         if self._job.shuffle:
             self.compressions = [next(filter(None, self.compressions), "")] * self.parts
             found = [names.part_name(number, form, one) for number, one in enumerate(self.compressions)]
-        elif end.is_stored:
-            found = [names.stored_name(number, source, form) for number, source in enumerate(inputs)]
         else:
             found = list(map(names.with_compression, relative, inputs, self.compressions))
             names.check_distinct(found, inputs)
         if isinstance(self._sink, DirectorySink):
             self._sink.check_free(found)
         return found
-
-    def form_of(self, span: Span) -> tuple[str, bool]:
-        """Returns the compression of what a task writes for a span, and whether that is only a piece of a file."""
-        return self.compressions[span.document], self.is_single or bool(
-            span.piece
-        ) or span.stop - span.start < span.size
-
-    def common_layout(self) -> bytes:
-        """Returns the encoded layout that all inputs must have if their rows are mixed; no bytes for lines."""
-        return msgspec.msgpack.encode(self._layout(0)) if isinstance(self._job.form, Columnar) else b""
-
-    def _layout(self, number: int) -> Any:
-        from mrcore.corpus.tables import open_table
-
-        with open_input(path := self._inputs[number].path) as fd:
-            return open_table(fd, path, self._job.form)[1]
 
     def take(self, result: TaskResult, places: Places | None = None, *, are_pieces: bool) -> None:
         """Takes the files of a task."""
@@ -191,7 +173,7 @@ class Output:
         if isinstance(self._job.form, Columnar):
             from mrcore.corpus.tables import TableWriter
 
-            self._writer = TableWriter(write, self._layout(number), self._job)
+            self._writer = TableWriter(write, self._layout_of(number), self._job)
         else:
             self._writer = LineWriter(write, self.compressions[number])
         self._joined.callback(self._writer.abandon)

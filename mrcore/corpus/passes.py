@@ -1,4 +1,4 @@
-"""The driver's side of a corpus job: the order of its passes over the input and of the shuffles between them.
+"""The driver's side of a corpus stage: the order of its passes over the input and of the shuffles between them.
 
 Every run of a job asks for the same steps, so each can be resumed. ``docs/internals/design/corpus.md`` lists them.
 """
@@ -13,6 +13,8 @@ from typing import Any
 import msgspec
 
 from mrcore import config, resources
+from mrcore.corpus.intermediate import IntermediateOutput
+from mrcore.corpus.job import TASKS_MAX, CorpusJob
 from mrcore.corpus.names import relative_names
 from mrcore.corpus.output import Output, listed_parts
 from mrcore.corpus.scan import check_groups
@@ -27,6 +29,8 @@ from mrcore.formats.row_form import Columnar, TextLines
 from mrcore.kernels.documents import POSITION_BITS, Places
 from mrcore.notes import note
 from mrcore.plan.physical.describe import describe_inputs
+from mrcore.runtime.stages.runner import StageTasks
+from mrcore.storage.mapped import open_input
 from mrcore.storage.partfile import read_part
 from mrcore.storage.remote_files import is_remote
 from mrcore.storage.sealed import read_sealed, write_sealed
@@ -35,9 +39,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.corpus.job import CorpusJob
-    from mrcore.engine.spec import TaskResult
-    from mrcore.runtime.stages.stage_steps import StageSteps
+    from mrcore.corpus.tables import Layout
+    from mrcore.engine.spec import Span, TaskResult
+    from mrcore.runtime.stages.runner import StageRunner
 
     Results = Sequence[TaskResult]
     Read = tuple[str, tuple[bytes, ...], int]
@@ -45,6 +49,8 @@ if TYPE_CHECKING:
 NODE_BYTES = 16  # of a document in union-find
 TABLE_SHARE, TABLE_MAX = 4, 16 * config.GIB  # of a task's memory, for union-find or an index
 PARTITION_BYTES, PARTITIONS_MAX = config.GIB, 4096  # of input for each partition of a shuffle
+FEW_PARTITIONS = 4
+PARTITION_LEAST = 256 * config.KIB  # of input for each partition, if there are more than a few
 RUN_LEAST, RUNS_AIM = 8 * config.MIB, 16  # a small job sorts small runs, because fresh memory costs more than a merge
 FILES_MAX = 256  # that a task of a shuffle keeps open
 _NOTHING = ElementSource(())
@@ -60,19 +66,27 @@ def _partitions_of(name: str, results: Results, partitions: range) -> list[list[
     return [[(name, files, partition)] for partition in partitions]
 
 
-class Passes:
-    """One run of a job."""
+class Passes(StageTasks):
+    """The tasks of a stage whose reducer is a :class:`CorpusJob`."""
 
-    def __init__(self, job: CorpusJob, steps: StageSteps) -> None:
-        self._job, self._steps, self._work = job, steps, steps.execution.work
-        self._sources: list[Any] = [source.read for source in steps.graph.stages[0].sources]
-        self._splits = [steps.sizing.splits[0, number] for number in range(len(self._sources))]
+    last_phase = "commit"
+
+    def __init__(self, runner: StageRunner, index: int) -> None:
+        super().__init__(runner, index)
+        steps = self.steps
+        assert isinstance(self.stage.reducer, CorpusJob)
+        self._job = self.stage.reducer
+        self._work = steps.execution.work
+        self._sources: list[Any] = [source.read for source in self.stage.sources]
+        self._splits = [steps.sizing.splits[index, number] for number in range(len(self._sources))]
+        self._input_bytes = sum(splits.size for splits in self._splits)
         self._names = [
             relative_names(one.paths, found.inputs, one.form)
             for one, found in zip(self._sources, self._splits, strict=True)
         ]
         self._tasks, slots = len(self._splits[0].tasks), steps.sizing.slots
-        self._partitions = min(PARTITIONS_MAX, slots * (1 + steps.sizing.input_bytes // PARTITION_BYTES // slots))
+        slots = min(slots, max(FEW_PARTITIONS, self._input_bytes // PARTITION_LEAST))  # a task has a fixed cost
+        self._partitions = min(PARTITIONS_MAX, slots * (1 + self._input_bytes // PARTITION_BYTES // slots))
         self._compress = steps.sizing.compresses_buckets(steps.options)
         self._spans: list[tuple[int, int, bytes]] = []  # for Places
         self._rows: dict[tuple[int, int], int] = {}  # so far, by source and input
@@ -81,17 +95,24 @@ class Passes:
         self._log: Results = ()  # the last pass
         self._verdicts: dict[int, Callable[[int], list[Read]]] = {}  # of a task, by filter
         self._scanned: list[TaskResult] = []  # of all passes
-        self._output: Output
+        self._unread: list[bytes] = []  # outputs that only this stage reads
+        self._output: Output | IntermediateOutput
 
-    def run(self) -> int:
-        """Runs all steps, and returns the number of output files."""
+    def tasks_most(self) -> int:
+        return TASKS_MAX
+
+    def run_instead(self) -> int:
+        """Runs all passes and shuffles, and returns the number of output files."""
         job = self._job
         self._check()
         for source, splits in zip(self._sources, self._splits, strict=True):
             if isinstance(source.form, TextLines):
                 note_text_files(source.paths, splits.inputs)
         with contextlib.ExitStack() as stack:
-            self._output = Output(job, self._steps, self._splits[0].inputs, self._names[0], stack)
+            if self.delivery is None:
+                self._output = IntermediateOutput(job, self.steps, self.index)
+            else:
+                self._output = Output(job, self.steps, self.index, self._names[0], self._layout_of, stack)
             for self._step, step in enumerate(job.filters):
                 if isinstance(step, Dedup):
                     self._deduplicate(step)
@@ -106,16 +127,16 @@ class Passes:
                 self._step += 1
             if job.shuffle is None or job.filters or job.end.by:
                 self._write()
-            return self._output.finish()
+            return self._output.finish() if isinstance(self._output, Output) else self._leave(self._output)
 
     def _check(self) -> None:
         """Refuses what is known not to work."""
-        job, found, options = self._job, self._splits[0], self._steps.options
-        if not found.inputs:
+        job, found, options = self._job, self._splits[0], self.steps.options
+        if not found.inputs and found.places is None:
             raise InputError(f"no input files: {self._paths(0)}: name the files of the corpus")
         if getattr(options.cluster, "verify_tasks", 0):
             raise UsageError("the tasks of corpus jobs cannot be verified: remove --verify-tasks")
-        if self._steps.execution.is_resumed or options.cluster is not None:
+        if self.steps.execution.is_resumed or options.cluster is not None or found.places is not None:
             return
         least = job.tmp_bytes(found, job.steps[:1]) // (4 if self._compress else 2)  # it is an estimate
         least *= bool(job.filters) or not self._can_read_again()
@@ -136,19 +157,25 @@ class Passes:
     def _paths(self, source: int) -> str:
         return shown(", ".join(describe_inputs([self._sources[source]])))
 
+    def _file_name(self, name: str) -> str:
+        """Returns the name of a file that the driver writes for this stage."""
+        return f"data-{name}-of-{self.index}" if self.index else f"data-{name}"
+
     def _decided(self, name: str, number: int) -> int:
         """Returns a number on which the steps depend; in a resumed run, that of the first run."""
-        path = self._work.file(f"data-{name}")
+        path = self._work.file(self._file_name(name))
         if (data := read_sealed(path)) is None:
             write_sealed(path, data := b"%d" % number)
         return int(data)
 
     def _table_bytes(self) -> int:
-        return self._decided("table", min(TABLE_MAX, self._steps.grant.memory // TABLE_SHARE))
+        return self._decided("table", min(TABLE_MAX, self.steps.grant.memory // TABLE_SHARE))
 
     def _can_read_again(self) -> bool:
         """Whether the input is a few plain files that stay in the page cache, so that any line is cheap to read."""
         inputs = self._splits[0].inputs
+        if self._splits[0].places is not None:  # a task gets only the intermediate files that it scans
+            return False
         is_plain = not (
             isinstance(self._job.form, Columnar) or any(one.packing or is_remote(one.path) for one in inputs)
         )
@@ -156,7 +183,7 @@ class Passes:
 
     def _share(self, name: str, data: bytes) -> Read:
         """Writes a file for tasks."""
-        write_sealed(path := self._work.file(f"data-{name}-{self._step}"), data)
+        write_sealed(path := self._work.file(self._file_name(f"{name}-{self._step}")), data)
         return name, (os.path.basename(path),), WHOLE
 
     # ---- steps
@@ -165,20 +192,24 @@ class Passes:
         return ShuffleWrite(max(1, partitions), compress=self._compress)
 
     def _arguments(self, **more: Any) -> bytes:
-        run_bytes = max(RUN_LEAST, self._steps.sizing.input_bytes // RUNS_AIM)
+        run_bytes = max(RUN_LEAST, self._input_bytes // RUNS_AIM)
         return msgspec.msgpack.encode(Arguments(self._job, self._step, run_bytes=run_bytes, **more))
 
     def _spec(self, name: str, task: int, source: Any, reads: list[Read], target: Any, arguments: bytes) -> TaskSpec:
         operator = CorpusTask(name, arguments, tuple(reads))
         is_synced = getattr(target, "is_result", False)  # a resumed run checks the others, and makes them again
-        return TaskSpec(task, source, (operator,), target, self._steps.grant.memory, is_synced)
+        return TaskSpec(task, source, (operator,), target, self.steps.grant.memory, is_synced)
 
     def _run(self, specs: Sequence[TaskSpec], take: Callable[[TaskResult], None] | None = None, **how: Any) -> Results:
         if not specs:
             return []
         operator, stays = specs[0].operator, not getattr(specs[0].target, "is_list", False)
         assert isinstance(operator, CorpusTask)
-        return self._steps.run(0, Step(operator.function, specs, stays=stays, **how), take, phase=operator.function)[0]
+        step = Step(operator.function, specs, stays=stays, **how)
+        results, _ = self.steps.run(self.index, step, take, phase=operator.function)
+        if not step.is_interim:
+            self._unread += [result.output for result in results]
+        return results
 
     def _reduce(
         self, name: str, reads: Sequence[list[Read]], target: Any, *, is_interim: bool = False,
@@ -188,7 +219,7 @@ class Passes:
         arguments = self._arguments(**more)  # shared by all tasks, because they may list every input file
         specs = [self._spec(name, task, _NOTHING, some, target, arguments) for task, some in enumerate(reads)]
         results = self._run(specs, take, is_interim=is_interim)
-        self._steps.counters.add_reduces(results, native=True)
+        self.steps.counters.add_reduces(results, native=True)
         return results
 
     def _each(self, results: Results, first: int = 0) -> list[list[Read]]:
@@ -204,15 +235,15 @@ class Passes:
             target: None: the output files.
             columns: that some document must have.
         """
-        steps, specs, is_first = self._steps, [], bool(source) or self._logged < 0
+        steps, specs, is_first = self.steps, [], bool(source) or self._logged < 0
         more |= {"first_task": self._first_task(source), "logged": -1 if source else self._logged}
         arguments = self._arguments(**more)
         for task, spans in enumerate(self._splits[source].tasks):
             rows = RowSource(spans, self._sources[source].form, (), skips=steps.options.retries.skip_bad)
             if target is None:
-                more["outputs"] = tuple(map(self._output.form_of, spans))
+                more["outputs"] = tuple(map(self._form_of, spans))
                 arguments = self._arguments(**more)
-            own = target or PartWrite("files", not any(is_piece for _, is_piece in more["outputs"]))
+            own = target or self._files(are_results=not any(is_piece for _, is_piece in more["outputs"]))
             earlier = [] if is_first else self._earlier(task)
             specs.append(self._spec(name, task, rows, [*reads, *earlier], own, arguments))
 
@@ -222,7 +253,8 @@ class Passes:
             if take is not None:
                 take(result)
 
-        results = self._run(specs, took, reads_input=is_first)
+        reads_input = is_first and self.stage.sources[source].reads_input
+        results = self._run(specs, took, reads_input=reads_input)
         if source or not is_first:
             steps.counters.add_reduces(results, native=False)
         else:
@@ -234,7 +266,7 @@ class Passes:
 
     def _check_scanned(self, source: int, results: Results, columns: Sequence[str], *, is_first: bool) -> None:
         self._scanned += [one if is_first else msgspec.structs.replace(one, records_in=-one.skipped) for one in results]
-        self._steps.check_skipped(self._scanned)
+        self.steps.check_skipped(self._scanned)
         if not any(one.records_in for one in results):
             if source or any(one.skipped for one in results):
                 option = "--against-field (against_field=)" if source else "--field (field=)"
@@ -253,7 +285,7 @@ class Passes:
             read for number, reads_of in self._verdicts.items() for read in reads_of(task)
             if number >= self._logged or self._job.mark or self._job.filters[number].rewrites
         ]  # fmt: skip
-        log = [_read("log", [self._log[task]], LOG)] * bool(self._logged or self._steps.options.retries.skip_bad)
+        log = [_read("log", [self._log[task]], LOG)] * bool(self._logged or self.steps.options.retries.skip_bad)
         return [*log, *reads, *[self._places] * bool(reads)]
 
     def _first_task(self, source: int) -> int:
@@ -342,36 +374,73 @@ class Passes:
             [_read("runs", some, FIRST), self._places] for some in ([one for each in passes for one in each], examples)
         ]
         found, unchecked = self._reduce("list", lists, PartWrite())
-        self._steps.executor.fetch([found.output, unchecked.output])
+        self.steps.executor.fetch([found.output, unchecked.output])
         self._output.add_examples(sum(one.records_in for one in examples), found, unchecked)
 
     # ---- ends
+
+    def _files(self, *, are_results: bool) -> PartWrite:
+        """Returns the target of a task that writes records: a list of files, or one intermediate file with all."""
+        return PartWrite() if self.delivery is None else PartWrite("files", are_results)
+
+    def _form_of(self, span: Span) -> tuple[str, bool]:
+        """Returns the compression of what a task writes for a span, and whether that is only a piece of a file."""
+        is_whole = not span.piece and span.stop - span.start >= span.size
+        return self._output.compressions[span.document], self._output.is_single or not is_whole
+
+    def _common_layout(self) -> bytes:
+        """Returns the encoded layout that all inputs must have if their rows are mixed; no bytes for lines."""
+        return msgspec.msgpack.encode(self._layout_of(0)) if isinstance(self._job.form, Columnar) else b""
+
+    def _layout_of(self, number: int) -> Layout:
+        from mrcore.corpus.tables import open_table
+
+        corpus = self._splits[0]
+        (source,) = self.steps.local_inputs(corpus._replace(inputs=[corpus.inputs[number]]))
+        with open_input(source.path) as fd:
+            return open_table(fd, source.path, self._job.form)[1]
+
+    def _leave(self, output: IntermediateOutput) -> int:
+        """Keeps the records for later stages, and lets go of all else that the tasks have written."""
+        files = output.finish(self._join_tables)
+        self.steps.left.put(self.index, files)
+        kept = {file.path for file in files}
+        self.steps.left.drop(self.index, [path for path in self._unread if path not in kept])
+        return len(files)
+
+    def _join_tables(self, tables: dict[int, list[bytes]]) -> Results:
+        specs = []
+        for number, pieces in tables.items():
+            arguments = self._arguments(layout=msgspec.msgpack.encode(self._layout_of(number)))
+            reads: list[Read] = [("pieces", tuple(pieces), WHOLE)]
+            specs.append(self._spec("join", len(specs), _NOTHING, reads, PartWrite(), arguments))
+        return self._run(specs)
 
     def _measure(self, step: Stats) -> None:
         from mrcore.corpus.stats import Statistics
         from mrcore.formats.token_counts import definition_of
 
-        statistics = Statistics(step, self._steps.grant.memory)
+        statistics = Statistics(step, self.steps.grant.memory)
         reads = [self._share("tokenizer", definition_of(step.tokens))] if step.tokens else []
         for result in self._scan("measure", PartWrite("files"), [step.by], reads):
             ((path, part),) = listed_parts(result)
             statistics.merge(read_part(path, part.size, part.check))
             check_groups(len(statistics.groups), step.by)
-        delivery = self._steps.deliveries[0]
+        delivery = self.steps.deliveries[self.index]
         delivery.elements = statistics.rows()
         delivery.records = len(delivery.elements)
 
     def _shuffle(self) -> None:
         output = self._output
-        parts, layout = output.parts, output.common_layout()
-        pieces = 1 if output.compressions[0] or layout else -(-self._steps.sizing.slots // parts)
-        refers = self._steps.options.cluster is None and self._decided("references", self._can_read_again())
+        parts, layout = output.parts, self._common_layout()
+        pieces = 1 if output.compressions[0] or layout else -(-self.steps.sizing.slots // parts)
+        refers = self.steps.options.cluster is None and self._decided("references", self._can_read_again())
         inputs = tuple([(one.path, one.state) for one in self._splits[0].inputs if refers])
         runs = self._scan("scatter", self._runs(FIRST + parts * pieces), layout=layout, inputs=inputs)
         is_piece = pieces > 1 or output.is_single
         self._reduce(
             "write", _partitions_of("runs", runs, range(FIRST, FIRST + parts * pieces)),
-            PartWrite("files", not is_piece), take=lambda result: output.take(result, are_pieces=is_piece),
+            self._files(are_results=not is_piece), take=lambda result: output.take(result, are_pieces=is_piece),
             numbers=(pieces,), outputs=((output.compressions[0], is_piece),), layout=layout, inputs=inputs,
         )  # fmt: skip
 
@@ -382,9 +451,9 @@ class Passes:
         def take(result: TaskResult) -> None:
             places = Places(self._spans[-len(result.sizes) :]) if is_first else known
             spans = self._splits[0].tasks[result.task]
-            output.take(result, places, are_pieces=not self._job.shuffle and output.form_of(spans[0])[1])
+            output.take(result, places, are_pieces=not self._job.shuffle and self._form_of(spans[0])[1])
 
         if self._job.shuffle:
-            self._scan("report", PartWrite("files"), by, take=take)
+            self._scan("report", self._files(are_results=False), by, take=take)
         else:
-            self._scan("write", None, by, take=take, layout=output.common_layout() if output.is_single else b"")
+            self._scan("write", None, by, take=take, layout=self._common_layout() if output.is_single else b"")

@@ -1,84 +1,239 @@
-"""Turns a plan with corpus steps into jobs.
+"""Plans corpus steps: each chain of them becomes one stage, whose reducer is a :class:`CorpusJob`.
 
-A corpus job reads files and writes files. Whatever else precedes it is stored first, by a job of its own, and so is its
-output if anything else follows. The rest of the plan is lowered only when those files exist.
+Such a stage reads files and writes files. Other steps before it leave their elements in an intermediate file, and
+steps behind it scan the files that it leaves; see :mod:`mrcore.plan.physical.subplans`.
 """
 
 from __future__ import annotations
-
-import contextlib
-import functools
-import os
-from typing import Any
 
 from msgspec.structs import replace
 from xxhash import xxh3_64_intdigest
 
 from mrcore.corpus import steps
 from mrcore.corpus.job import CorpusJob
-from mrcore.corpus.names import PIPE
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.engine.row_spec import Sampling
-from mrcore.errors import MrcoreError, UsageError, shown
-from mrcore.formats.paths import HELD, like, options_of, table_paths
+from mrcore.errors import UsageError
+from mrcore.formats.paths import INTERMEDIATE, like, options_of, table_paths
 from mrcore.formats.registry import COLUMNAR
-from mrcore.formats.row_form import Arrow, Columnar, JsonLines, Parquet, TextLines, file_format
+from mrcore.formats.row_form import Arrow, Column, Columnar, JsonLines, Parquet, TextLines, file_format
 from mrcore.notes import note
 from mrcore.plan import nodes
-from mrcore.plan.physical.lower import graph_of
-from mrcore.plan.physical.scans import Rows
-from mrcore.plan.physical.stages import Source, Stage, StageGraph
-from mrcore.plan.properties import columns_of, element_type, has_all_columns, is_native
-from mrcore.runtime.job_control import JobControl
+from mrcore.plan.physical.outputs import Elements, Records
+from mrcore.plan.physical.scans import Documents
+from mrcore.plan.physical.stages import Source, Stage
+from mrcore.plan.physical.subplans import Subplans
+from mrcore.plan.properties import columns_of, element_type, has_all_columns, is_native, schema_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from mrcore.plan.options import Options
-    from mrcore.runtime.sinks.base import Sink
-    from mrcore.runtime.stages.stage_steps import StageSteps
-    from mrcore.storage.attachments import Attachments
+    from collections.abc import Sequence
 
     Files = nodes.Table | nodes.Scan
+    Link = nodes.Curate | nodes.Where | nodes.Sample
+    """A node that can be a part of a chain."""
 
-
-class CorpusStage(CorpusJob, frozen=True):
-    """A job as the driver has it."""
-
-    def run(self, steps: StageSteps) -> int:
-        """Runs the job, and returns the number of its output files."""
-        from mrcore.corpus.passes import Passes
-
-        return Passes(self, steps).run()
+_EXACT_IN_JSON = ("string", "int", "bool")
 
 
 def curated(documents: nodes.Node, step: steps.Verb, against: nodes.Node | None) -> nodes.Curate:
     """Returns the node of a step."""
-    return nodes.Curate(documents, step, corpus_graph, against)
+    return nodes.Curate(documents, step, cut_at_corpus_steps, against)
 
 
 def ended(documents: nodes.Node, step: steps.Write | steps.Stats) -> nodes.CorpusEnd:
     """Returns the root of a corpus job's plan."""
-    return nodes.CorpusEnd(documents, step, corpus_graph)
+    return nodes.CorpusEnd(documents, step, cut_at_corpus_steps)
 
 
-def corpus_graph(plan: nodes.Node, name: str, memory: int | None, attachments: Attachments | None) -> StageGraph:
-    """Does what :func:`mrcore.plan.physical.lower.graph_of` does."""
-    prepare = functools.partial(_prepared, plan, name)
-    if isinstance(plan, nodes.CorpusEnd):
-        chain, sources = _chain_of(plan)
-        files = [one for one in sources if isinstance(one, nodes.Table | nodes.Scan) and _passes_through(one)]
-        if files == sources:
-            graph = _graph(plan.step, chain, files)
-            return (
-                replace(graph, prepare=prepare) if any(_is_pipe(path) for one in files for path in one.paths) else graph
-            )
-        if isinstance(plan.step, steps.Write) and not _passes_through(sources[0]):
-            _check_stored(chain, sources[0])
-        plan = nodes.Collect(plan.input)
-    others = nodes.rebuild(plan, lambda node: node.input if isinstance(node, nodes.Curate) else node)
-    return replace(graph_of(others, name, memory, attachments), prepare=prepare)
+def cut_at_corpus_steps(plan: nodes.Node) -> Subplans:
+    """Returns the subplans of a plan with corpus steps.
+
+    Raises:
+        UsageError: the steps cannot follow each other, or do not fit the format.
+    """
+    cutter = _Cutter()
+    if not isinstance(plan, nodes.CorpusEnd):
+        return Subplans(cutter.without_corpus_steps(plan), cutter.writers)
+    chain, sources = _chain_of(plan.input, plan.step)
+    if isinstance(plan.step, steps.Write) and not _passes_through(sources[0]):
+        _check_stored(chain, sources[0])
+    return Subplans(_stage(plan.step, chain, [cutter.files_of(source) for source in sources]), cutter.writers)
+
+
+corpus_graph = cut_at_corpus_steps  # its name in the pickled plans of mrcore 0.10.0
+
+
+class _Cutter:
+    """Replaces nodes by scans of intermediate files, and collects the subplans that write these."""
+
+    def __init__(self) -> None:
+        self.writers: dict[bytes, nodes.Node | Stage] = {}
+        self._scans: dict[bytes, Files] = {}  # by the digest of the node whose elements the files hold
+        self._count = 0
+
+    def without_corpus_steps(self, plan: nodes.Node) -> nodes.Node:
+        """Returns a plan that scans the output of each chain of corpus steps, instead of running it."""
+        ordered = nodes.walk(plan)
+        needed = {plan.digest}
+        for node in reversed(ordered):
+            if node.digest in needed and not _ends_chain(node):
+                needed.update([below.digest for below in node.inputs])
+        replaced: dict[bytes, nodes.Node] = {}
+        for node in ordered:
+            if node.digest not in needed:
+                continue
+            if _ends_chain(node):
+                replaced[node.digest] = self._elements_of(node)
+            else:
+                replaced[node.digest] = node.reading(tuple([replaced[below.digest] for below in node.inputs]))
+        return replaced[plan.digest]
+
+    def _elements_of(self, node: nodes.Node) -> nodes.Node:
+        files = self.files_of(node)
+        if isinstance(files, nodes.Scan) or columns_of(node) is not None:
+            return files
+        from mrcore.corpus.elements import element_of
+
+        return nodes.Apply(nodes.Scan(files.paths, raw=True), "map", element_of)
+
+    def files_of(self, node: nodes.Node) -> Files:
+        """Returns the scan of files whose records are the elements of a node."""
+        if isinstance(node, nodes.Table | nodes.Scan) and _passes_through(node):
+            return node
+        if node.digest not in self._scans:
+            self._scans[node.digest] = self._output_of(node) if _ends_chain(node) else self._stored(node)
+        return self._scans[node.digest]
+
+    def _output_of(self, last: nodes.Node) -> Files:
+        """Adds the stage of a chain that ends in a node."""
+        end = steps.Write(compression="", is_stored=True)
+        chain, sources = _chain_of(last, end)
+        is_shuffle = isinstance(last, nodes.Curate) and isinstance(last.step, steps.Shuffle)
+        if is_shuffle and isinstance(sources[0], nodes.Table) and any(one.in_path for one in sources[0].columns):
+            # A shuffle mixes the files of all folders, so the values of Hive partitions have to go into the rows.
+            chain = chain[-1:]
+            files = [self._stored(last.inputs[0])]
+        else:
+            files = [self.files_of(source) for source in sources]
+        path = self._new_path()
+        self.writers[path] = _stage(end, chain, files)
+        return replace(files[0], paths=like(files[0].paths, [path], all_files=True))
+
+    def _stored(self, elements: nodes.Node) -> Files:
+        """Adds the subplan that writes elements: lines as text, and rows as JSON lines unless that loses types."""
+        path = self._new_path()
+        paths = table_paths([path])
+        schema = schema_of(elements)
+        scan: Files
+        if element_type(elements) == "bytes":
+            end = nodes.Store(elements, "text", single=True)
+            scan = nodes.Scan(paths, raw=True)
+        elif schema is None:
+            from mrcore.corpus.elements import line_of
+
+            end = nodes.Store(nodes.Apply(elements, "map", line_of), "text", single=True)
+            scan = nodes.Table(paths, JsonLines(), ())
+        elif has_all_columns(elements) and any(column.type not in _EXACT_IN_JSON for column in schema.columns):
+            from mrcore.formats.arrow_library import import_pyarrow
+            from mrcore.plan.rewrite import keep_types
+
+            import_pyarrow()  # so that its lack is an error before the job starts
+            end = nodes.Store(elements, "parquet", single=True, columns=schema.columns)
+            typed = keep_types(end)
+            assert isinstance(typed, nodes.Write)
+            columns = [Column(column.name, column.type, arrow=column.arrow) for column in typed.columns]
+            scan = nodes.Table(paths, Parquet(), tuple(columns), inner=_fields(schema.inner, columns))
+        else:
+            end = nodes.Store(elements, "jsonl", single=True, columns=schema.columns)
+            columns = [Column(column.name, column.type, path=(column.name,)) for column in schema.columns]
+            scan = nodes.Table(paths, JsonLines(), tuple(columns), inner=_fields(schema.inner, columns))
+        self.writers[path] = self.without_corpus_steps(end)
+        return scan
+
+    def _new_path(self) -> bytes:
+        """Returns the folder of the next intermediate files. ``sample()`` of their rows is seeded by its number."""
+        self._count += 1
+        return b"%b%d/" % (INTERMEDIATE, self._count - 1)
+
+
+def _fields(inner: Sequence[Column], columns: Sequence[Column]) -> tuple[Column, ...]:
+    """Returns the fields inside the values of some columns, as a file that mrcore has written holds them."""
+    names = {column.name for column in columns}
+    return tuple([Column(field.name, field.type, path=field.path) for field in inner if field.path[0] in names])
+
+
+# ---- chains
+
+
+def _passes_through(node: nodes.Node) -> bool:
+    """Whether a node scans files whose records a corpus stage can copy as they are."""
+    if type(node) is nodes.Scan:
+        return node.form is None and is_native(node) and not (node.cut or options_of(node.paths).decoding)
+    return type(node) is nodes.Table and isinstance(node.form, JsonLines | Parquet | Arrow) and not node.cut
+
+
+def _ends_chain(node: nodes.Node) -> bool:
+    """Whether a node is a corpus step, or a sample of one, which has to choose by the places in the input."""
+    if isinstance(node, nodes.Sample):
+        while isinstance(node, nodes.Sample | nodes.Where):
+            node = node.input
+    return isinstance(node, nodes.Curate)
+
+
+def _chain_of(last: nodes.Node, end: steps.Write | steps.Stats) -> tuple[list[Link], list[nodes.Node]]:
+    """Returns the nodes that one stage runs, in order, and what they read: the corpus, then reference documents."""
+    chain: list[Link] = []
+    corpus = last
+    while isinstance(corpus, nodes.Curate | nodes.Where | nodes.Sample):
+        is_shuffle = isinstance(corpus, nodes.Curate) and isinstance(corpus.step, steps.Shuffle)
+        if is_shuffle and (chain or isinstance(end, steps.Stats)):  # a shuffle ends its stage
+            break
+        chain.insert(0, corpus)
+        corpus = corpus.input
+    # If the elements have to be stored first, the stage that stores them runs the first filters, too.
+    while chain and not isinstance(chain[0], nodes.Curate):
+        if _passes_through(corpus) or isinstance(corpus, nodes.Curate):
+            break
+        corpus = chain.pop(0)
+    references = [node.against for node in chain if isinstance(node, nodes.Curate) and node.against is not None]
+    return chain, [corpus, *references]
+
+
+def _stage(end: steps.Write | steps.Stats, chain: Sequence[Link], files: Sequence[Files]) -> Stage:
+    filters: list[steps.Filter] = []
+    shuffle = None
+    for node in chain:
+        if isinstance(node, nodes.Sample):  # seeded as in mrcore.plan.rewrite.samples
+            earlier = sum(isinstance(step, steps.Sample) for step in filters)
+            filters.append(steps.Sample(Sampling(node.fraction, xxh3_64_intdigest(b"%d %d" % (node.seed, earlier)))))
+        elif isinstance(node, nodes.Where):
+            filters.append(_where(node, files[0]))
+        elif isinstance(node.step, steps.Shuffle):
+            shuffle = node.step
+        else:
+            filters.append(node.step)
+    scans = [Documents(scan.paths, scan.form or TextLines(), (), scan.raw) for scan in files]
+    job = CorpusJob(scans[0].form, tuple(filters), shuffle, end)
+    _check(job)
+    sources = tuple(map(Source, scans))
+    if isinstance(end, steps.Stats):
+        return Stage(sources, reducer=job, emit=Elements())
+    # Its readers look at the files again when a job resumes, to sample them.
+    return Stage(sources, reducer=job, emit=Records(job.form), kept=end.is_stored)
+
+
+def _where(node: nodes.Where, files: Files) -> steps.Where:
+    from mrcore.plan.rewrite.row_columns import type_expressions
+
+    assert isinstance(files, nodes.Table)
+    if columns_of(node.input) is None:  # rows of a function, whose values may have any type
+        names = columns_in(node.condition)
+        return steps.Where(node.condition, tuple([Column(name, "json", path=(*name.split("."),)) for name in names]))
+    typed = type_expressions(node.reading((files,)))
+    assert isinstance(typed, nodes.Where)
+    names = columns_in(typed.condition)
+    return steps.Where(typed.condition, tuple([one for one in (*files.columns, *files.inner) if one.name in names]))
 
 
 def _check_stored(chain: Sequence[nodes.Node], source: nodes.Node) -> None:
@@ -91,54 +246,6 @@ def _check_stored(chain: Sequence[nodes.Node], source: nodes.Node) -> None:
             "corpus steps may precede it: use write_jsonl() or write_parquet()"
         )
     note("write_like(): the rows are stored in one new file first, and the reports cover only the steps after that")
-
-
-def _passes_through(node: nodes.Node) -> bool:
-    if type(node) is nodes.Scan:
-        return node.form is None and is_native(node) and not (node.cut or options_of(node.paths).decoding)
-    return type(node) is nodes.Table and isinstance(node.form, JsonLines | Parquet | Arrow) and not node.cut
-
-
-def _is_pipe(path: str | bytes) -> bool:
-    return path in ("-", b"-") or (os.path.exists(path) and not os.path.isfile(path) and not os.path.isdir(path))
-
-
-def _chain_of(end: nodes.CorpusEnd) -> tuple[list[Any], list[nodes.Node]]:
-    """Returns the nodes that one job runs, first to last, and what they read: the corpus, then reference documents."""
-    node, chain = end.input, list[Any]()
-    while isinstance(node, nodes.Curate | nodes.Where | nodes.Sample):
-        is_shuffle = isinstance(node, nodes.Curate) and isinstance(node.step, steps.Shuffle)
-        if is_shuffle and (chain or isinstance(end.step, steps.Stats)):
-            break
-        chain.insert(0, node)
-        node = node.input
-    while chain and not (_passes_through(node) or isinstance(node, nodes.Curate) or isinstance(chain[0], nodes.Curate)):
-        node = chain.pop(0)
-    return chain, [node, *[one.against for one in chain if isinstance(one, nodes.Curate) and one.against is not None]]
-
-
-def _graph(end: steps.Write | steps.Stats, chain: Sequence[Any], files: Sequence[Files]) -> StageGraph:
-    made = list[Any]()
-    for node in chain:
-        if isinstance(node, nodes.Sample):  # as in mrcore.plan.rewrite.samples
-            earlier = sum(isinstance(step, steps.Sample) for step in made)
-            made.append(steps.Sample(Sampling(node.fraction, xxh3_64_intdigest(b"%d %d" % (node.seed, earlier)))))
-        else:
-            made.append(_where(node, files[0]) if isinstance(node, nodes.Where) else node.step)
-    reads = [Rows(one.paths, one.form or TextLines(), (), one.raw) for one in files]
-    shuffle = made.pop() if made and isinstance(made[-1], steps.Shuffle) else None
-    job = CorpusStage(reads[0].form, tuple(made), shuffle, end)
-    _check(job)
-    return StageGraph((Stage(tuple(map(Source, reads)), corpus=job),), (0,))
-
-
-def _where(node: nodes.Where, files: Files) -> steps.Where:
-    from mrcore.plan.rewrite.row_columns import type_expressions
-
-    assert isinstance(files, nodes.Table)
-    typed: Any = type_expressions(node.reading((files,)))
-    names = columns_in(typed.condition)
-    return steps.Where(typed.condition, tuple([one for one in (*files.columns, *files.inner) if one.name in names]))
 
 
 def _check(job: CorpusJob) -> None:
@@ -164,143 +271,3 @@ def _check(job: CorpusJob) -> None:
             what = f"{step.name}() of {field or rewritten!r} cannot follow a step that removes lines of {rewritten!r}"
             raise UsageError(f"{what}: call it before that step, or on the output of write_like()")
         rewritten = field if step.rewrites else rewritten
-
-
-@contextlib.contextmanager
-def _prepared(
-    plan: nodes.Node, name: str, options: Options, control: JobControl, sinks: Sequence[Sink | None]
-) -> Iterator[StageGraph]:
-    """Stores what a plan needs, and yields its graph. The files are removed afterwards."""
-    from mrcore.storage.workdir import choose_tmp, temporary
-
-    if any(getattr(sink, "may_resume", False) for sink in sinks):
-        raise UsageError(
-            "corpus steps resume only from files to write_like(), not with a pipe or other steps around them: write "
-            "the input of each part to files, or run without resuming"
-        )
-    with temporary(os.path.abspath(choose_tmp(options.tmp, small=False, option="--tmp (tmp=)")[0])) as folder:
-        store = _Store(folder.path, options._replace(skipped=None), control)
-        try:
-            yield store.graph_of(plan, name)
-        except MrcoreError as error:
-            for path, said in store.names.items() if len(error.args) == 1 else ():
-                error.args = (str(error).replace(shown(path), said),)
-            raise
-
-
-class _Inner(JobControl):
-    """Of a job that stores something: it shows its progress as the outer one, and stops with it."""
-
-    def __init__(self, outer: JobControl) -> None:
-        super().__init__(outer.say)
-        self._outer, self.without_threads = outer, outer.without_threads
-
-    def check(self) -> None:
-        self._outer.check()
-        super().check()
-
-
-class _Store:
-    """Runs the jobs that leave files in a temporary folder.
-
-    Attributes:
-        names: what errors call these files.
-    """
-
-    def __init__(self, folder: bytes, options: Options, control: JobControl) -> None:
-        self._folder, self._options, self._control = folder, options, control
-        self.names: dict[bytes, str] = {}
-
-    def graph_of(self, plan: nodes.Node, name: str = "") -> StageGraph:
-        if isinstance(plan, nodes.CorpusEnd):
-            chain, sources = _chain_of(plan)
-            return _graph(plan.step, chain, [self._files_of(one) for one in sources])
-        from mrcore.corpus.elements import element_of
-
-        needed, made = {plan.digest}, dict[bytes, nodes.Node]()
-        for node in reversed(found := nodes.walk(plan)):
-            if node.digest in needed and not _ends_chain(node):
-                needed.update([one.digest for one in node.inputs])
-        for node in [one for one in found if one.digest in needed]:
-            if not _ends_chain(node):
-                made[node.digest] = node.reading(tuple([made[one.digest] for one in node.inputs]))
-                continue
-            made[node.digest] = files = self._files_of(node)
-            if isinstance(files, nodes.Table) and columns_of(node) is None:
-                made[node.digest] = nodes.Apply(nodes.Scan(files.paths, raw=True), "map", element_of)
-        return graph_of(made[plan.digest], name, self._options.memory, self._options.attachments)
-
-    def _files_of(self, node: nodes.Node) -> Files:
-        from mrcore.runtime.sinks.directory import DirectorySink
-
-        if isinstance(node, nodes.Table | nodes.Scan) and _passes_through(node):
-            return replace(node, paths=like(node.paths, [self._copy(path) for path in node.paths]))
-        if not _ends_chain(node):
-            return self._write(node)
-        end = steps.Write(compression="", is_stored=True)
-        chain, sources = _chain_of(ended(node, end))
-        is_shuffle = isinstance(getattr(node, "step", None), steps.Shuffle)
-        if is_shuffle and any(one.in_path for one in getattr(sources[0], "columns", ())):
-            chain, files = [node], [self._write(node.inputs[0])]  # the values of Hive partitions go into the rows
-        else:
-            files = [self._files_of(one) for one in sources]
-        path = self._new(b"", "the output of the corpus steps")
-        self._run(_graph(end, chain, files), DirectorySink(path))
-        return replace(files[0], paths=like(files[0].paths, [path], all_files=True))
-
-    def _write(self, node: nodes.Node) -> Files:
-        """Stores elements: lines as text, and rows as JSON lines unless that would lose their types."""
-        from mrcore.corpus.elements import line_of
-        from mrcore.executors.local.asking import find_columns
-        from mrcore.plan.tables import columnar_table, json_table
-        from mrcore.plan.writes import write_of
-        from mrcore.runtime.sinks.places import sink_at
-
-        columns = columns_of(node) or ()
-        is_typed = has_all_columns(node) and any(one.type not in ("string", "int", "bool") for one in columns)
-        form = "text" if element_type(node) == "bytes" else "parquet" if is_typed else "jsonl"
-        path = self._new(b"part-00000." + form.replace("text", "txt").encode(), "the stored rows")
-        end = write_of(node, form, columns, single=True, reducers=None)
-        if form == "jsonl" and columns_of(node) is None:
-            end = nodes.Write(nodes.Apply(node, "map", line_of), "text", single=True)
-        self._run(self.graph_of(end), sink_at(path, single=True, overwrite=False, resume=False))
-        if form == "text":
-            return nodes.Scan(table_paths([path]), raw=True)
-        if is_typed:
-            return columnar_table(table_paths([path]), Parquet(), functools.partial(find_columns, has_workers=False))
-        return json_table(table_paths([path]), {one.name: one.type for one in columns}, False)
-
-    def _copy(self, pipe: str | bytes) -> str | bytes:
-        from mrcore.formats.spool import name_of
-        from mrcore.storage import streams
-        from mrcore.storage.files import reading
-        from mrcore.storage.partfile import PartWriter
-
-        if not _is_pipe(pipe):
-            return pipe
-        name, view = name_of(pipe), memoryview(bytearray(1 << 20))
-        path = self._new(PIPE, "standard input" if name == b"-" else shown(name))
-        with contextlib.closing(streams.take(name)) as stream, PartWriter(path, sync=False) as file, reading(name):
-            while count := stream.readinto(view):
-                file.write(view[:count])
-                self._control.check()
-        return path
-
-    def _new(self, name: bytes, said: str) -> bytes:
-        os.mkdir(folder := b"%b%b%d/" % (self._folder, HELD, len(self.names)))
-        self.names[folder + name] = said + ", " * (not name)
-        return folder + name
-
-    def _run(self, graph: StageGraph, sink: Sink) -> None:
-        from mrcore.runtime.driver import run_graph
-
-        if skipped := run_graph(graph, self._options, sink, _Inner(self._control)).counters.get("records_skipped"):
-            note(f"{skipped:,} malformed record{'s' * (skipped > 1)} skipped in corpus steps: write_like() lists them")
-
-
-def _ends_chain(node: nodes.Node) -> bool:
-    """Whether a node is a corpus step, or a sample of one, which has to choose by the places in the input."""
-    if isinstance(node, nodes.Sample):
-        while isinstance(node, nodes.Sample | nodes.Where):
-            node = node.input
-    return isinstance(node, nodes.Curate)

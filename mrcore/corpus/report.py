@@ -64,7 +64,7 @@ class Report:
 
     def encode(self) -> bytes:
         """Returns the text of the file."""
-        made = {"format": "mrcore-corpus-report", "version": VERSION, "job": self._job.describe()}
+        made = {"format": "mrcore-corpus-report", "version": VERSION, "job": self._job.manifest()}
         made |= _summary(self._all) | self._more
         if self._job.end.by:
             keys = sorted(self._groups, key=order_of)

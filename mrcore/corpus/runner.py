@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 
-from mrcore.corpus.scan import Scan, write_shuffled
+from mrcore.corpus.scan import Scan, join_table, write_shuffled
 from mrcore.corpus.steps import Decontaminate, Dedup
 from mrcore.corpus.task import Task
 from mrcore.kernels import contamination, dedup
@@ -24,6 +24,8 @@ def run_corpus_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             task = Task(spec, env, stack)
             if spec.spans:
                 Scan(task).run()
+            elif task.function == "join":
+                join_table(task)
             elif isinstance(task.step, Dedup):
                 task.found["sizes"] = _deduplicate(task, task.step)
             elif isinstance(task.step, Decontaminate):

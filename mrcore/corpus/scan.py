@@ -15,7 +15,7 @@ from mrcore.corpus.filters import filter_of
 from mrcore.corpus.job import TASK_LEAST, TOKENIZER_BYTES
 from mrcore.corpus.lines import FAULTS, NO_TEXT, LineReader, LineWriter, other_field
 from mrcore.corpus.steps import SELECTED_FIELDS_MAX, Decontaminate, Dedup, Shuffle, Stats, field_selections
-from mrcore.corpus.task import FIRST, LOG, OWN
+from mrcore.corpus.task import FIRST, LOG, OWN, REMOVED
 from mrcore.corpus.values import canonical, of_folder, rank_of, utf8_of, value_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.skipped_rows import TEXT_BYTES, SkippedRow
@@ -39,7 +39,6 @@ if TYPE_CHECKING:
 
 GROUPS_MAX = 10_000
 _CACHE_MOST = 64 << 20
-REMOVED, SUMMARY = "removed", "summary"  # kinds of listed files
 
 
 def check_groups(count: int, column: str) -> None:
@@ -303,14 +302,13 @@ class Scan:
             statistics.count_tokens_with(self.task.sealed("tokenizer"))
         for _ in self._batches():
             statistics.add(self.batch, self._groups_of_batch() if step.by else [b""] * self.batch.count)
-        with self.task.part(SUMMARY) as file:
-            file.write(statistics.encode())
+        self.task.report(statistics.encode())
 
     def _write(self) -> None:
         task, batch, key = self.task, self.batch, self._job.mark
         totals: dict[tuple[bytes | None, bytes, bool], list[int]] = {}
         is_listed = not key and self._step.writes_reports
-        with task.part(REMOVED) as removed:
+        with contextlib.nullcontext() if task.is_stored else task.part(REMOVED) as removed:
             for number, batches in enumerate(self._spans()):
                 with contextlib.ExitStack() as stack:
                     counts, layout = list[int](), getattr(self.reader, "layout", None)
@@ -318,11 +316,11 @@ class Scan:
                         writer = stack.enter_context(_writing(task, number, self.span.document, layout, counts))
                     for _ in batches:
                         lines = batch.account(totals, self._groups_of_batch() if self._step.by else None)
-                        removed.write(lines * is_listed)
+                        if removed is not None and is_listed:
+                            removed.write(lines)
                         if task.arguments.outputs:
                             counts.append(writer.add(batch, self.reader, key, _marks_of(batch) if key else None))
-        with task.part(SUMMARY) as file:
-            file.write(msgspec.msgpack.encode([(*key, *numbers) for key, numbers in totals.items()]))
+        task.report(msgspec.msgpack.encode([(*key, *numbers) for key, numbers in totals.items()]))
 
 
 def _marks_of(batch: Documents) -> list[bytes | None]:
@@ -338,7 +336,7 @@ def _marks_of(batch: Documents) -> list[bytes | None]:
 def _writing(task: Task, number: int, output: int, layout: Any, counts: list[int]) -> Iterator[Any]:
     """Yields the writer of one of a task's files, which is or belongs to an output of the job."""
     compression, is_piece = task.arguments.outputs[number]
-    with task.part(str(output), lambda: sum(counts)) as file:
+    with task.records_file(output, lambda: sum(counts)) as file:
         writer: Any = LineWriter(file.write, compression, is_piece=is_piece)
         if layout is not None:
             from mrcore.corpus.tables import TableWriter
@@ -349,6 +347,20 @@ def _writing(task: Task, number: int, output: int, layout: Any, counts: list[int
             writer.close()
         finally:
             writer.abandon()
+
+
+def join_table(task: Task) -> None:
+    """Runs a task that writes an intermediate table, of which each of several tasks has written some rows."""
+    from mrcore.corpus.tables import Layout, TableWriter
+
+    writer = TableWriter(task.file().write, msgspec.msgpack.decode(task.arguments.layout, type=Layout), task.job)
+    try:
+        for name in task.reads["pieces"][0]:
+            writer.append(task.env.file(name))
+            task.env.progress(0)
+        writer.close()
+    finally:
+        writer.abandon()
 
 
 def write_shuffled(task: Task) -> None:

@@ -12,7 +12,7 @@ from mrcore.formats.decompression import open_start
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.json_documents import read_up_to
 from mrcore.formats.json_schema import names_documents
-from mrcore.formats.paths import HELD, options_of, table_paths, text_paths
+from mrcore.formats.paths import INTERMEDIATE, options_of, table_paths, text_paths
 from mrcore.formats.row_form import JsonLines, columnar_form
 from mrcore.formats.table_formats import format_of
 from mrcore.notes import note
@@ -89,7 +89,7 @@ def note_text_files(paths: Sequence[str | bytes], inputs: Sequence[Input]) -> No
     Such a collection often has a document in each file. A single file that the user names cannot be meant so.
     """
     files = [source.path for source in inputs if re.search(rb"(?i)\.txt(\.\w+)?$", source.path)]
-    files = [path for path in files if HELD not in path]  # these hold the lines of an earlier step
+    files = [path for path in files if not path.startswith(INTERMEDIATE)]  # these hold the lines of an earlier step
     if len(files) > 1 or (files and files[0] not in map(os.fsencode, paths)):
         options_of(paths).tell(_TEXT_FILES)
 

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from mrcore.corpus.quality_rules import QualityRules
-from mrcore.engine.expr.expressions import Expression
+from mrcore.engine.expr.expressions import Expression, show
 from mrcore.engine.row_spec import Sampling
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import Column
@@ -52,6 +52,10 @@ class Step(msgspec.Struct, frozen=True, tag=str.lower, repr_omit_defaults=True):
     def __str__(self) -> str:
         return self.name + repr(self).removeprefix(type(self).__name__)
 
+    def describe(self) -> str:
+        """Returns its text in ``explain()``."""
+        return str(self)
+
 
 class Where(Step, frozen=True):
     """Keeps the rows for which a condition on some columns is true."""
@@ -64,11 +68,17 @@ class Where(Step, frozen=True):
         """None, because a condition may have a secret."""
         return {}
 
+    def describe(self) -> str:
+        return f"filter({show(self.condition)})"
+
 
 class Sample(Step, frozen=True):
     """Keeps the rows that a scan with this sample keeps."""
 
     sample: Sampling
+
+    def describe(self) -> str:
+        return f"sample {self.sample.fraction}"
 
 
 class Quality(Step, frozen=True):
@@ -167,7 +177,7 @@ class Write(Step, frozen=True, tag="write_like"):
     Attributes:
         single: all records go into one file or pipe.
         compression: None: that of each input.
-        is_stored: a later job reads the files, so their names only have to keep order and Hive partitions.
+        is_stored: a later stage reads the files, so their names only have to keep order and Hive partitions.
         named_format: what the name of a single file says.
         has_report_folder: the reports go to a sink of their own.
     """

@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 
 LOG, OWN, FIRST = 0, 1, 2
 """The partitions of a pass: its removals, records for the task with the same number, and then those of the shuffle."""
+REMOVED, SUMMARY = "removed", "summary"  # kinds of listed files
 _BUFFER_SHARE, _RUNS_SHARE, _WRITER_SHARE = 3, 5, 3  # of the memory
 
 
@@ -66,6 +67,18 @@ class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
     inputs: tuple[tuple[bytes, FileState | None], ...] = ()
 
 
+class Summary(msgspec.Struct, frozen=True, array_like=True):
+    """What a task tells the driver of the intermediate files that it has written.
+
+    Attributes:
+        pieces: what its output holds, one after the other: the number of a file, and how many of its bytes.
+        totals: for :meth:`mrcore.corpus.report.Report.add`; empty if the task has judged no documents.
+    """
+
+    pieces: list[tuple[int, int]]
+    totals: bytes
+
+
 class _Merging(Merging):
     progress: Callable[[int], None]
 
@@ -85,6 +98,7 @@ class Task:
         memory: for buffers, merges and the writer.
         found: further fields of its result.
         parts: the files that it lists, each with its kind or the number of its input as the folder.
+        is_stored: it writes intermediate files, as pieces of its one output.
     """
 
     def __init__(self, spec: TaskSpec, env: TaskEnv, stack: contextlib.ExitStack) -> None:
@@ -96,6 +110,9 @@ class Task:
         self.step: Any = self.job.steps[self.arguments.step]
         self.found: dict[str, Any] = {}
         self.parts: list[FolderPart] = []
+        self.is_stored = getattr(self.job.end, "is_stored", False)
+        self._pieces: list[tuple[int, int]] = []
+        self._totals = b""
         self._file: RunWriter | PartWriter | None = None
         self._writer: BucketWriter | None = None
         self._held = self._peak = 0
@@ -180,6 +197,26 @@ class Task:
             yield file
         self.parts.append(FolderPart(os.path.basename(file.path), kind, count(), file.size, file.check))
 
+    @contextlib.contextmanager
+    def records_file(self, number: int, count: Callable[[], int]) -> Iterator[PartWriter]:
+        """Opens one of the stage's files, or a piece of it. ``count`` returns the number of its records."""
+        if not self.is_stored:
+            with self.part(str(number), count) as file:
+                yield file
+            return
+        output = self._file if isinstance(self._file, PartWriter) else self.file()
+        start = output.size
+        yield output
+        self._pieces.append((number, output.size - start))
+
+    def report(self, totals: bytes) -> None:
+        """Gives the driver the totals of the documents that were kept and removed, or their statistics."""
+        if self.is_stored:
+            self._totals = totals
+            return
+        with self.part(SUMMARY) as file:
+            file.write(totals)
+
     def finish(self) -> TaskResult:
         """Completes the output."""
         if isinstance(self.spec.target, ShuffleWrite):
@@ -187,6 +224,9 @@ class Task:
             self.found |= {"records_out": writer.records, "spills": writer.spills}
             self._peak += writer.memory_peak
             self.env.give(writer)
+        elif self.is_stored:
+            self.found["summary"] = msgspec.msgpack.encode(Summary(self._pieces, self._totals))
+            self._file = self._file or self.file()
         elif self._file is None:
             self.file().write(encode_list(self.parts))
         self.stack.close()

@@ -12,7 +12,7 @@ from mrcore.storage.files import reading
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.spec import Span, TaskSpec
+    from mrcore.engine.spec import TaskSpec
 
 
 def run_copy(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -24,7 +24,7 @@ def run_copy(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
         part.ends_file = operator.is_last
         for number, span in enumerate(spec.spans):
-            path = _checked_path(span, env)
+            path = checked_path(span.path, span.size, env)
             if operator.types and operator.types[number] != types:
                 from mrcore.engine.python.column_types import Retyped, differ, merged_types
 
@@ -43,11 +43,11 @@ def run_copy(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     )  # fmt: skip
 
 
-def _checked_path(span: Span, env: TaskEnv) -> bytes:
-    """Returns the path of a span's file. If the file was lost, a function may have made it again with other bytes."""
-    path = env.file(span.path)
+def checked_path(name: bytes, expected_size: int, env: TaskEnv) -> bytes:
+    """Returns the path of a file in the job's folder. If it was lost, a function may have made it with other bytes."""
+    path = env.file(name)
     with reading(path):
         size = os.path.getsize(path)
-    if size != span.size:
-        raise CorruptionError(f"corrupt part file: {shown(path)}: {size} bytes, not {span.size}: run the job again")
+    if size != expected_size:
+        raise CorruptionError(f"corrupt part file: {shown(path)}: {size} bytes, not {expected_size}: run the job again")
     return path

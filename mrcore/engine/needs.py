@@ -95,19 +95,30 @@ def _names_of(files: FileList) -> Iterator[bytes]:
             yield file
         elif file.document == NO_DOCUMENT:
             yield file.path
+        elif file.left:
+            yield file.left
 
 
 def inputs_of(spec: TaskSpec) -> list[Span]:
     """Returns the spans of the job's input that a task reads. The sides of joins are never among them."""
-    return [span for span in spec.spans if span.document != NO_DOCUMENT]
+    return [span for span in spec.spans if _is_input(span)]
+
+
+def _is_input(span: Span) -> bool:
+    return span.document != NO_DOCUMENT and not span.left
 
 
 def with_inputs(spec: TaskSpec, place: Callable[[Span], Span]) -> TaskSpec:
     """Returns a spec whose spans of input are those that ``place`` returns for them: where a machine has the text."""
+    return with_spans(spec, lambda span: place(span) if _is_input(span) else span)
+
+
+def with_spans(spec: TaskSpec, change: Callable[[Span], Span]) -> TaskSpec:
+    """Returns a spec with other spans in its source."""
     source = spec.source
     if not isinstance(source, TextSource | RowSource):
         return spec
-    return msgspec.structs.replace(spec, source=_placed(source, place))
+    return msgspec.structs.replace(spec, source=_placed(source, change))
 
 
 def with_modules(spec: TaskSpec, place: Callable[[tuple[bytes, ...]], tuple[bytes, ...]]) -> TaskSpec:
@@ -120,7 +131,7 @@ def with_modules(spec: TaskSpec, place: Callable[[tuple[bytes, ...]], tuple[byte
 
 
 def _placed(source: TextSource | RowSource, place: Callable[[Span], Span]) -> TextSource | RowSource:
-    spans = tuple([span if span.document == NO_DOCUMENT else place(span) for span in source.spans])
+    spans = tuple(map(place, source.spans))
     if isinstance(source, RowSource):
         return msgspec.structs.replace(source, spans=spans)
     rows = None if source.rows is None else _placed(source.rows, place)

@@ -15,7 +15,7 @@ from xxhash import xxh3_64_intdigest
 from mrcore.engine.expr.expressions import Col, Expression, columns_in, is_native, show
 from mrcore.engine.operators import Operator
 from mrcore.errors import UsageError
-from mrcore.formats.paths import HELD
+from mrcore.formats.paths import HELD, INTERMEDIATE
 from mrcore.formats.row_form import PLAIN_TYPES, Column
 from mrcore.windowing.times import TIME_MAX, UNITS
 
@@ -135,7 +135,7 @@ class Sampling(msgspec.Struct, frozen=True, array_like=True):
 
     def salt(self, path: bytes) -> int:
         """Returns what :func:`mrcore.kernels.hash.draw` needs for the records of a file."""
-        return xxh3_64_intdigest(path.rpartition(HELD)[2], self.seed)
+        return xxh3_64_intdigest(path.rpartition(HELD)[2].removeprefix(INTERMEDIATE), self.seed)
 
 
 class Where(Operator, msgspec.Struct, frozen=True, array_like=True, tag="where"):

@@ -93,6 +93,7 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
     balanced_bytes: int = 0  # of Parquet: the size of equal splits; see mrcore.engine.scan.parquet_splits
     reader_bytes: int = 0  # of Parquet: about what the native scan holds; 0: pyarrow may read it
     schemas: tuple[int, ...] = ()  # of an object: the digests that its column names may have; empty: any
+    left: bytes = b""  # of an intermediate file, whose path is made up: its name in the job's folder
 
     @property
     def place(self) -> bytes:
@@ -586,6 +587,7 @@ class TaskResult(msgspec.Struct, frozen=True):
     keys: KeyRange | None = None  # as in its spec
     sizes: tuple[int, ...] = ()  # of each partition: bytes of the lines of a sort, or rows of a column file
     uploaded: int | None = None  # bytes that it has written to a store; its output is then a receipt for them
+    summary: bytes = b""  # of a corpus task that writes intermediate files: a mrcore.corpus.task.Summary
 
     @property
     def written(self) -> int:

@@ -80,6 +80,8 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         env.disk.begin()
     env.left_out, token = SkipLog(), TASK_MEMORY.set(spec.memory)
     try:
+        if any(span.left for span in spec.spans):
+            spec = _with_intermediate_files(spec, env)
         with Findings() as findings:
             if spec.upload or any(is_object(span.copy) for span in spec.spans):
                 from mrcore.engine.store_tasks import run_with_stores
@@ -96,6 +98,14 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         raise
     finally:
         TASK_MEMORY.reset(token)
+
+
+def _with_intermediate_files(spec: TaskSpec, env: TaskEnv) -> TaskSpec:
+    """Returns a spec whose spans say where this process finds the files that an earlier stage has left."""
+    from mrcore.engine.copy_task import checked_path
+    from mrcore.engine.needs import with_spans
+
+    return with_spans(spec, lambda span: msgspec.structs.replace(span, copy=checked_path(span.left, span.size, env)))
 
 
 def _runner_of(spec: TaskSpec) -> Callable[[TaskSpec, TaskEnv], TaskResult]:

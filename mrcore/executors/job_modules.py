@@ -85,13 +85,17 @@ def modules_of(
     from mrcore.engine.spec import REGEX
     from mrcore.formats.row_form import Columnar
     from mrcore.plan.physical.partitions import is_index
+    from mrcore.plan.physical.reducers import MultiPass
     from mrcore.plan.physical.scans import Text
 
     names = [*EVERY_JOB]
     for packing in sorted(_DECOMPRESSORS.keys() & packings):
         names += ["engine.scan.pieces", _DECOMPRESSORS[packing]]
-    if graph.stages[0].corpus is not None:
-        return (*names, "corpus.runner", "storage.run_index", *[PYARROW, "corpus.tables"] * needs_pyarrow)
+    if any(isinstance(stage.reducer, MultiPass) for stage in graph.stages):
+        names += ["corpus.runner", "storage.run_index"]
+        names += [PYARROW, "corpus.tables"] if needs_pyarrow else []
+        if len(graph.stages) == 1:
+            return tuple(names)
     if any(isinstance(read, Text) and read.keys.tokenizer.startswith(REGEX) for read in graph.inputs):
         names += ["engine.text.regex"]
     if any(isinstance(read, Text) and read.keys.ngrams for read in graph.inputs):

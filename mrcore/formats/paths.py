@@ -25,6 +25,10 @@ Reader = Literal["text", "table", "copy"]
 
 HELD = b"/mrcore-held-"
 """In the path of a file of :mod:`mrcore.formats.held_files`, what follows this is the same in each run."""
+PIPE_COPY = b"mrcore-pipe"
+"""The name of a file with the text of a pipe, which corpus steps read more than once."""
+INTERMEDIATE = b"intermediate file "
+"""Begins the made-up path of a file that a stage leaves for others; see :mod:`mrcore.plan.physical.subplans`."""
 
 
 class Paths(tuple[str | bytes, ...]):

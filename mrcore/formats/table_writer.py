@@ -87,6 +87,17 @@ class FixedBatches:
             if self._rows == STEP_ROWS:
                 yield from self.flush()
 
+    def add_arrow_file(self, fd: int) -> Iterator[Any]:
+        """Does what :meth:`add` does for each batch of an Arrow file that a task has written."""
+        arrow = import_pyarrow()
+        with arrow.memory_map(f"/proc/self/fd/{fd}") as source:  # so that the file takes no private memory
+            file = arrow.ipc.open_file(source)
+            plain = arrow.schema([field.with_type(without_views(field.type)) for field in file.schema])
+            has_views = plain != file.schema  # which pyarrow cannot copy; the writer makes them again
+            for batch in map(file.get_batch, range(file.num_record_batches)):
+                yield from self.add(batch, plain if has_views else None)
+                arrow.default_memory_pool().release_unused()
+
     def flush(self) -> Iterator[Batch]:
         """Yields a batch of the rows that are held, if there are any."""
         held, rows, self._held, self._rows = self._held, self._rows, [], 0

@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from mrcore.formats.line_order import LineOrder
     from mrcore.formats.row_form import Column, RowForm
     from mrcore.formats.text_options import TextOptions
+    from mrcore.plan.physical.subplans import Subplans
 
 T = TypeVar("T")
 
@@ -300,7 +301,7 @@ class Curate(Step, frozen=True, eq=False):
     """Removes or reorders documents by a step of :mod:`mrcore.corpus.steps`."""
 
     step: Any
-    lower: Callable[..., Any]  # takes over graph_of() for the whole plan
+    lower: Callable[[Node], Subplans]  # cuts the whole plan at such steps; the planner cannot import their package
     against: Node | None = None  # the reference documents
 
 
@@ -579,6 +580,10 @@ class Write(End, frozen=True, eq=False):
     text: TextOptions | None = None  # compression, and escaping of formulas
 
 
+class Store(Write, frozen=True, eq=False):
+    """Leaves the elements, in order, as an intermediate file for corpus steps. Only their planner inserts it."""
+
+
 class Collect(End, frozen=True, eq=False):
     """Returns the elements in order; with a limit, only the first ones."""
 
@@ -590,7 +595,7 @@ class CorpusEnd(End, frozen=True, eq=False):
     """Copies records or computes their statistics. The fields are as in :class:`Curate`."""
 
     step: Any
-    lower: Callable[..., Any]
+    lower: Callable[[Node], Subplans]
 
 
 class Size(End, frozen=True, eq=False):

@@ -26,11 +26,13 @@ Each kind of :mod:`findings <mrcore.findings>` adds to the counter that it names
 
 from __future__ import annotations
 
+import contextlib
+
 from mrcore.findings import Findings
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
     from mrcore.engine.skipped_rows import SkipReport
     from mrcore.engine.spec import TaskResult
@@ -52,6 +54,7 @@ class Counters:
         self.left_out: list[SkipReport] = []
         self.memory_peak = 0
         self.findings = Findings()
+        self._faults = {"records_skipped"}  # the names of the counters of what is wrong with the data
 
     def add_maps(self, maps: Sequence[TaskResult], *, native: bool, reads_input: bool) -> None:
         """Counts the map tasks of a stage."""
@@ -100,6 +103,13 @@ class Counters:
         self._add("fetched_bytes", sum(part.bytes_in for part in parts))
         self._add_all(parts, native=native)
 
+    @contextlib.contextmanager
+    def only_faults(self) -> Iterator[None]:
+        """Surrounds a stage whose work is left out of the counters. What it skips or finds in the data counts."""
+        before = dict(self._found)
+        yield
+        self._found = before | {name: value for name, value in self._found.items() if name in self._faults and value}
+
     def counted(self, records_out: int, bytes_out: int) -> dict[str, int]:
         """Returns all counters, with the records and bytes that went out."""
         return self._found | {"records_out": records_out, "bytes_out": bytes_out}
@@ -121,4 +131,5 @@ class Counters:
             self.findings.merge(result.findings)
             for found in result.findings:
                 if found.count:
+                    self._faults.add(found.kind.counter)
                     self._add(found.kind.counter, found.count)

@@ -23,7 +23,8 @@ from mrcore.formats.json_words import are_words, note_json_inputs, note_json_pip
 from mrcore.gc_pause import PausedGC
 from mrcore.notes import note
 from mrcore.plan.physical.describe import describe, describe_folders, describe_inputs
-from mrcore.plan.physical.outputs import Runs
+from mrcore.plan.physical.outputs import Records, Runs
+from mrcore.plan.physical.reducers import LineSort, MultiPass
 from mrcore.plan.physical.scans import Files, Shuffled, Stored, Text
 from mrcore.plan.physical.sizing import LEGACY, size_for_cluster, size_graph
 from mrcore.runtime.finished import find_finished
@@ -85,12 +86,10 @@ def run_ends(
     uploads = any(sink is not None and sink.is_resumable and sink.is_final for sink in sinks)
     options = _with_skips_of_cuts(graph, options)._replace(uploads=uploads)
     with control.heeded(), SkippedFile(options) as file, contextlib.ExitStack() as copies:
-        if graph.prepare is not None:
-            graph = copies.enter_context(graph.prepare(options, control, sinks))
-        if any(stage.line_order is not None for stage in graph.stages):
-            from mrcore.runtime.spooled_inputs import spooled
+        if any(isinstance(stage.reducer, LineSort | MultiPass) for stage in graph.stages):  # they read input twice
+            from mrcore.runtime.spooled_inputs import without_pipes
 
-            graph, options = copies.enter_context(spooled(graph, options))
+            graph, options = copies.enter_context(without_pipes(graph, options, control, sinks))
         results = None
         for _ in range(RERUNS_MAX):
             with contextlib.suppress(Rerun):
@@ -269,10 +268,10 @@ def _inputs_of(graph: StageGraph, sizing: Sizing) -> list[Found]:
     found: dict[Found, None] = {}
     for index, stage in enumerate(graph.stages):
         for number, source in enumerate(stage.sources):
-            if isinstance(source.read, Files):
+            if isinstance(source.read, Files) and source.files_of is None:
                 splits = sizing.splits[index, number]
                 inputs = splits.found or tuple(splits.inputs)
-                if stage.line_order is not None:
+                if isinstance(stage.reducer, LineSort | MultiPass):
                     from mrcore.runtime.spooled_inputs import as_pipes
 
                     inputs = as_pipes(inputs)
@@ -324,7 +323,7 @@ class _Driver:
             sizing = self.steps.sizing
             places = None if runner.plan_files is None else runner.plan_files.places
             # Later stages have as many tasks as the output of earlier ones calls for.
-            tasks_most = runner.tasks(0).tasks_most() if len(stages) == 1 and stages[0].corpus is None else 1 << 20
+            tasks_most = runner.tasks(0).tasks_most() if len(stages) == 1 else 1 << 20
             self.steps.enter(self._execution.executor(
                 sizing.workers, tasks_most, streams=sizing.has_streams, places=places, graph=self._graph,
                 needs_pyarrow=sizing.needs_pyarrow,
@@ -332,14 +331,12 @@ class _Driver:
         self.steps.clock.lap("plan")
         if self._execution.is_resumed:
             self.steps.read = self._read_later()
-        for index, stage in enumerate(stages):
-            with self.steps.running(index):
-                if stage.corpus is None:
-                    self.parts.append(runner.run(index))
-                else:
-                    self.parts.append(stage.corpus.run(self.steps))
+        for index in range(len(stages)):
+            # Like the reports of corpus steps, the counters begin where the last intermediate files are read.
+            counting = self.steps.counters.only_faults() if index < self._graph.writers else contextlib.nullcontext()
+            with self.steps.running(index), counting:
+                self.parts.append(runner.run(index))
             self.steps.left.let_go(index)
-            self.steps.clock.lap("reduce" if stage.corpus is None else "commit")
         for delivery in self.steps.deliveries.values():
             delivery.finish()
 
@@ -356,6 +353,8 @@ class _Driver:
         """Returns the stages whose output this run needs: the ends, and what unfinished stages read."""
         stages = self._graph.stages
         read = set(self._graph.ends)
+        # This process samples the intermediate files of corpus steps, also for a stage that is done.
+        read.update([index for index, stage in enumerate(stages) if isinstance(stage.emit, Records)])
         for index in range(len(stages) - 1, -1, -1):
             if index in read and not self.steps.numbers.is_stage_done(index):
                 read.update(stages[index].reads)
@@ -364,7 +363,7 @@ class _Driver:
 
 def _halves(stage: Stage) -> int:
     """Returns 1 for a stage with map tasks or reduce tasks alone, and 2 for a stage with both."""
-    if stage.corpus is not None:
-        return int(stage.corpus.phases)
+    if isinstance(stage.reducer, MultiPass):
+        return stage.reducer.phases
     is_merge = stage.is_fused and isinstance(stage.sources[0].read, Shuffled)
     return 1 if is_merge or stage.is_sketched or isinstance(stage.emit, Runs) else 2

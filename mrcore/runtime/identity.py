@@ -31,7 +31,7 @@ from mrcore.plan.physical.describe import describe
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.partitions import decides_parts
 from mrcore.plan.physical.reducers import Count, Distinct, Index, LineSort, Size
-from mrcore.plan.physical.scans import Earlier, LeftRows, Rows, Stored, Text
+from mrcore.plan.physical.scans import Earlier, Files, LeftRows, Rows, Stored, Text
 from mrcore.storage.mapped import shown_name
 from mrcore.storage.partfile import file_check
 from mrcore.storage.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
@@ -125,6 +125,8 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
         for source in stage.sources:
             parts += _texts_of_scan(source.read, made)
             parts += [made[side.stage] for side in source.sides]
+            if source.files_of is not None:
+                parts += [made[source.files_of], repr(source.read.paths[0]) if isinstance(source.read, Files) else ""]
         parts += _texts_of_operators(graph, index)
         made.append(xxh3_128_hexdigest("\0".join(parts).encode("utf-8", "surrogatepass")))
     return tuple(made)
@@ -153,8 +155,6 @@ def _texts_of_operators(graph: StageGraph, index: int) -> list[str]:
     For stages without rows these are the texts of mrcore 0.9.0, so that its interrupted jobs keep their finished tasks.
     """
     stage = graph.stages[index]
-    if stage.corpus is not None:
-        return [repr(stage.corpus)]
     if _has_rows(stage) and not stage.calls_user:
         return [repr(([source.operators for source in stage.sources], stage.reducer, stage.after))]
     match stage.reducer:

@@ -10,6 +10,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from mrcore.errors import BadRecordError, InputError, shown
+from mrcore.formats.row_form import Columnar, JsonLines, RowForm, file_format
+from mrcore.plan.physical.outputs import Records
 from mrcore.storage.remote_files import dataset_of, local_copy
 
 BYTES_AT_ONCE = 1 << 18  # of lines that become elements together
@@ -122,8 +124,8 @@ def readers_of(stage: Stage, types: Iterable[tuple[str | None, ...]]) -> tuple[R
     Args:
         types: column types of each file; empty for a native stage.
     """
-    if stage.corpus is not None:
-        return tuple(stage.corpus.read for _ in types)
+    if isinstance(stage.emit, Records):
+        return tuple(functools.partial(_read_records, stage.emit.form) for _ in types)
     if stage.lines is not None and stage.lines.folders:
         plain = msgspec.structs.replace(stage, emit=msgspec.structs.replace(stage.lines, folders=()))
         return tuple(functools.partial(_read_folder, one, stage.lines.folders) for one in readers_of(plain, types))
@@ -139,6 +141,30 @@ def readers_of(stage: Stage, types: Iterable[tuple[str | None, ...]]) -> tuple[R
     if stage.is_fused:
         return tuple(functools.partial(_read_native, stage) for _ in types)
     return tuple(functools.partial(_read_typed, each) for each in types)
+
+
+def _read_records(form: RowForm, path: str) -> Iterator[Any]:
+    """Yields the rows or lines of a file that a corpus stage has written."""
+    import json
+
+    from mrcore.formats.compressed import kind_of
+    from mrcore.formats.inputs import find_inputs
+    from mrcore.formats.text_encoder import plain_copy
+    from mrcore.storage.mapped import open_input
+
+    if isinstance(form, Columnar):
+        with open_input(name := os.fsencode(path)) as fd:
+            for batch in file_format(form).open(fd, name).all_batches():
+                yield from batch.to_pylist()
+        return
+    (source,) = find_inputs([path], look=True)
+    if source.packing:
+        with plain_copy(source.path, kind_of(source.packing)) as copy:
+            yield from _read_records(form, os.fsdecode(copy))
+        return
+    with open(path, "rb") as lines:
+        for line in lines:
+            yield json.loads(line, strict=False) if isinstance(form, JsonLines) else line[:-1]
 
 
 def _readers_of_encoded(

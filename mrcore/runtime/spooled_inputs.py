@@ -1,4 +1,4 @@
-"""Gives the sorts of a job files in the place of pipes; see :mod:`mrcore.formats.spool`."""
+"""Gives files in the place of pipes to the stages that read their input twice: sorts of lines, and corpus steps."""
 
 from __future__ import annotations
 
@@ -8,12 +8,18 @@ import os
 from msgspec.structs import replace
 
 from mrcore.config import MIB
+from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.formats.inputs import Input, find_inputs
+from mrcore.formats.paths import HELD, PIPE_COPY, like
 from mrcore.formats.spool import Spool, name_of
-from mrcore.plan.physical.scans import Files
+from mrcore.plan.physical.scans import Documents, Files
 from mrcore.plan.physical.stages import Source
 from mrcore.runtime.sinks.spelling import PYTHON
+from mrcore.storage import streams
+from mrcore.storage.files import reading
 from mrcore.storage.mapped import STDIN
+from mrcore.storage.partfile import PartWriter
+from mrcore.storage.workdir import choose_tmp, temporary
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -21,25 +27,84 @@ if TYPE_CHECKING:
 
     from mrcore.plan.options import Options
     from mrcore.plan.physical.stages import StageGraph
+    from mrcore.runtime.job_control import JobControl
+    from mrcore.runtime.sinks.base import Sink
 
 
 @contextlib.contextmanager
-def spooled(graph: StageGraph, options: Options) -> Iterator[tuple[StageGraph, Options]]:
-    """Yields the graph that reads copies of its sorts' pipes, and the options with the disk budget that is left.
+def without_pipes(
+    graph: StageGraph, options: Options, control: JobControl, sinks: Sequence[Sink | None]
+) -> Iterator[tuple[StageGraph, Options]]:
+    """Yields the graph that reads copies of such pipes, and the options with the disk budget that is left.
+
+    Raises:
+        UsageError: corpus steps read a pipe in a job that is to be resumed.
+    """
+    with contextlib.ExitStack() as copies:
+        corpora = [source.read for stage in graph.stages for source in stage.sources if source.files_of is None]
+        if any(_is_pipe(path) for read in corpora if isinstance(read, Documents) for path in read.paths):
+            if any(getattr(sink, "may_resume", False) for sink in sinks):
+                raise UsageError("corpus steps on a pipe cannot be resumed: save it as a file, or run without resuming")
+            graph = copies.enter_context(_with_corpus_copies(graph, options, control))
+        if any(stage.line_order is not None for stage in graph.stages):
+            graph, options = copies.enter_context(_with_sort_copies(graph, options))
+        yield graph, options
+
+
+@contextlib.contextmanager
+def _with_corpus_copies(graph: StageGraph, options: Options, control: JobControl) -> Iterator[StageGraph]:
+    """The copies have names, so that the workers of a cluster can get them like any other input."""
+    said: dict[bytes, str] = {}  # what errors call each copy
+
+    def copied(pipe: str | bytes) -> bytes:
+        name = name_of(pipe)
+        os.mkdir(parent := b"%b%b%d/" % (folder.path, HELD, len(said)))
+        path = parent + PIPE_COPY
+        said[path] = "standard input" if name == STDIN else shown(name)
+        block = memoryview(bytearray(MIB))
+        with contextlib.closing(streams.take(name)) as stream, PartWriter(path, sync=False) as file, reading(name):
+            while count := stream.readinto(block):
+                file.write(block[:count])
+                control.check()
+        return path
+
+    def with_copies(source: Source) -> Source:
+        if not isinstance(source.read, Documents) or source.files_of is not None:
+            return source
+        paths = [copied(path) if _is_pipe(path) else path for path in source.read.paths]
+        return replace(source, read=replace(source.read, paths=like(source.read.paths, paths)))
+
+    with temporary(os.path.abspath(choose_tmp(options.tmp, small=False, option="--tmp (tmp=)")[0])) as folder:
+        try:
+            stages = [replace(stage, sources=tuple(map(with_copies, stage.sources))) for stage in graph.stages]
+            yield replace(graph, stages=tuple(stages))
+        except MrcoreError as error:
+            for path, name in said.items() if len(error.args) == 1 else ():
+                error.args = (str(error).replace(shown(path), name),)
+            raise
+
+
+def _is_pipe(path: str | bytes) -> bool:
+    return path in ("-", b"-") or (os.path.exists(path) and not os.path.isfile(path) and not os.path.isdir(path))
+
+
+@contextlib.contextmanager
+def _with_sort_copies(graph: StageGraph, options: Options) -> Iterator[tuple[StageGraph, Options]]:
+    """The copies may stay in memory; see :mod:`mrcore.formats.spool`.
 
     A pipe is left alone, so that the job is refused, if another stage reads it too or the workers are on a cluster.
     """
     sorted_names, other_names = set[bytes](), set[bytes]()
     for stage in graph.stages:
         for source in stage.sources:
-            if isinstance(source.read, Files):
+            if isinstance(source.read, Files) and source.files_of is None:
                 (other_names if stage.line_order is None else sorted_names).update(map(name_of, source.read.paths))
     candidates = [name for name in sorted_names - other_names if name == STDIN or _is_file_or_pipe(name)]
     found = find_inputs(sorted(candidates), raw=True) if options.cluster is None else []
     pipes = [source.path for source in found if source.is_stream]
     with Spool(options.tmp, PYTHON.tmp, MIB, options.tmp_limit) as spool:
         stages = [
-            stage if stage.line_order is None
+            stage if stage.line_order is None or not stage.sources[0].reads_input
             else replace(stage, sources=(Source(replace(stage.text, paths=spool.replace(stage.text.paths, pipes))),))
             for stage in graph.stages
         ]  # fmt: skip
@@ -50,7 +115,10 @@ def spooled(graph: StageGraph, options: Options) -> Iterator[tuple[StageGraph, O
 def as_pipes(inputs: Sequence[Input]) -> tuple[Input, ...]:
     """Returns the inputs with each copy as a stream again, so that a cache does not take its removal for a change."""
     copies = b"/proc/%d/fd/" % os.getpid()
-    return tuple([Input(source.path, None) if source.path.startswith(copies) else source for source in inputs])
+    return tuple([
+        Input(source.path, None) if source.path.startswith(copies) or source.path.endswith(PIPE_COPY) else source
+        for source in inputs
+    ])  # fmt: skip
 
 
 def _is_file_or_pipe(path: bytes) -> bool:

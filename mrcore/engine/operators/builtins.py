@@ -83,6 +83,9 @@ BUILTINS: dict[str, Definition] = {
     "TopN": Definition("mrcore.plan.functions.operator_functions", {"limit": int}, "top", is_shown=True),
     "PickleRow": Definition(_ROWS, {"column": str}),
     "UnpickleRow": Definition(_ROWS, {"column": str, "index": str}),
+    # Elements of any type, as the documents of corpus steps.
+    "line_of": Definition("mrcore.corpus.elements"),
+    "element_of": Definition("mrcore.corpus.elements"),
     # Session windows.
     "visible": Definition(_WINDOWS),
     "SessionPair": Definition(_WINDOWS, {"by": _Names, "names": _Names}),

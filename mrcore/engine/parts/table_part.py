@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 from mrcore.engine.parts import RowPart
 from mrcore.errors import InputError, shown
 from mrcore.formats.arrow_library import import_pyarrow
@@ -16,6 +18,8 @@ if TYPE_CHECKING:
     from mrcore.engine.parts import Progress
     from mrcore.kernels.columns import Columns
 
+_ARROW_MAGIC = b"ARROW1"
+
 
 class TablePart(RowPart):
     """A file of the format and the columns that ``target.table`` names."""
@@ -28,18 +32,26 @@ class TablePart(RowPart):
         self._file = file = self._opened.enter_context(PartWriter(self.path, sync=self._sync, disk=self._disk))
         self._writer = self._format.create(file.write, table.columns)
         self._opened.push(self._abandon_on_error)
+        self._converted = FixedBatches()  # so that the bytes do not show where the appended files end
         if self.target.rebatches:
             self._writer.fixed = FixedBatches()
 
     def append_file(self, path: bytes, progress: Progress, start: int = 0, stop: int = 0) -> None:
         """Appends the rows of a whole file of this format. pyarrow does that alone, so other threads are not held up.
 
+        Parquet also takes files of Arrow, which the parts of an ordered result are.
+
         Raises:
             InputError: the file cannot be read, or is damaged.
         """
         with open_input(path) as fd:
             try:
-                for batch in self._format.open(fd, path).all_batches():
+                is_converted = self._format.name != "arrow" and os.pread(fd, len(_ARROW_MAGIC), 0) == _ARROW_MAGIC
+                if is_converted:
+                    batches = self._converted.add_arrow_file(fd)
+                else:
+                    batches = self._format.open(fd, path).all_batches()
+                for batch in batches:
                     self._writer.add_batch(batch)
                     progress(0)
             except (import_pyarrow().ArrowException, OSError) as error:
@@ -51,6 +63,8 @@ class TablePart(RowPart):
 
     def _finish(self) -> None:
         super()._finish()
+        for batch in self._converted.flush():
+            self._writer.add_batch(batch)
         self._writer.close()
 
     def _abandon_on_error(self, kind: type[BaseException] | None, *error: object) -> None:

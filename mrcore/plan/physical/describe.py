@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import itertools
 
-from mrcore.engine.operators.text import show_stop_words
-from mrcore.engine.row_spec import HIDDEN
 from mrcore.plan.physical.outputs import Number, Top
-from mrcore.plan.physical.reducers import Count, Distinct, Index
+from mrcore.plan.physical.reducers import FusedReducer, MultiPass
 from mrcore.plan.physical.scans import Rows, Text
 from mrcore.urls import without_secrets
 
@@ -16,8 +14,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from mrcore.engine.operators import Operator
-    from mrcore.engine.spec import KeyExtraction
-    from mrcore.formats.line_order import LineOrder
     from mrcore.plan.physical.stages import Stage, StageGraph
 
 PATHS_MAX = 5
@@ -26,11 +22,13 @@ PATHS_MAX = 5
 def describe(graph: StageGraph) -> dict[str, object]:
     """Returns what determines the answer besides the input.
 
-    For a single fused stage this is complete; other jobs are described by their name and number of stages.
+    For a single fused stage this is complete. A job that ends in corpus steps is described by these, and any other by
+    its name and its number of stages.
     """
-    if len(graph.stages) > 1 or not graph.stages[0].is_fused:
-        return {"verb": "run", "name": graph.name, "stages": len(graph.stages)}
-    return _describe_fused(graph.stages[0])
+    last = graph.stages[-1]
+    if isinstance(last.reducer, MultiPass) or (isinstance(last.reducer, FusedReducer) and len(graph.stages) == 1):
+        return last.reducer.manifest(last)
+    return {"verb": "run", "name": graph.name, "stages": len(graph.stages)}
 
 
 def describe_inputs(reads: Iterable[object]) -> list[str]:
@@ -50,66 +48,6 @@ def describe_folders(stage: Stage) -> dict[str, object]:
     return {"partition_by": listed} if listed else {}
 
 
-def _describe_fused(stage: Stage) -> dict[str, object]:
-    if stage.corpus is not None:
-        return dict(stage.corpus.describe())
-    (source,) = stage.sources
-    if (grouping := stage.grouping) is not None:
-        aggregates = [
-            f"{one.name}={one.function}:{_named(one.column)}{':' * bool(one.argument)}{_named(one.argument)}"
-            for one in grouping.aggregates
-        ]
-        return {"verb": "aggregate", "by": list(grouping.by), "agg": aggregates}
-    if stage.line_order is not None:
-        return _describe_sort(stage.line_order)
-    assert isinstance(source.read, Text)
-    about = _describe_text(source.read.keys, stage)
-    return about if source.read.column is None else {**about, "field": source.read.column.name}
-
-
-def _describe_sort(order: LineOrder) -> dict[str, object]:
-    """Names each part of an order by its option, which is what the refusal of a resume shows."""
-    separator = None if order.separator is None else chr(order.separator)
-    return {
-        "verb": "sort", "key": [str(key) for key in order.keys], "field_separator": separator, "reverse": order.reverse,
-        "stable": order.stable, "unique": order.unique, "zero_terminated": order.terminator == 0,
-        "record_size": order.record_size or None,
-    }  # fmt: skip
-
-
-def _named(column: str) -> str:
-    """Returns the column that the user has named, if an aggregate reads a hidden one with its parsed values."""
-    return column.rpartition(HIDDEN)[2]
-
-
-def _describe_text(keys: KeyExtraction, stage: Stage) -> dict[str, object]:
-    reducer = stage.reducer
-    if isinstance(reducer, Index):
-        return {"verb": "index", **_describe_keys(keys), "counts": reducer.counts}
-    if isinstance(reducer, Count):
-        top = stage.emit.limit if isinstance(stage.emit, Top) else None
-        return {"verb": verb_of(keys), **_describe_keys(keys), "min_count": reducer.least, "top": top}
-    if isinstance(reducer, Distinct):
-        return {"verb": "distinct", **_describe_keys(keys), "approx": reducer.approx}
-    return {"verb": "size", **_describe_keys(keys)}
-
-
-def verb_of(keys: KeyExtraction) -> str:
-    """Returns the command's verb that counts these keys."""
-    return "ngrams" if keys.ngrams or keys.cross_lines else "wordcount"
-
-
-def _describe_keys(keys: KeyExtraction) -> dict[str, object]:
-    about: dict[str, object] = {"tokenizer": keys.tokenizer, "lower": keys.lower}
-    if verb_of(keys) == "ngrams":
-        about |= {"n": [keys.n_min, keys.n_max], "cross_lines": keys.cross_lines}
-    if keys.stop_words:
-        about["stop_words"] = show_stop_words(keys.stop_words)
-    if keys.matches_str:
-        about["unicode_classes"] = True
-    return about
-
-
 # ---- operators
 
 OPERATORS_MAX = 8  # in one name
@@ -121,8 +59,8 @@ def operators_of(graph: StageGraph, index: int, phase: str = "") -> str:
     The text has names of methods alone: no path, column or value.
     """
     stage = graph.stages[index]
-    if stage.corpus is not None:
-        return ", ".join(stage.corpus.operators)
+    if isinstance(stage.reducer, MultiPass):  # each of its passes runs all steps so far
+        return f"{stage.sources[0].read.method}, {stage.reducer.method}"
     sources = reversed(stage.sources) if stage.join else stage.sources  # the left input of a join is its last source
     unkeyed = [(source.read, *source.operators[: -1 if source.key else None]) for source in sources]
     distinct = dict.fromkeys([tuple(filter(None, _methods(operators))) for operators in unkeyed])

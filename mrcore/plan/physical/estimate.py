@@ -5,8 +5,8 @@ from __future__ import annotations
 from mrcore.config import show_size
 from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.outputs import Number, Runs, Top
-from mrcore.plan.physical.reducers import Count, Index
-from mrcore.plan.physical.scans import Objects, Shuffled, Text
+from mrcore.plan.physical.reducers import Count, Index, MultiPass
+from mrcore.plan.physical.scans import Documents, Objects, Shuffled, Text
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,8 +24,8 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
     """
     lines = [*_show_inputs(graph, sizing)]
     for index, stage in enumerate(graph.stages):
-        if stage.corpus is not None:
-            lines += stage.corpus.explain()
+        if isinstance(stage.reducer, MultiPass):
+            lines += stage.reducer.dry_run()
         elif stage.is_fused:
             lines += _show_fused(graph, index, sizing)
     here = f"{sizing.workers or 'none: in this process'}"
@@ -40,7 +40,7 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
     most = "intermediate files of unknown size"
     if sizing.tmp_estimate is not None:
         unknown = " plus those for streams" if sizing.has_streams else ""
-        bound = "at most" if graph.stages[0].corpus is None else "about"
+        bound = "about" if any(isinstance(stage.reducer, MultiPass) for stage in graph.stages) else "at most"
         most = f"{bound} {show_size(sizing.tmp_estimate)} of intermediate files{unknown}"
     lines.append(f"tmp        {most}, {limit}")
     return "\n".join(lines)
@@ -59,7 +59,7 @@ def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
         bound = "about" if splits.is_equal else "at most"
         size = f"{bound} {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
         source, made = graph.stages[index].sources[number], _show_made(graph.stages[index])
-        what = _show_files(source) + made if graph.stages[index].corpus is None else "documents"
+        what = "documents" if isinstance(source.read, Documents) else _show_files(source) + made
         lines.append(f"map        {_tasks(len(splits.tasks))}, {size}: {what}")
         if splits.scan is not None:
             lines.append(f"scan       {_show_scan(splits.scan, len(splits.inputs))}")

@@ -14,7 +14,7 @@ from mrcore.engine.operators.user_functions import MapRowBatches
 from mrcore.engine.row_spec import Lookup, Select, Where
 from mrcore.formats.row_form import PLAIN_TYPES, JsonLines
 from mrcore.plan.physical.outputs import Lines, Runs
-from mrcore.plan.physical.reducers import Count
+from mrcore.plan.physical.reducers import Count, MultiPass
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled, Stored, Text
 from mrcore.tuples import NamedTuple
@@ -48,7 +48,7 @@ class StageText(NamedTuple):
 
 def show_stages(graph: StageGraph) -> str:
     """Returns the physical plan: the tier of each stage, its map side and, after an exchange, its reduce side."""
-    lines = ["before     the corpus steps run as a job of their own, whose output is stored"] * bool(graph.prepare)
+    lines = []
     for index, stage in enumerate(graph.stages):
         text = stage_text(stage)
         labelled = [("map", operators) for operators in text.maps]
@@ -63,10 +63,8 @@ def show_stages(graph: StageGraph) -> str:
 
 def stage_text(stage: Stage, sources_max: int | None = None) -> StageText:
     """Returns the text of a stage, with at most so many of its sources."""
-    if stage.corpus is not None:
-        *names, end = stage.corpus.operators
-        return StageText("native", [" ▸ ".join(names)], None, end)
     has_reduce_tasks = stage.exchange is not None and not isinstance(stage.emit, Runs)
+    has_reduce_tasks |= isinstance(stage.reducer, MultiPass)
     maps = [_show_source(stage, source) for source in stage.sources[:sources_max]]
     return StageText(_show_tier(stage), maps, _show_reduce(stage) if has_reduce_tasks else None, stage.emit.describe())
 
@@ -85,7 +83,7 @@ def _show_source(stage: Stage, source: Source) -> str:
         native_count = _count_native(stage, source)
         if isinstance(read, Rows):
             read = msgspec.structs.replace(read, columns=scanned(source).columns)
-    texts = [read.describe()]
+    texts = [read.describe()] if source.files_of is None else [f"stage {source.files_of}", read.describe()]
     if conditions := conditions_on(stage, source):
         texts.append(f"predicate pushdown: {' and '.join(map(show, conditions))}")
     for position, operator in enumerate(source.operators):
@@ -113,7 +111,9 @@ def _count_native(stage: Stage, source: Source) -> int:
 
 
 def _show_reduce(stage: Stage) -> str:
-    assert stage.exchange is not None and stage.reducer is not None
+    assert stage.reducer is not None
+    if stage.exchange is None:
+        return _joined(["in passes", stage.reducer.describe()])
     if stage.is_fused:
         return _joined([stage.exchange.describe(), stage.reducer.describe()])
     from mrcore.plan.physical.fusion import native_reduce

@@ -17,14 +17,14 @@ from mrcore.formats.content import check_rows_are_text, packing_of_rows
 from mrcore.formats.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs, partial_record
 from mrcore.formats.paths import Operands, options_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet, file_format
-from mrcore.plan.physical.scans import LeftRows, Rows, Text
+from mrcore.plan.physical.scans import Documents, LeftRows, Rows, Text
 from mrcore.storage import streams
 from mrcore.storage.mapped import FileState, shown_name
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.growing import Snapshots
@@ -59,6 +59,7 @@ class Splits(NamedTuple):
     logs: tuple[dict[bytes, FileState], ...] = ()  # the files of each rotated log, if a stream's cut names the inputs
     scan: ParquetScan | None = None  # if the files are Parquet
     needs_pyarrow: bool = False  # to read some of the files
+    places: Mapping[bytes, bytes] | None = None  # of intermediate files: where each is, by its made-up path
 
     @property
     def text_bytes(self) -> int:
@@ -134,6 +135,11 @@ def find_source(
         inputs = snapshots.pin(inputs, files.form, keeps_last=isinstance(files.paths, Operands))
     if order is not None and order.record_size:
         _check_records(inputs, order.record_size)
+    return splits_of(inputs, files, is_index=is_index, where=where)._replace(logs=tuple(logs))
+
+
+def splits_of(inputs: list[Input], files: Text | Rows, *, is_index: bool, where: tuple[Expression, ...]) -> Splits:
+    """Does what :func:`find_source` does, for inputs that are known."""
     found: tuple[Input, ...] = ()
     if isinstance(files, Rows) and where:
         from mrcore.plan.folder_columns import wanted_inputs
@@ -144,13 +150,13 @@ def find_source(
         inputs = sorted(inputs, key=lambda source: shown_name(source.path))
     density = EXPANSION if isinstance(files.form, Columnar) and file_format(files.form).is_compressed else 1
     size, is_known = sum([source.bytes for source in inputs]), not any(source.is_stream for source in inputs)
-    return Splits(inputs, [], 0, size, is_known, found, density=density, logs=tuple(logs))
+    return Splits(inputs, [], 0, size, is_known, found, density=density)
 
 
 def with_scan(found: Splits, stage: Stage, source: Source) -> Splits:
     """Adds to the inputs of a source how they are read, if they are columnar."""
     assert isinstance(source.read, Text | Rows)
-    if stage.corpus is not None or not isinstance(source.read.form, Parquet):
+    if isinstance(source.read, Documents) or not isinstance(source.read.form, Parquet):
         return found._replace(needs_pyarrow=isinstance(source.read.form, Columnar))
     from mrcore.plan.physical.parquet_scans import plan_scan
 

@@ -64,10 +64,17 @@ def graph_of(
         memory: the user's limit in bytes; None if not given.
         attachments: the job's variables and data files, on which cached elements may depend.
     """
-    for node in walk(plan):
-        if isinstance(node, nodes.Curate | nodes.CorpusEnd):
-            return node.lower(plan, name, memory, attachments)  # type: ignore[no-any-return]
-    graph = lower(prepare(choose_cells(plan, attachments), memory))
+
+    def stages_of(subplan: Node) -> StageGraph:
+        return lower(prepare(choose_cells(subplan, attachments), memory))
+
+    corpus_step = next((node for node in walk(plan) if isinstance(node, nodes.Curate | nodes.CorpusEnd)), None)
+    if corpus_step is None:
+        graph = stages_of(plan)
+    else:
+        from mrcore.plan.physical.subplans import link
+
+        graph = link(corpus_step.lower(plan), stages_of)
     if not name and (len(graph.stages) > 1 or not graph.stages[0].is_fused):
         from mrcore.plan.explain import show_steps
 
@@ -385,9 +392,17 @@ class _Lowering:
                 is_table = node.single and node.format in COLUMNAR and can_be_left(node.columns)
                 if stage.exchange is not None and is_table:  # else the driver would merge lines, and convert them
                     stage = self._materialize(stage, node.columns, ordered=ordered)
+                elif stage.exchange is not None and isinstance(node, nodes.Store):  # its parts are only concatenated
+                    stage = self._in_order(stage, node.columns)
         reader = self._close(stage, emit, ordered=ordered)
         self._ends.append(len(self._stages) - 1)
         return reader
+
+    def _in_order(self, stage: Stage, columns: Columns) -> Stage:
+        """Returns a stage without a shuffle that scans the elements of another one, in their order."""
+        if _is_reduced_natively(stage, columns):
+            return self._materialize(stage, columns, ordered=True)
+        return self._close(stage, ordered=True)
 
     # ---- shuffles
 

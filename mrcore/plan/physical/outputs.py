@@ -10,7 +10,7 @@ import msgspec
 from mrcore.engine.operators import Operator
 from mrcore.engine.spec import GroupRows
 from mrcore.formats.registry import COLUMNAR
-from mrcore.formats.row_form import Column, TableForm
+from mrcore.formats.row_form import Column, RowForm, TableForm
 from mrcore.formats.text_options import TextOptions
 from mrcore.plan.physical.reducers import HashAggregate
 
@@ -116,4 +116,13 @@ class Runs(Operator, msgspec.Struct, frozen=True):
         return "shuffled for other stages"
 
 
-Emit = Elements | Lines | Top | Number | Runs
+class Records(Operator, msgspec.Struct, frozen=True):
+    """The documents that a corpus stage keeps, byte for byte, in files of the same format as its input."""
+
+    form: RowForm
+
+    def describe(self) -> str:
+        return "records"
+
+
+Emit = Elements | Lines | Top | Number | Runs | Records

@@ -5,7 +5,6 @@ from __future__ import annotations
 from mrcore import config
 from mrcore.plan.physical.outputs import Number, Runs, Top
 from mrcore.plan.physical.reducers import Index
-from mrcore.plan.physical.scans import LeftRows, Shuffled
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -77,7 +76,7 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, slots: int,
         return 1
     maps = graph.stages[graph.maps_of(index)]
     assert stage.exchange is not None and maps.exchange is not None
-    if isinstance(maps.sources[0].read, LeftRows | Shuffled) and maps.exchange.by == "range":
+    if not maps.sources[0].reads_input and maps.exchange.by == "range" and stage.line_order is None:
         return 1  # nobody can look at the rows before they are there
     if stage.line_order is not None and (files := graph.files_of(index)):
         return parts_of(files) or config.reducers(splits.text_bytes)

@@ -1,24 +1,35 @@
 """The reducers of fused stages. Each stands for a kernel that does the map side, the shuffle and the reduce side.
 
-The reducer of all other shuffles is :class:`mrcore.engine.operators.pairs.GroupPairs`.
+A reducer also tells the planner what that kernel needs. The reducer of all other shuffles is
+:class:`mrcore.engine.operators.pairs.GroupPairs`.
 """
 
 from __future__ import annotations
 
 import msgspec
 
+from mrcore.engine.least_memory import MERGE_LEAST, combiner_least, grouper_least
 from mrcore.engine.operators import Operator
-from mrcore.engine.operators.text import ParseLines
-from mrcore.engine.row_spec import PIECE_KEY, Grouping
+from mrcore.engine.operators.text import ParseLines, show_stop_words
+from mrcore.engine.row_spec import HIDDEN, PIECE_KEY, Grouping
 from mrcore.formats.line_order import LineOrder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.engine.spec import KeyExtraction
+    from mrcore.formats.row_form import RowForm
+    from mrcore.plan.physical.input_splits import Splits
     from mrcore.plan.physical.stages import Stage
+
+COUNT_MAX = (1 << 63) - 1
+SKETCH_BYTES = 1 << 14  # that a map task writes if the stage has no shuffle
+TOP_LINE_BYTES = 256  # memory for each line among the largest
+NAME_COPIES = 3  # of each file's name in a task of an index
+NAME_BYTES = 40  # the overhead of each copy
 
 
 class FusedReducer(Operator, msgspec.Struct, frozen=True):
-    """The base class.
+    """The base class. Its methods are those of a kernel on the keys of a text.
 
     Attributes:
         combines: map tasks aggregate their own keys, too.
@@ -28,15 +39,61 @@ class FusedReducer(Operator, msgspec.Struct, frozen=True):
     combines = True
     line_content = "count"
 
-    def parser(self, stage: Stage) -> ParseLines:
-        """Returns the operator that makes elements of the lines that its stage writes."""
+    def manifest(self, stage: Stage) -> dict[str, object]:
+        """Returns the verb and all options that decide the result, for a job that has only this stage."""
+        raise NotImplementedError
+
+    def parser(self, stage: Stage) -> ParseLines | None:
+        """Returns the operator that makes elements of the lines that its stage writes; None if it writes no lines."""
         return ParseLines(self.line_content, encoding=stage.text.encoding)
+
+    def least_memory(self, stage: Stage, splits: Splits, partitions: int) -> int:
+        """Returns the bytes with which a task can run, besides those for reading and writing files.
+
+        Args:
+            partitions: that a map task keeps apart.
+        """
+        from mrcore.engine.text.keys import expander_bytes
+
+        return max(combiner_least(partitions) + expander_bytes(stage.text.keys), MERGE_LEAST)
+
+    def shuffled_bytes(self, stage: Stage, splits: Splits) -> int:
+        """Returns an upper bound for the records that map tasks write, if nothing combines and nothing is compressed.
+
+        A token of n bytes and a separator becomes a record of n + 2 bytes; the shortest tokens are few. N-grams hold
+        each token once more for each n.
+        """
+        if stage.is_sketched:
+            return SKETCH_BYTES * len(splits.tasks)
+        copies = sum(range(stage.text.keys.n_min, stage.text.keys.n_max + 1))
+        return splits.size * copies * 5 // 4
+
+
+def verb_of(keys: KeyExtraction) -> str:
+    """Returns the command's verb that counts these keys."""
+    return "ngrams" if keys.ngrams or keys.cross_lines else "wordcount"
+
+
+def _manifest_of_text(verb: str, stage: Stage, **options: object) -> dict[str, object]:
+    keys = stage.text.keys
+    about: dict[str, object] = {"verb": verb, "tokenizer": keys.tokenizer, "lower": keys.lower}
+    if verb_of(keys) == "ngrams":
+        about |= {"n": [keys.n_min, keys.n_max], "cross_lines": keys.cross_lines}
+    if keys.stop_words:
+        about["stop_words"] = show_stop_words(keys.stop_words)
+    if keys.matches_str:
+        about["unicode_classes"] = True
+    about |= options
+    return about if stage.text.column is None else {**about, "field": stage.text.column.name}
 
 
 class Size(FusedReducer, frozen=True):
     """Counts all keys of a text. Map tasks do that alone, so its stage has no exchange."""
 
     combines = False
+
+    def manifest(self, stage: Stage) -> dict[str, object]:
+        return _manifest_of_text("size", stage)
 
 
 class Count(FusedReducer, frozen=True):
@@ -50,6 +107,14 @@ class Count(FusedReducer, frozen=True):
 
     def describe(self) -> str:
         return f"count >= {self.least}" if self.least > 1 else "count"
+
+    def manifest(self, stage: Stage) -> dict[str, object]:
+        return _manifest_of_text(verb_of(stage.text.keys), stage, min_count=self.least, top=stage.top)
+
+    def least_memory(self, stage: Stage, splits: Splits, partitions: int) -> int:
+        words = splits.size // 2 + 1 if splits.is_known else COUNT_MAX
+        lines = 2 * min(stage.top or 0, words)  # a top collects twice its limit before it drops the smallest
+        return max(super().least_memory(stage, splits, partitions), MERGE_LEAST + TOP_LINE_BYTES * lines)
 
 
 class Distinct(FusedReducer, frozen=True):
@@ -65,6 +130,9 @@ class Distinct(FusedReducer, frozen=True):
     def describe(self) -> str:
         return "approximate distinct" if self.approx else "distinct"
 
+    def manifest(self, stage: Stage) -> dict[str, object]:
+        return _manifest_of_text("distinct", stage, approx=self.approx)
+
 
 class Index(FusedReducer, frozen=True):
     """Lists the files of each key; with ``counts``, also how often it occurs in each."""
@@ -78,8 +146,17 @@ class Index(FusedReducer, frozen=True):
     def describe(self) -> str:
         return "files with counts" if self.counts else "files"
 
+    def manifest(self, stage: Stage) -> dict[str, object]:
+        return _manifest_of_text("index", stage, counts=self.counts)
+
     def parser(self, stage: Stage) -> ParseLines:
         return ParseLines("counted files" if self.counts else "files", encoding=stage.text.encoding)
+
+    def least_memory(self, stage: Stage, splits: Splits, partitions: int) -> int:
+        from mrcore.engine.text.keys import expander_bytes
+
+        names = NAME_COPIES * sum(len(source.path) + NAME_BYTES for source in splits.inputs)  # in every reduce task
+        return max(combiner_least(partitions) + expander_bytes(stage.text.keys) + names, MERGE_LEAST)
 
 
 class LineSort(FusedReducer, frozen=True):
@@ -101,6 +178,23 @@ class LineSort(FusedReducer, frozen=True):
         arguments += [f"{flag}=True" for flag in ("reverse", "stable", "unique") if getattr(order, flag)]
         return f"sort({', '.join(arguments)})"
 
+    def manifest(self, stage: Stage) -> dict[str, object]:
+        """Names each part of the order by its option, which is what the refusal of a resume shows."""
+        order = self.order
+        return {
+            "verb": "sort",
+            "key": [str(key) for key in order.keys],
+            "field_separator": None if order.separator is None else chr(order.separator),
+            "reverse": order.reverse,
+            "stable": order.stable,
+            "unique": order.unique,
+            "zero_terminated": order.terminator == 0,
+            "record_size": order.record_size or None,
+        }
+
+    def shuffled_bytes(self, stage: Stage, splits: Splits) -> int:
+        return splits.size * (5 + 8 * len(self.order.keys)) // 4  # the key of a short number is twice its line
+
 
 class HashAggregate(FusedReducer, frozen=True):
     """Groups rows, and gives a row of the key and the aggregates of each group, sorted by key."""
@@ -121,6 +215,21 @@ class HashAggregate(FusedReducer, frozen=True):
         aggregates = ", ".join(map(str, self.grouping.aggregates))
         return f"{text}: {aggregates}" if aggregates else text
 
+    def manifest(self, stage: Stage) -> dict[str, object]:
+        aggregates = []
+        for aggregate in self.grouping.aggregates:
+            # An aggregate may read a hidden column with the parsed values of the one that the user has named.
+            column, argument = [name.rpartition(HIDDEN)[2] for name in (aggregate.column, aggregate.argument)]
+            text = f"{aggregate.name}={aggregate.function}:{column}"
+            aggregates.append(f"{text}:{argument}" if argument else text)
+        return {"verb": "aggregate", "by": list(self.grouping.by), "agg": aggregates}
+
+    def least_memory(self, stage: Stage, splits: Splits, partitions: int) -> int:
+        return max(grouper_least(partitions), MERGE_LEAST)
+
+    def shuffled_bytes(self, stage: Stage, splits: Splits) -> int:
+        return 2 * splits.size  # a short number takes less space in a row than its sum in a state
+
     def parser(self, stage: Stage) -> ParseLines:
         grouping = self.grouping
         types = {column.name: column.type for column in grouping.results}
@@ -128,3 +237,28 @@ class HashAggregate(FusedReducer, frozen=True):
             if types[aggregate.name] == "json":
                 types[aggregate.name] = f"list of {grouping.type_of(aggregate.column)}"
         return ParseLines("row", tuple(types.items()))
+
+
+class MultiPass(FusedReducer, frozen=True):
+    """Reads the same splits in several passes, with shuffles of its own between them, so its stage has no exchange.
+
+    A chain of corpus steps is one; see :class:`mrcore.corpus.job.CorpusJob`. Its input has to be files, and no pipe.
+    """
+
+    combines = False
+
+    @property
+    def phases(self) -> int:
+        """How many sets of tasks run one after the other, if the memory is ample."""
+        raise NotImplementedError
+
+    def split(self, found: Splits, form: RowForm, split: int | None, slots: int) -> Splits:
+        """Divides the inputs of one of its sources among tasks. ``split`` is the size that the user asks for."""
+        raise NotImplementedError
+
+    def dry_run(self) -> list[str]:
+        """Returns its lines in the text of ``--dry-run``."""
+        raise NotImplementedError
+
+    def parser(self, stage: Stage) -> None:
+        return None

@@ -69,6 +69,17 @@ class Rows(Operator, msgspec.Struct, frozen=True):
         return " ▸ ".join(parts)
 
 
+class Documents(Rows, frozen=True):
+    """The records of files as they are written there, which a corpus stage reads in each of its passes."""
+
+    @property
+    def method(self) -> str:
+        return f"read_{file_format(self.form).method}"
+
+    def describe(self) -> str:
+        return f"{file_format(self.form).method} ▸ documents"
+
+
 def _reader_of(scan: Text | Rows) -> str:
     """Returns the call that made a scan of files. The files of a frame remember the call that copied it."""
     reader = "read_text" if scan.form is None else f"read_{file_format(scan.form).method or 'files'}"
@@ -77,7 +88,7 @@ def _reader_of(scan: Text | Rows) -> str:
 
 
 Files = Text | Rows
-"""What is read from files of the user."""
+"""Scans of files: the user's, or intermediate ones if the source has ``files_of``."""
 
 
 class Objects(Operator, msgspec.Struct, frozen=True):

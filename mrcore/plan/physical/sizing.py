@@ -17,7 +17,6 @@ from mrcore.engine.least_memory import (
     UPLOAD_BYTES,
     combiner_least,
     grouped_merge_least,
-    grouper_least,
     session_merge_least,
     with_read_ahead,
 )
@@ -25,6 +24,7 @@ from mrcore.errors import BudgetError, UsageError, shown
 from mrcore.formats.compressed import large_window
 from mrcore.formats.inputs import Input
 from mrcore.formats.registry import ARROW_MEMORY, SCAN_LEAST, SCAN_SHARE
+from mrcore.formats.row_form import Columnar
 from mrcore.plan.key_checks import check_keys
 from mrcore.plan.options import WORKERS_MAX, check_number, check_options, check_reducers, most_workers
 from mrcore.plan.physical.input_splits import (
@@ -32,12 +32,13 @@ from mrcore.plan.physical.input_splits import (
     find_source,
     is_read_natively,
     split_inputs,
+    splits_of,
     with_scan,
     with_scan_memory,
 )
 from mrcore.plan.physical.outputs import Lines, Runs, Top
 from mrcore.plan.physical.partitions import is_index, is_stream, native_partitions, parts_of
-from mrcore.plan.physical.reducers import Count, Index
+from mrcore.plan.physical.reducers import COUNT_MAX, Count, FusedReducer, Index, MultiPass
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import Files, Objects, Rows, Stored, Text
 from mrcore.plan.physical.stages import Exchange
@@ -52,16 +53,13 @@ if TYPE_CHECKING:
     from mrcore.plan.options import Options
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
-COUNT_MAX = (1 << 63) - 1
 LEGACY = 0  # the slots in the identity of a job that mrcore 0.9.0 or older began
 CLUSTER_SLOTS = 8  # assumed of a cluster that has not been asked, or has no worker yet
 
 INPUT_BYTES = 512  # held by the coordinator for each input, roughly: path, spans, specs
 PYTHON_LEAST = 8 * config.MIB  # least memory of a task with Python functions, besides what these hold
-NAME_COPIES, NAME_BYTES = 3, 40  # copies of a file's name in an index task, and the overhead of each
 PYTHON_COST = 8  # a byte that Python processes counts as so many, where a job is found small or not
 ITEM_BYTES = 64  # as which an object of the program counts there
-TOP_LINE_BYTES = 256  # memory for each line among the largest
 FILE_BYTES = 12 << 10  # overhead of an intermediate file: head, trailer, rounding up
 SEGMENT_BYTES = 64  # a run's entry for one partition
 
@@ -85,12 +83,12 @@ class Sizing(NamedTuple):
     @property
     def inputs(self) -> list[Input]:
         """All inputs that the job reads."""
-        return [source for splits in self.splits.values() for source in splits.inputs]
+        return [source for splits in self.splits.values() if splits.places is None for source in splits.inputs]
 
     @property
     def input_bytes(self) -> int:
         """Bytes of the inputs whose size is known."""
-        return sum(splits.size for splits in self.splits.values())
+        return sum(splits.size for splits in self.splits.values() if splits.places is None)
 
     @property
     def needs_pyarrow(self) -> bool:
@@ -145,15 +143,8 @@ def size_for_cluster(graph: StageGraph, options: Options, sizing: Sizing, cluste
 
 def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int], Splits], slots: int) -> Sizing:
     splits = dict(inputs)
-    for at, stage, source, read in _file_sources(graph):
-        if stage.corpus is not None:
-            splits[at] = stage.corpus.split(splits[at], read.form, options.split, max(1, slots))
-            continue
-        splits[at] = split_inputs(
-            splits[at], read, options.split, None if slots == LEGACY or _has_visible_splits(graph, at[0]) else slots,
-            is_native=is_read_natively(stage, source), is_index=is_index(stage), in_order=source.is_in_order,
-            order=stage.line_order, is_grouped=stage.grouping is not None,
-        )  # fmt: skip
+    for at, *_ in _file_sources(graph):
+        splits[at] = _split(graph, at, splits[at], options, slots)
     workers = _workers(graph, splits, options)
     in_process = workers == 0 and _is_small_input(splits)
     partitions: dict[int, int] = {}
@@ -167,6 +158,42 @@ def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int
     made = _divide(graph, options, made)
     scan_bytes = SCAN_LEAST + (made.memory - made.memory_least) // max(1, made.workers) // SCAN_SHARE
     return made._replace(splits={at: with_scan_memory(found, scan_bytes) for at, found in splits.items()})
+
+
+def _split(graph: StageGraph, at: tuple[int, int], found: Splits, options: Options, slots: int) -> Splits:
+    """Divides the files of a source, given by its stage and its number there, among map tasks."""
+    stage = graph.stages[at[0]]
+    source = stage.sources[at[1]]
+    read = source.read
+    assert isinstance(read, Files)
+    if isinstance(stage.reducer, MultiPass):
+        assert read.form is not None
+        return stage.reducer.split(found, read.form, options.split, max(1, slots))
+    is_fixed = slots == LEGACY or _has_visible_splits(graph, at[0])
+    return split_inputs(
+        found, read, options.split, None if is_fixed else slots, is_native=is_read_natively(stage, source),
+        is_index=is_index(stage), in_order=source.is_in_order, order=stage.line_order,
+        is_grouped=stage.grouping is not None,
+    )  # fmt: skip
+
+
+def size_intermediate(
+    graph: StageGraph, options: Options, sizing: Sizing, index: int, number: int, inputs: list[Input]
+) -> Sizing:
+    """Returns the sizing with the splits of a source that scans intermediate files, once these exist.
+
+    Until then, the job's input stands in for them. Workers and memory stay as they are.
+    """
+    stage = graph.stages[index]
+    source = stage.sources[number]
+    assert isinstance(source.read, Files)
+    found = splits_of(inputs, source.read, is_index=is_index(stage), where=conditions_on(stage, source))
+    splits = _split(graph, (index, number), found._replace(places={}), options, sizing.slots)
+    partitions = dict(sizing.partitions)
+    for fused in partitions:
+        if graph.maps_of(fused) == index:
+            partitions[fused] = native_partitions(graph, fused, splits, sizing.slots, in_process=not sizing.workers)
+    return sizing._replace(splits=sizing.splits | {(index, number): splits}, partitions=partitions)
 
 
 def check_graph(graph: StageGraph) -> None:
@@ -203,7 +230,7 @@ def size_reduce(
         sizing = sizing._replace(partitions=sizing.partitions | chosen)
     if options.workers is not None or sizing.workers or partitions < 2 or read_bytes <= config.SMALL_INPUT:
         return sizing
-    least = _native_least(graph.stages[index], sizing.splits[index, 0], partitions)
+    least = _fused_least(graph.stages[index], sizing.splits[index, 0], partitions)
     workers = min(resources.cores(), partitions, (sizing.share + 1) // least)
     return sizing._replace(workers=workers, share=sizing.share // workers) if workers > 1 else sizing
 
@@ -214,7 +241,7 @@ def size_reduce(
 def _file_sources(graph: StageGraph) -> Iterator[tuple[tuple[int, int], Stage, Source, Text | Rows]]:
     for index, stage in enumerate(graph.stages):
         for number, source in enumerate(stage.sources):
-            if isinstance(source.read, Files):
+            if isinstance(source.read, Files) and source.files_of is None:
                 yield (index, number), stage, source, source.read
 
 
@@ -265,7 +292,7 @@ def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options:
             return False
         for number, source in enumerate(stage.sources):
             read = source.read
-            if isinstance(read, Files):
+            if source.reads_input:
                 size = splits[index, number].size if stage.is_fused else splits[index, number].text_bytes
                 work_bytes += size if is_read_natively(stage, source) else PYTHON_COST * size
             elif isinstance(read, Stored):
@@ -348,7 +375,7 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     ceiling = max(2 * config.GIB, available // max(1, workers)) + share + config.GIB // 2
     share -= steps + min(wanted, (share - least) // 2)
     sizing = sizing._replace(workers=workers, memory=memory, share=share, memory_least=memory_least, ceiling=ceiling)
-    if not is_native:
+    if not is_native or any(source.files_of is not None for stage in graph.stages for source in stage.sources):
         return sizing
     estimates = [_estimate_tmp(graph, index, sizing) for index in range(len(graph.stages))]
     return sizing._replace(tmp_estimate=sum(estimates))
@@ -372,10 +399,8 @@ def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits, pa
         all_splits, parts: all inputs of the job, and the part files that they make unless the user says how many.
     """
     stage, read = graph.stages[index], _read_bytes(graph, index, sizing)
-    if stage.corpus is not None:
-        return read + int(stage.corpus.task_least(sizing.splits[index, 0].inputs))
     if stage.is_fused:
-        least = _native_least(stage, sizing.splits.get((graph.maps_of(index), 0), all_splits), sizing.partitions[index])
+        least = _fused_least(stage, sizing.splits.get((graph.maps_of(index), 0), all_splits), sizing.partitions[index])
         if stage.lines is not None and stage.lines.grouped is not None:
             (reader,) = graph.readers[index]
             least = max(least, session_merge_least(sizing.partitions[reader]))
@@ -398,8 +423,10 @@ def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
     for number, source in enumerate(graph.stages[index].sources):
         if not isinstance(source.read, Files):
             continue
-        splits = sizing.splits[index, number]
-        if splits.needs_pyarrow:
+        splits = sizing.splits.get((index, number))
+        if splits is None:  # intermediate files, which are not compressed
+            most = max(most, ARROW_MEMORY if isinstance(source.read.form, Columnar) else 0)
+        elif splits.needs_pyarrow:
             most = max(most, ARROW_MEMORY)
         elif splits.scan is not None:
             most = max(most, min(splits.scan.bytes, SCAN_LEAST) + splits.scan.footer_bytes)
@@ -415,42 +442,25 @@ def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
     return most + graph.stages[index].writer_bytes
 
 
-def _native_least(stage: Stage, splits: Splits, partitions: int) -> int:
-    by_range = stage.exchange is not None and stage.exchange.by == "range"
-    if stage.grouping is not None:
-        return max(grouper_least(1 if by_range else partitions), MERGE_LEAST)
-    from mrcore.engine.text.keys import expander_bytes
-
-    least = combiner_least(1 if by_range else partitions) + expander_bytes(stage.text.keys)
-    if is_index(stage):
-        # Every reduce task holds the names of all files.
-        least += NAME_COPIES * sum(len(source.path) + NAME_BYTES for source in splits.inputs)
-    words = splits.size // 2 + 1 if splits.is_known else COUNT_MAX
-    most_lines = 2 * min(stage.emit.limit if isinstance(stage.emit, Top) else 0, words)
-    return max(least, MERGE_LEAST + TOP_LINE_BYTES * most_lines)
+def _fused_least(stage: Stage, splits: Splits, partitions: int) -> int:
+    assert isinstance(stage.reducer, FusedReducer)
+    by_range = stage.exchange is not None and stage.exchange.by == "range"  # which are cut out of one sorted run
+    return stage.reducer.least_memory(stage, splits, 1 if by_range else partitions)
 
 
 def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing) -> int:
     """Returns an upper bound for the bytes of intermediate files, as if each key were a record and nothing compressed.
 
-    A token of n bytes and a separator becomes a record of n + 2 bytes; the shortest tokens are few. N-grams hold each
-    token once more for each n. If there are too many runs for one merge, a pass writes them anew before it removes
-    them. Disk space is taken in steps, and files have heads and footers.
+    If there are too many runs for one merge, a pass writes them anew before it removes them. Disk space is taken in
+    steps, and files have heads and footers.
     """
     stage, maps = graph.stages[index], graph.maps_of(index)
     splits, partitions = _splits_of(graph, index, sizing.splits), sizing.partitions[index]
     fixed = 2 * STEP * max(1, sizing.workers) + FILE_BYTES * (len(splits.tasks) + partitions + 2)
-    if stage.corpus is not None:
-        return fixed + int(stage.corpus.tmp_bytes(splits))
+    assert isinstance(stage.reducer, FusedReducer)
+    records = stage.reducer.shuffled_bytes(stage, splits)
     if stage.is_sketched:
-        return fixed + (len(splits.tasks) << 14)
-    if stage.grouping is not None:
-        records = splits.size * 2  # a short number takes less space in a row than its sum in a state
-    elif stage.line_order is not None:
-        records = splits.size * (5 + 8 * len(stage.line_order.keys)) // 4  # the key of a short number is twice its line
-    else:
-        tokens = sum(range(stage.text.keys.n_min, stage.text.keys.n_max + 1))
-        records = splits.size * tokens * 5 // 4
+        return fixed + records
     from mrcore.engine.shuffle import merging
     from mrcore.storage.runfile import BLOCK_SIZE
 

@@ -9,9 +9,9 @@ A stage is a list of operators (:mod:`mrcore.engine.operators`), with at most on
 Without an exchange, map tasks write the output. The driver runs the stages in their order, and a stage reads only
 earlier ones. The driver also decides about splits, numbers of tasks, memory, work files and workers.
 
-A stage is *fused* if one kernel does all of its work, from the scan to the output, as for a word count or an
-aggregation of rows. The tasks of any other stage get a :class:`~mrcore.engine.operators.task_plan.TaskPlan`, of which
-the row kernels run what they can; see :mod:`mrcore.plan.physical.fusion`.
+A stage is *fused* if one kernel does all of its work, from the scan to the output, as for a word count, an
+aggregation of rows or a chain of corpus steps. The tasks of any other stage get its operators, of which the row
+kernels run what they can; see :mod:`mrcore.plan.physical.fusion`.
 """
 
 from __future__ import annotations
@@ -50,6 +50,18 @@ class Source(msgspec.Struct, frozen=True):
     read: Scan
     operators: tuple[Operator, ...] = ()
     sides: tuple[LeftRows, ...] = ()  # the build inputs of the broadcast hash joins among the operators
+    files_of: int | None = None  # the stage that leaves the files of the scan; None: they are input
+
+    @property
+    def reads_input(self) -> bool:
+        """Whether it scans files of the user's."""
+        return isinstance(self.read, Files) and self.files_of is None
+
+    @property
+    def reads(self) -> list[int]:
+        """The earlier stages whose output it needs."""
+        stages = [scan.stage for scan in (*self.sides, self.read) if isinstance(scan, Earlier)]
+        return stages if self.files_of is None else [*stages, self.files_of]
 
     @property
     def key(self) -> ShuffleKey | None:
@@ -90,7 +102,7 @@ class Source(msgspec.Struct, frozen=True):
         if isinstance(read, Earlier):
             read = msgspec.structs.replace(read, stage=numbers[read.stage])
         sides = [msgspec.structs.replace(side, stage=numbers[side.stage]) for side in self.sides]
-        return Source(read, self.operators, tuple(sides))
+        return Source(read, self.operators, tuple(sides), None if self.files_of is None else numbers[self.files_of])
 
 
 class Exchange(Operator, msgspec.Struct, frozen=True):
@@ -136,7 +148,6 @@ class Stage(msgspec.Struct, frozen=True):
         ordered: its parts, one after the other, must be in the order of their keys.
         kept: its output stays on disk until the job is done.
         cell: takes over the output when the job is done; see :class:`mrcore.plan.nodes.Cache`.
-        corpus: a :class:`mrcore.corpus.planning.CorpusStage`, which splits the sources and runs instead.
     """
 
     sources: tuple[Source, ...]
@@ -147,7 +158,6 @@ class Stage(msgspec.Struct, frozen=True):
     ordered: bool = False
     kept: bool = False
     cell: Cell | None = None
-    corpus: Any = None
 
     @property
     def operators(self) -> list[Operator]:
@@ -159,7 +169,7 @@ class Stage(msgspec.Struct, frozen=True):
     @property
     def is_fused(self) -> bool:
         """Whether one kernel does all of its work."""
-        return isinstance(self.reducer, FusedReducer) or self.corpus is not None
+        return isinstance(self.reducer, FusedReducer)
 
     @property
     def calls_user(self) -> bool:
@@ -202,8 +212,7 @@ class Stage(msgspec.Struct, frozen=True):
     @property
     def reads(self) -> tuple[int, ...]:
         """The earlier stages that this one reads."""
-        reads = [read for source in self.sources for read in (*source.sides, source.read)]
-        return tuple([read.stage for read in reads if isinstance(read, Earlier)])
+        return tuple([stage for source in self.sources for stage in source.reads])
 
     @property
     def text(self) -> Text:
@@ -258,6 +267,11 @@ class Stage(msgspec.Struct, frozen=True):
         return MEMORY[self.lines.text.compression]
 
     @property
+    def top(self) -> int | None:
+        """How many pairs with the largest numbers are wanted; None: it has no such limit."""
+        return self.emit.limit if isinstance(self.emit, Top) else None
+
+    @property
     def limit(self) -> int | None:
         """How many elements are wanted, which are the first ones; None: all."""
         emit = self.emit.then if isinstance(self.emit, Top) else self.emit
@@ -271,7 +285,7 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
     ends: tuple[int, ...]  # the stages that make results
     verify: bool = False  # test whether aggregates and combiners keep their promises
     name: str = ""  # of the job, for people; a single fused stage is called by its verb instead
-    prepare: Any = None  # stores what the job reads, and yields the graph to run instead; see mrcore.corpus.planning
+    writers: int = 0  # so many first stages only serve to write intermediate files; see mrcore.plan.physical.subplans
 
     @property
     def calls_user(self) -> bool:
@@ -281,7 +295,8 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
     @property
     def inputs(self) -> list[Text | Rows]:
         """The files of the user that the stages read."""
-        return [source.read for stage in self.stages for source in stage.sources if isinstance(source.read, Files)]
+        sources = [source for stage in self.stages for source in stage.sources if source.files_of is None]
+        return [source.read for source in sources if isinstance(source.read, Files)]
 
     @functools.cached_property
     def readers(self) -> list[list[int]]:
@@ -301,7 +316,8 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
         numbers = {index: number for number, index in enumerate(sorted(wanted))}
         replace, stages = msgspec.structs.replace, [self.stages[index] for index in numbers]
         made = tuple([replace(one, sources=tuple([s.renumbered(numbers) for s in one.sources])) for one in stages])
-        return replace(self, stages=made, ends=tuple([numbers[end] for end in self.ends if end in wanted]))
+        kept_ends = tuple([numbers[end] for end in self.ends if end in wanted])
+        return replace(self, stages=made, ends=kept_ends, writers=sum(index < self.writers for index in wanted))
 
     def maps_of(self, index: int) -> int:
         """Returns the stage whose map tasks read a fused stage's text: itself, or the one whose shuffle it shares."""

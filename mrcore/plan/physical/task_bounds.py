@@ -35,7 +35,7 @@ def has_visible_splits(graph: StageGraph, index: int) -> bool:
         if functions_see_tasks(stage):
             return True
         if stage.exchange is None:  # each task leaves a part, and each part is the split of a reader
-            if stage.cell is not None or stage.limit is not None or (index in graph.ends and _shows_parts(stage)):
+            if stage.cell is not None or stage.limit is not None or _shows_parts(stage):
                 return True
             pending += [reader for reader in graph.readers[index] if reader not in seen]
             seen.update(graph.readers[index])
@@ -77,7 +77,9 @@ def reducers_see_tasks(stage: Stage) -> bool:
 def _shows_parts(stage: Stage) -> bool:
     """Whether the parts of a result are files, or may begin the row groups or compressed blocks of one."""
     emit = stage.emit
-    return isinstance(emit, Lines) and (not stage.ordered or emit.table is not None or emit.text is not None)
+    if not isinstance(emit, Lines) or emit.format == "rows":
+        return False
+    return not stage.ordered or emit.table is not None or emit.text is not None
 
 
 def _sees_task(operator: Operator) -> bool:

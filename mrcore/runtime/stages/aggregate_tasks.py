@@ -48,7 +48,11 @@ class AggregateTasks(StageTasks):
 
     @property
     def reads_input(self) -> bool:
-        return isinstance(self._source.read, Rows) if self._joined is None else self._joined.reads_input
+        return super().reads_input if self._joined is None else self._joined.reads_input
+
+    @property
+    def counts_input(self) -> bool:
+        return super().counts_input if self._joined is None else not self._joined.reads_columns
 
     @property
     def has_map_tasks(self) -> bool:
@@ -89,7 +93,7 @@ class AggregateTasks(StageTasks):
         ]
 
     def count_maps(self, maps: Sequence[TaskResult]) -> None:
-        if self.reads_input:
+        if self.counts_input:
             self.steps.counters.add_row_maps(maps)
         else:
             super().count_maps(maps)

@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from mrcore.plan.physical.outputs import Lines
+from mrcore.plan.physical.outputs import Lines, Records
 from mrcore.runtime.sinks.group import resumable
 from mrcore.runtime.sinks.single import DescriptorSink, FileSink
 from mrcore.runtime.stages.left_parts import remove_file
@@ -55,7 +55,7 @@ class Delivery:
         if sink is not None and self._lines is not None:
             sink.ending = self._lines.ending
             self._head = _single_head(self._lines) if sink.ordered else b""
-        if isinstance(sink, FileSink | DescriptorSink) and self._stage.corpus is None:
+        if isinstance(sink, FileSink | DescriptorSink) and not isinstance(self._stage.emit, Records):
             self._prepare_file(steps, index, sink)
 
     def _prepare_file(self, steps: StageSteps, index: int, sink: FileSink | DescriptorSink) -> None:

@@ -44,9 +44,9 @@ def run_distribution(tasks: TextTasks) -> Reduced:
     order, has_parts = stage.line_order, _has_parts(steps, index)
     layout = _layout(steps, index, whole.target, has_parts=has_parts)
     if order is None:
-        buckets = buckets_of_words(splits.inputs, stage.text.keys, layout)
+        buckets = buckets_of_words(steps.local_inputs(splits), stage.text.keys, layout)
     else:
-        buckets = buckets_of_lines(splits.inputs, order, layout)
+        buckets = buckets_of_lines(steps.local_inputs(splits), order, layout)
     count = buckets.partitions
     is_joined = has_parts and count > layout.parts
     spec = replace(whole, source=RunSource(is_unsorted=True))
@@ -64,7 +64,7 @@ def run_distribution(tasks: TextTasks) -> Reduced:
     compress = steps.options.cluster is not None or 2 * splits.size > resources.available_memory()
     shuffle = ShuffleWrite(count, buckets=buckets, compress=compress or steps.options.tmp_limit is not None)
     merge = Merge("reduce", count, reduce_specs, is_known=not is_placed)
-    step = Step("map", tasks.specs_writing(shuffle), merge, reads_input=True, is_interim=is_joined)
+    step = Step("map", tasks.specs_writing(shuffle), merge, reads_input=tasks.reads_input, is_interim=is_joined)
     steps.executor.grow(min(steps.sizing.workers, count))
     maps, pieces = steps.run(index, step, None if is_joined else take)
     if not is_joined:

@@ -23,7 +23,6 @@ from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.outputs import Runs
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
 from mrcore.runtime.stages.left_parts import left_part
-from mrcore.runtime.stages.operator_tasks import OperatorTasks
 from mrcore.runtime.stages.pipelines import VALUE_BYTES, Pipeline, stored_rows
 from mrcore.runtime.stages.scan_sources import row_sources
 from mrcore.runtime.stages.table_steps import build_table, table_limit
@@ -34,6 +33,7 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.adaptive_joins import AdaptiveJoin, JoinInput
     from mrcore.plan.physical.input_splits import Splits
     from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.operator_tasks import OperatorTasks
     from mrcore.runtime.stages.table_steps import Table
 
 CHAIN_MAX = 32  # joins in one pipeline; each takes a batch of all columns
@@ -142,10 +142,7 @@ class JoinStrategy:
             read = sources[at].read
             if isinstance(read, Shuffled):
                 if not left.has(read.stage):
-                    shared = self._tasks.runner.tasks(read.stage)
-                    assert isinstance(shared, OperatorTasks)
-                    shared.read_written(0, rows)
-                    self._tasks.runner.run_as_planned(read.stage)
+                    self._tasks.run_shared_shuffle(read.stage, rows)
             elif (rows.is_plain and rows.origin is None) or (isinstance(read, LeftRows) and not left.has(read.stage)):
                 self._tasks.read_written(at, self._written(rows))
         if filters is not None and join.filters is not None:
@@ -205,7 +202,7 @@ class JoinStrategy:
         ]
         maps, _ = steps.run(self._index, Step("map", specs, reads_input=rows.reads_input and is_counted, stays=True))
         if is_counted:
-            steps.counters.add_maps(maps, native=False, reads_input=rows.reads_input)
+            steps.counters.add_maps(maps, native=False, reads_input=not rows.reads_columns)
         return [left_part(result) for result in maps]
 
 

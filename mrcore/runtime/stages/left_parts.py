@@ -36,6 +36,7 @@ class LeftPart(NamedTuple):
         rows: of a column file.
         sizes: the rows of each of its partitions, if it is partitioned.
         first_row: how many rows the parts before it have, if a stage numbers them; else -1.
+        name: of an intermediate file, below the made-up folder in which its readers scan it.
     """
 
     path: bytes
@@ -50,6 +51,7 @@ class LeftPart(NamedTuple):
     rows: int = 0
     sizes: tuple[int, ...] = ()
     first_row: int = -1
+    name: str = ""
 
 
 def left_part(result: TaskResult) -> LeftPart:

@@ -13,7 +13,7 @@ from mrcore.executors.base import Merge, Step
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.partitions import python_partitions, shuffle_of
-from mrcore.plan.physical.scans import Earlier, LeftRows, Objects, Shuffled, Stored
+from mrcore.plan.physical.scans import LeftRows, Objects, Shuffled, Stored
 from mrcore.plan.physical.stages import Source
 from mrcore.plan.physical.task_plans import task_plans
 from mrcore.runtime.stages.left_parts import LeftPart
@@ -42,14 +42,9 @@ class OperatorTasks(StageTasks):
         assert runner.plan_files is not None
         self._files = runner.plan_files
         self._compresses = self.steps.sizing.compresses_buckets(self.steps.options)
-        self._sources = list(self.stage.sources)
         self._changed: dict[int, Sequence[RowSource]] = {}  # what the tasks of a changed source read
         self._rewritten: set[int] = set()  # the sources whose input an earlier step has read and counted
         self._recounted: set[int] = set()  # the map tasks of these
-
-    @property
-    def reads_input(self) -> bool:
-        return not all(isinstance(source.read, Earlier) for source in self._sources)
 
     @functools.cached_property
     def target(self) -> Target:
@@ -76,33 +71,40 @@ class OperatorTasks(StageTasks):
         )
 
     def tasks_most(self) -> int:
-        maps = sum(len(self._reads(number)) for number in range(len(self._sources)))
+        maps = sum(len(self._reads(number)) for number in range(len(self.sources)))
         return max(1, maps) if self.stage.exchange is None else max(maps, self._partitions)
 
     # ---- changes by a join
 
     def read_written(self, number: int, rows: Pipeline) -> None:
         """Has an input of a join read column files with the rows that its steps have made."""
-        key = self._sources[number].key
+        key = self.sources[number].key
         assert key is not None
-        self._sources[number] = Source(LeftRows(self.index, ColumnFiles(), rows.columns), (key,))
+        self.sources[number] = Source(LeftRows(self.index, ColumnFiles(), rows.columns), (key,))
         self._changed[number] = rows.sources(self.steps.sizing.slots)
         self._rewritten.add(number)
 
+    def run_shared_shuffle(self, index: int, rows: Pipeline) -> None:
+        """Runs an earlier stage that has put off the shuffle of an input, because joins might not need it."""
+        shared = self.runner.tasks(index)
+        assert isinstance(shared, OperatorTasks)
+        shared.read_written(0, rows)
+        self.runner.run_as_planned(index)
+
     def add_filter(self, number: int, runtime_filter: Lookup, table: Table) -> None:
         """Has an input of a join apply a runtime filter before its rows are keyed."""
-        source = self._sources[number]
+        source = self.sources[number]
         reads = self._changed[number] if number in self._changed else row_sources(self.steps, self.index, number)
         *before, key = source.operators
         runtime_filter = replace(runtime_filter, side=len(source.sides))
-        self._sources[number] = replace(source, operators=(*before, runtime_filter, key))
+        self.sources[number] = replace(source, operators=(*before, runtime_filter, key))
         self._changed[number] = [replace(read, sides=(*read.sides, table.source)) for read in reads]
 
     @functools.cached_property
     def _codes(self) -> list[Code]:
         """The file of each source's plan. Nothing asks for them before a join has made its changes."""
         stages = list(self.graph.stages)
-        stages[self.index] = replace(self.stage, sources=tuple(self._sources))
+        stages[self.index] = replace(self.stage, sources=tuple(self.sources))
         graph = replace(self.graph, stages=tuple(stages)) if self._changed else self.graph
         return [self._files.code_of(plan) for plan in task_plans(graph, self.index)]
 
@@ -139,7 +141,7 @@ class OperatorTasks(StageTasks):
     def _reads(self, number: int) -> Sequence[TextSource | RowSource | ElementSource]:
         if number in self._changed:
             return self._changed[number]
-        if isinstance(self._sources[number].read, Objects):
+        if isinstance(self.sources[number].read, Objects):
             return [ElementSource((elements,)) for elements in self._files.items[self.index, number]]
         return task_sources(self.steps, self.index, number)
 
@@ -201,7 +203,7 @@ class OperatorTasks(StageTasks):
         specs = [spec for group in groups for spec in group]
         self._prepare_advice(specs)
         steps.executor.grow(min(steps.sizing.workers, len(specs)))
-        pieces, _ = steps.run(self.index, Step("map", specs, reads_input=True, is_interim=is_joined))
+        pieces, _ = steps.run(self.index, Step("map", specs, reads_input=self.reads_input, is_interim=is_joined))
         self.count_maps(pieces)
         if not is_joined:
             return pieces

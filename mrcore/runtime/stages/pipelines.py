@@ -54,12 +54,17 @@ class Pipeline(NamedTuple):
     @property
     def reads_input(self) -> bool:
         """Whether it reads the job's input."""
-        return not isinstance(self.scan.form, ColumnFiles)
+        return not self.reads_columns and not any(span.left for spans in self.splits for span in spans)
+
+    @property
+    def reads_columns(self) -> bool:
+        """Whether it reads column files."""
+        return isinstance(self.scan.form, ColumnFiles)
 
     @property
     def is_plain(self) -> bool:
         """Whether its rows are in column files as they are."""
-        return not self.reads_input and not self.scan.steps
+        return self.reads_columns and not self.scan.steps
 
     def then(self, steps: Sequence[RowStep], tables: Sequence[Table] = ()) -> Pipeline:
         """Returns the pipeline with further steps, whose lookups have these tables by the numbers of their sides."""
@@ -78,7 +83,7 @@ class Pipeline(NamedTuple):
     def sources(self, slots: int) -> list[RowSource]:
         """Returns what each task reads and does, in the order of the rows. There is at least one task."""
         splits = self.splits
-        if not self.reads_input:  # a large table means cache misses, or many partners
+        if self.reads_columns:  # a large table means cache misses, or many partners
             files = [span for (span,) in splits]
             splits = tuple(equal_splits(files, self.raw_bytes + self.table_bytes, slots, is_native=True))
         return [replace(self.scan, spans=spans) for spans in splits or ((),)]

@@ -11,7 +11,7 @@ import importlib
 
 from mrcore.executors.base import Step
 from mrcore.plan.physical.outputs import Lines, Runs
-from mrcore.plan.physical.reducers import FusedReducer, HashAggregate
+from mrcore.plan.physical.reducers import FusedReducer, HashAggregate, MultiPass
 from mrcore.plan.physical.scans import Earlier, Shuffled
 from mrcore.runtime.stages.joiner import PartJoiner
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 STAGE_TASKS: dict[type, str] = {
+    MultiPass: "mrcore.corpus.passes.Passes",
     HashAggregate: "mrcore.runtime.stages.aggregate_tasks.AggregateTasks",
     FusedReducer: "mrcore.runtime.stages.text_tasks.TextTasks",
     object: "mrcore.runtime.stages.operator_tasks.OperatorTasks",
@@ -65,12 +66,21 @@ class StageRunner:
 
     def run(self, index: int) -> int:
         """Runs a stage, and returns how many parts its result has."""
-        if any(source.sides for source in self.steps.graph.stages[index].sources):
+        sources = self.steps.graph.stages[index].sources
+        if any(source.files_of is not None for source in sources):
+            from mrcore.runtime.stages.intermediate_files import provide_files
+
+            provide_files(self.steps, index)
+        if any(source.sides for source in sources):
             from mrcore.runtime.stages.table_steps import provide_sides
 
             provide_sides(self.steps, index)
-        parts = self.tasks(index).run_instead()
-        return self.run_as_planned(index) if parts is None else parts
+        tasks = self.tasks(index)
+        parts = tasks.run_instead()
+        if parts is None:
+            parts = self.run_as_planned(index)
+        self.steps.clock.lap(tasks.last_phase)
+        return parts
 
     def run_as_planned(self, index: int) -> int:
         """Runs a stage with the shuffle that the plan gives it, or without one if it has none."""
@@ -89,7 +99,13 @@ class StageRunner:
 
 
 class StageTasks:
-    """Makes the specs of one stage's tasks. The methods that run steps have defaults for an ordinary shuffle."""
+    """Makes the specs of one stage's tasks. The methods that run steps have defaults for an ordinary shuffle.
+
+    Attributes:
+        last_phase: the name under which the time behind its last map task is reported.
+    """
+
+    last_phase = "reduce"
 
     def __init__(self, runner: StageRunner, index: int) -> None:
         self.runner = runner
@@ -97,14 +113,20 @@ class StageTasks:
         self.graph = runner.steps.graph
         self.index = index
         self.stage = self.graph.stages[index]
+        self.sources = list(self.stage.sources)
         self.delivery = runner.steps.deliveries.get(index)  # None unless the stage makes a result
 
     # ---- what the tasks are
 
     @property
     def reads_input(self) -> bool:
-        """Whether map tasks read the job's input, and not only what earlier stages have left."""
-        return not all(isinstance(source.read, Earlier) for source in self.stage.sources)
+        """Whether map tasks read the job's input, so that their bytes are its progress."""
+        return any(not isinstance(source.read, Earlier) and source.files_of is None for source in self.sources)
+
+    @property
+    def counts_input(self) -> bool:
+        """Whether ``records_in`` and ``bytes_in`` count what map tasks read: input, or intermediate files."""
+        return not all(isinstance(source.read, Earlier) for source in self.sources)
 
     @property
     def has_map_tasks(self) -> bool:
@@ -153,7 +175,7 @@ class StageTasks:
 
     def count_maps(self, maps: Sequence[TaskResult]) -> None:
         """Adds the results of map tasks to the job's counters."""
-        self.steps.counters.add_maps(maps, native=self.stage.is_fused, reads_input=self.reads_input)
+        self.steps.counters.add_maps(maps, native=self.stage.is_fused, reads_input=self.counts_input)
 
     # ---- how they run
 

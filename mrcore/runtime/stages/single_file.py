@@ -201,21 +201,9 @@ class _TableFile:
         self._is_writing = False
 
     def take(self, part: TaskResult) -> None:
-        from mrcore.formats.arrow_types import without_views
-
-        arrow = self._arrow
-        with (
-            self._writing() as writer,
-            open_input(part.output) as fd,
-            arrow.memory_map(f"/proc/self/fd/{fd}") as source,  # so that the part takes no private memory
-        ):
-            file = arrow.ipc.open_file(source)
-            plain = arrow.schema([field.with_type(without_views(field.type)) for field in file.schema])
-            has_views = plain != file.schema  # which pyarrow cannot copy; the writer makes them again
-            for batch in map(file.get_batch, range(file.num_record_batches)):
-                for fixed in self._batches.add(batch, plain if has_views else None):
-                    writer.add_batch(fixed)
-                arrow.default_memory_pool().release_unused()
+        with self._writing() as writer, open_input(part.output) as fd:
+            for batch in self._batches.add_arrow_file(fd):
+                writer.add_batch(batch)
         remove_file(part.output, self._steps.execution.disk)
 
     def write(self, blocks: Iterable[bytes]) -> None:

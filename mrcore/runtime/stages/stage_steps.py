@@ -23,7 +23,9 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import TaskResult, TaskSpec
     from mrcore.executors.base import Executor, Step
+    from mrcore.formats.inputs import Input
     from mrcore.plan.options import Options
+    from mrcore.plan.physical.input_splits import Splits
     from mrcore.plan.physical.sizing import Sizing
     from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.job_scope import JobScope
@@ -204,6 +206,14 @@ class StageSteps:
         from mrcore.runtime.stages.joined_parts import join_parts
 
         return join_parts(self, stage, parts, target, take)
+
+    def local_inputs(self, splits: Splits) -> list[Input]:
+        """Returns inputs as this process can open them. Of intermediate files on a cluster, that takes a copy."""
+        if splits.places is None:
+            return splits.inputs
+        inputs = [source._replace(path=splits.places[source.path]) for source in splits.inputs]
+        self.executor.fetch([source.path for source in inputs])
+        return inputs
 
     def fresh_file(self, name: str) -> bytes:
         """Returns the path of a file that the driver is about to write, and removes what an earlier run left there."""

@@ -86,6 +86,8 @@ class TextTasks(StageTasks):
 
     def _sample_splitters(self, partitions: int) -> tuple[bytes, ...]:
         text = self.stage.text
+        if partitions == 1:
+            return ()
         if text.column is None:
             return plan_splitters(self.splits.inputs, partitions, text.keys)
         from mrcore.engine.shuffle.row_sampling import RowKeys, SampledFile
@@ -177,7 +179,8 @@ class TextTasks(StageTasks):
             self.delivery.take_number(number)
             return 1
         counts_all = self.stage.exchange is None
-        maps, _ = steps.run(self.index, Step("map", self.specs_writing(SketchWrite(counts_all)), reads_input=True))
+        specs = self.specs_writing(SketchWrite(counts_all))
+        maps, _ = steps.run(self.index, Step("map", specs, reads_input=self.reads_input))
         self.count_maps(maps)
         steps.counters.add_reduces((), native=True)
         if counts_all:

@@ -32,6 +32,12 @@ class Change(NamedTuple):
 
 DELIBERATE = [
     Change(
+        "the manifest of a chain with corpus steps describes all of the job, and described only what followed them",
+        example="chains-37",
+        program=r"\.(dedup|quality|decontaminate|shuffle)\(",
+        aspect=r"_manifest.json \.job\.(name|stages|verb|by|agg)",
+    ),
+    Change(
         "Parquet's INTERVAL is text, and was 12 bytes",
         example="corrections-0",
         program=r'typed_duckdb.parquet"\).select\("span"\)',

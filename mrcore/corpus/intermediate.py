@@ -1,0 +1,98 @@
+"""The output of a corpus stage that later stages read: a file for each input file, or for each part of a shuffle.
+
+The files stay with the workers. A task of the last pass has one output, so it writes all of its pieces into that, and
+reports their sizes. Further tasks then make one output of each file, unless a piece is that already.
+"""
+
+from __future__ import annotations
+
+import os
+
+import msgspec
+
+from mrcore import config
+from mrcore.corpus import names
+from mrcore.corpus.report import Report
+from mrcore.corpus.task import Summary
+from mrcore.engine.spec import NO_DOCUMENT, Span
+from mrcore.formats.row_form import Columnar
+from mrcore.runtime.stages.intermediate_files import concatenate
+from mrcore.runtime.stages.left_parts import LeftPart
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.corpus.job import CorpusJob
+    from mrcore.engine.spec import TaskResult
+    from mrcore.kernels.documents import Places
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+
+
+class IntermediateOutput:
+    """Takes the results of the tasks that write, in their order.
+
+    Attributes:
+        parts: the number of a shuffle's files.
+        compressions: of each file; they have none.
+    """
+
+    is_single = False
+
+    def __init__(self, job: CorpusJob, steps: StageSteps, index: int) -> None:
+        splits = steps.sizing.splits[index, 0]
+        inputs = splits.inputs
+        self._job = job
+        self._steps = steps
+        self._index = index
+        self.report = Report(job)
+        self.parts = config.reducers(splits.text_bytes)
+        if job.shuffle is None:
+            self._names = [names.stored_name(number, source, job.form) for number, source in enumerate(inputs)]
+        else:
+            self._names = [names.part_name(number, job.form, "") for number in range(self.parts)]
+        self.compressions = [""] * max(len(inputs), self.parts)
+        self._pieces: dict[int, list[Span]] = {}  # by the number of their file
+        self._unjoined: set[int] = set()  # the files whose pieces are rows of a table, and not its bytes
+
+    def take(self, result: TaskResult, places: Places | None = None, *, are_pieces: bool) -> None:
+        """Takes what a task has written. No removal is listed, so the places of documents are not needed."""
+        summary = msgspec.msgpack.decode(result.summary, type=Summary)
+        if summary.totals:
+            self.report.add(summary.totals)
+        start = 0
+        for number, size in summary.pieces:
+            piece = Span(os.path.basename(result.output), start, start + size, result.bytes_out, NO_DOCUMENT, raw=True)
+            self._pieces.setdefault(number, []).append(piece)
+            start += size
+            if are_pieces and isinstance(self._job.form, Columnar):
+                self._unjoined.add(number)
+
+    def add_examples(self, count: int, found: TaskResult, unchecked: TaskResult) -> None:
+        """Takes the lists of a decontamination. Intermediate files have no reports, so only their totals count."""
+        self.report.add_examples(count, found.records_out, unchecked.records_out)
+
+    def finish(self, join_tables: Callable[[dict[int, list[bytes]]], Sequence[TaskResult]]) -> list[LeftPart]:
+        """Returns the files, with their names.
+
+        Args:
+            join_tables: runs a task for each table, by its number, that writes the rows of these outputs.
+        """
+        work = self._steps.execution.work
+        tables = {number: [piece.path for piece in self._pieces[number]] for number in sorted(self._unjoined)}
+        joined = zip(tables, join_tables(tables), strict=True)
+        files = {number: (table.output, table.bytes_out) for number, table in joined}
+        to_copy = {}
+        for number, pieces in self._pieces.items():
+            if number in tables:
+                continue
+            if len(pieces) == 1 and pieces[0].stop - pieces[0].start == pieces[0].size:
+                files[number] = work.file(os.fsdecode(pieces[0].path)), pieces[0].size
+            else:
+                to_copy[number] = pieces
+        copies = concatenate(self._steps, self._index, list(to_copy.values()))
+        files |= {number: (copy.output, copy.bytes_out) for number, copy in zip(to_copy, copies, strict=True)}
+        self.report.warn()
+        self._steps.counters.add_own(self.report.counters())
+        return [LeftPart(path, size, size, name=self._names[number]) for number, (path, size) in sorted(files.items())]
