@@ -5,7 +5,9 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.formats.registry import COLUMNAR
+from mrcore.notes import note
 from mrcore.plan.nodes import Node, Write
+from mrcore.plan.properties import schema_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,8 +35,21 @@ def write_of(
         import_pyarrow()
         if plain_types:
             columns = tuple([msgspec.structs.replace(column, arrow="plain") for column in columns])
+    else:
+        _note_zones(elements, columns)
     if not by:
         return Write(elements, form, single, reducers, columns, text=text)
     from mrcore.plan.folder_writes import write_in_folders
 
     return msgspec.structs.replace(write_in_folders(elements, form, reducers, columns, by), text=text)
+
+
+def _note_zones(rows: Node, columns: tuple[Column, ...]) -> None:
+    """Tells of columns that the program has converted to a time zone, which text output does not have."""
+    schema = schema_of(rows) if columns else None
+    for field in () if schema is None else schema.fields:
+        if field.logical.zone and not field.logical.is_zone_ignored:
+            note(
+                f"column {field.name!r} is written in UTC, because text output has no time zones: apply "
+                f".dt.replace_time_zone(None) for the local times of {field.logical.zone}"
+            )

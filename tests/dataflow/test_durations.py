@@ -162,6 +162,7 @@ def test_results_of_timedeltas_are_durations_in_parquet(path, tmp_path):
     assert table.schema.types[1:] == [duration, duration, pa.list_(duration), duration]
     rest = timedelta(minutes=90)
     assert table.to_pylist()[0] == {"k": "a", "rest": rest, "mean": rest, "all": [rest], "twice": 2 * rest}
+    assert totals.select("rest").head(0).to_arrow(HERE).schema.types == [duration]
 
 
 def test_durations_inside_of_lists_and_structs(tmp_path):

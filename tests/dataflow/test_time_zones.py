@@ -79,6 +79,16 @@ def test_a_converted_zone_passes_steps_and_reaches_parquet(tmp_path):
     assert pl.read_parquet(tmp_path / "out.parquet")["ts"].dt.hour().to_list()[:2] == [None, 8]
 
 
+def test_text_output_has_utc_and_says_so(tmp_path, capsys):
+    rows = stored(tmp_path).head(1).select(col("ts").dt.convert_time_zone(ZONE))
+    rows.write_csv(tmp_path / "utc.csv", executor=HERE)
+    assert "'ts' is written in UTC" in capsys.readouterr().err
+    rows.select(col("ts").dt.replace_time_zone(None)).write_csv(tmp_path / "local.csv", executor=HERE)
+    assert not capsys.readouterr().err
+    assert (tmp_path / "utc.csv").read_text() == "ts\n2025-12-31T23:30:00\n"
+    assert (tmp_path / "local.csv").read_text() == "ts\n2026-01-01T00:30:00\n"
+
+
 def test_calendar_windows(tmp_path, capsys):
     def first_start(rows, windows):
         return rows.where(col("n") == 0).with_time("ts").window(windows).len().collect(HERE)[0]["window_start"]

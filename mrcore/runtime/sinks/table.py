@@ -12,7 +12,9 @@ from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import PLAIN, has_own_type, output_schema
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
 from mrcore.plan.nodes import Select, Write
+from mrcore.plan.properties import schema_of
 from mrcore.plan.rewrite.output_types import with_output_types
+from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
 from mrcore.runtime.sinks.single import Unresumed
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.storage.owned_folder import OwnedFolder
@@ -36,7 +38,9 @@ def table_end(rows: Node, columns: Sequence[Column], *, plain_types: bool) -> Wr
     Timestamps are plain, because a zone would make other Python values of them.
     """
     objects = [column for column in columns if column.type not in PLAIN_TYPES or column.unseen or not column.name]
-    if any(plain_types or not (column.type in WIDE_TYPES or has_own_type(column)) for column in objects):
+    schema = schema_of(rows) or NO_COLUMNS
+    untyped = [one for one in objects if schema.logical_type(one.name).unit != TIMEDELTA and not has_own_type(one)]
+    if (plain_types and objects) or any(column.type not in WIDE_TYPES for column in untyped):
         return None
     named = Select(rows, tuple([(column.name, Col(column.name)) for column in columns]))
     columns = [replace(one, arrow=PLAIN) if plain_types or one.type == "timestamp" else one for one in columns]
