@@ -37,8 +37,8 @@ from mrcore.engine.expr.expressions import Col, Lit, columns_in
 from mrcore.engine.row_spec import TypesOf
 from mrcore.errors import UsageError
 from mrcore.plan.coercion import fit_expression
-from mrcore.plan.functions.other_keys import unused_name
 from mrcore.plan.properties import columns_of, schema_of
+from mrcore.plan.schemas import unused_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

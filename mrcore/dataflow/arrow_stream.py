@@ -13,7 +13,7 @@ from mrcore.dataflow.starting import run_now
 from mrcore.errors import UsageError
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import output_schema
-from mrcore.plan.functions.known_columns import without_others
+from mrcore.plan.json_keys import without_others
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.properties import columns_of
 from mrcore.plan.text_rows import as_rows

@@ -652,8 +652,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         if columns or within is not None:
             return self._deduplicate(columns, within)
         if not approx and (known := columns_of(self._plan)) is not None:
-            from mrcore.plan.functions.known_columns import may_have_more
-            from mrcore.plan.functions.other_keys import distinct_rows
+            from mrcore.plan.json_keys import distinct_rows, may_have_more
 
             groups: Dataset[Any] = self.group_by(*[column.name for column in known]).agg()  # which checks the columns
             is_open = self._plan.is_bounded and may_have_more(self._plan)  # changes() must follow groups directly
@@ -1449,7 +1448,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
                 remedy = "name its parts with named(), as in named(word=str, n=int)"
                 raise UsageError(f"a table needs rows, got the element {other!r:.80}: {remedy}")
             return table_of(found, columns)
-        from mrcore.plan.functions.known_columns import without_others
+        from mrcore.plan.json_keys import without_others
         from mrcore.runtime.sinks.table import TableSink, table_end
 
         rows = without_others(self._plan, columns)
@@ -1870,7 +1869,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         columns = tuple([(key, one if callable(one) else fit_expression(plan, one)) for key, one in found.items()])
         if any(callable(made) for _, made in columns):
             from mrcore.dataflow.returned_types import function_returning
-            from mrcore.plan.functions.function_columns import with_functions
+            from mrcore.plan.computed_columns import with_functions
 
             made = [(name, function_returning(name, one) if callable(one) else one) for name, one in columns]
             return self._transform(with_functions, tuple(made), keeps)

@@ -10,10 +10,9 @@ from mrcore.dataflow.selection import column_names, existing_names, expressions_
 from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
-from mrcore.plan.functions.known_columns import without_others
-from mrcore.plan.functions.other_keys import unused_name
+from mrcore.plan.json_keys import without_others
 from mrcore.plan.properties import columns_of, schema_of
-from mrcore.plan.schemas import NO_COLUMNS
+from mrcore.plan.schemas import NO_COLUMNS, unused_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.kept_columns import KeptColumn, kept_names, marked_batch
 from mrcore.formats.row_form import Columnar, file_format
-from mrcore.plan.functions.known_columns import without_others
+from mrcore.plan.json_keys import without_others
 from mrcore.plan.nested_types import arrow_type_of
 from mrcore.plan.nodes import RowBatches, Table
 from mrcore.plan.schemas import PLAIN

@@ -10,9 +10,9 @@ from __future__ import annotations
 from mrcore.engine.operators.builtins import Builtin
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
-from mrcore.plan.functions.other_keys import unused_name
 from mrcore.plan.nodes import Node, Operate, RowIndex
 from mrcore.plan.properties import schema_of
+from mrcore.plan.schemas import unused_name
 
 OFFSET_MAX = 1 << 62  # so that no index leaves int64
 

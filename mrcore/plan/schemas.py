@@ -216,3 +216,10 @@ class Schema(Mapping[str, Column]):
 
 NO_COLUMNS = Schema(())
 """Stands in for the schema of rows whose columns are not known."""
+
+
+def unused_name(name: str, names: tuple[str, ...]) -> str:
+    """Returns a name for one more column."""
+    while name in names:
+        name += "_"
+    return name

@@ -324,7 +324,7 @@ def fit_order(rows: Node, order: Order, make: Callable[[Node, Order], Node]) -> 
         fitted.append((name, descends))
     if not made:
         return make(rows, order)
-    from mrcore.plan.functions.known_columns import without_others
+    from mrcore.plan.json_keys import without_others
 
     kept = tuple([(column.name, Col(column.name)) for column in columns_of(rows) or ()])
     rows = Select(rows, tuple(made.items()), True)

@@ -148,14 +148,14 @@ def _result_of(aggregate: Aggregation, stored: Iterable[Any], /) -> Any:
 
 
 def _encode(values: Iterable[Any]) -> bytes:
-    from mrcore.engine.udf.pickling import dumps
+    from mrcore.engine.python.value_pickles import dumps
     from mrcore.kernels.codec import encode_values
 
     return encode_values(values, dumps)
 
 
 def _decode(data: bytes) -> list[Any]:
-    from mrcore.engine.udf.pickling import loads
+    from mrcore.engine.python.value_pickles import loads
     from mrcore.kernels.codec import decode_values
 
     return decode_values(data, loads)
@@ -180,7 +180,7 @@ class _Native(Folded):
             self.column = column
 
     def _folder(self) -> Folder:
-        from mrcore.engine.udf.pickling import dumps, loads
+        from mrcore.engine.python.value_pickles import dumps, loads
         from mrcore.kernels.codec import ValueCodec
         from mrcore.kernels.fold import Folder
 

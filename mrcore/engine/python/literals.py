@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 from typing import Any
 
-from mrcore.engine.udf.pickling import dump_by_name
+from mrcore.engine.python.value_pickles import dump_by_name
 from mrcore.kernels.output import escape
 
 DIGITS_MAX = 4000  # digits of an int in a literal: by default Python converts no more than 4,300

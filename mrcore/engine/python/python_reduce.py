@@ -15,11 +15,11 @@ from mrcore.engine.parts import open_part
 from mrcore.engine.python.program import Shuffle
 from mrcore.engine.python.program_input import open_input
 from mrcore.engine.python.python_output import PythonOutput
+from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.rows.folder_parts import FolderRow
 from mrcore.engine.rows.row_output import write_merged
 from mrcore.engine.rows.spilled_rows import HeldRows, HoldsRows
 from mrcore.engine.spec import PartWrite, RunSource, TaskResult
-from mrcore.engine.udf.pickling import dumps, loads
 from mrcore.engine.udf.record_page import RecordPage
 from mrcore.engine.udf.user_code import Enough, UserCode, set_up, shown_value
 from mrcore.kernels.chain import Chain

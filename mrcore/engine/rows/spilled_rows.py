@@ -6,7 +6,7 @@ import contextlib
 import os
 from typing import Any
 
-from mrcore.engine.udf.pickling import dumps, loads
+from mrcore.engine.python.value_pickles import dumps, loads
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import io
 import pickle
 import sys
 import types
@@ -21,7 +20,6 @@ from mrcore.engine.udf.flag_pickles import repair_flag_pickles
 from mrcore.engine.udf.interpreter_settings import interpreter_settings
 from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
 from mrcore.errors import SerializationError, UsageError, shown
-from mrcore.formats.typed_text import find_named
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -29,9 +27,8 @@ if TYPE_CHECKING:
 
 PARTS_MAX = 1000  # parts that are tried in search of the one to blame
 DEPTH_MAX = 12
-SETTLED_DEPTH = 20  # levels of nested containers whose sets are filled anew
 
-repair_flag_pickles()  # here, because every process that pickles users' values imports this module first
+repair_flag_pickles()  # a program may hold flags too
 
 
 class ProgramPickler:
@@ -88,8 +85,8 @@ def _changes(module: types.ModuleType) -> bytes:
     found = changes(module)
     for holder, name, value in found:
         if not _can(value):
-            _dump_by_value(value, f"the global {holder + '.' if holder else ''}{name} of {module.__file__}")
-    return _dump_by_value(found, "the job") if found else b""
+            dump_with_code(value, f"the global {holder + '.' if holder else ''}{name} of {module.__file__}")
+    return dump_with_code(found, "the job") if found else b""
 
 
 def load_program(data: bytes, definitions: LoadedDefinitions | None = None) -> Any:
@@ -157,21 +154,7 @@ def dump_item(value: object, sent: dict[str, Any]) -> bytes:
 
         return dump_with_names(value, sent)
     except Exception:
-        return _dump_by_value(value, f"a value of type {type(value).__name__}", sent)
-
-
-def dumps(value: object) -> bytes:
-    """Returns the pickle of a value that a user's function made.
-
-    Raises:
-        SerializationError: a part cannot be pickled; the error names it.
-    """
-    name = f"a value of type {type(value).__name__}"
-    try:
-        data = pickle.dumps(value, 5)
-    except Exception:  # a lambda, or a class that a function defined: by value
-        return _dump_by_value(value, name)
-    return data
+        return dump_with_code(value, f"a value of type {type(value).__name__}", sent)
 
 
 def _homeless() -> list[bytes]:
@@ -181,64 +164,8 @@ def _homeless() -> list[bytes]:
     return [b"__main__", *(name.encode() for name in registered)]
 
 
-def loads(data: bytes) -> Any:
-    """Returns a pickle's value. Raises what its class raises, but no StopIteration: that would silently end a group."""
-    try:
-        return pickle.loads(data)
-    except StopIteration as error:
-        raise RuntimeError("a value raised StopIteration when it was loaded") from error
-
-
-def dump_by_name(value: object) -> bytes:
-    """Returns the pickle of a value for an output file: the same bytes in whatever process it is made.
-
-    The pickle refers to classes and functions by name. If one has no name, because it is a lambda or was defined in a
-    function, the result is that of :func:`dumps`, with all of the code and with names drawn at random. Sets are filled
-    anew, in lists, tuples and dicts too, because the order inside a set depends on how it was built, and that on how
-    the input was split.
-
-    Raises:
-        SerializationError: see :func:`dumps`.
-    """
-    out = io.BytesIO()
-    try:
-        _NamingPickler(out, 5).dump(_settled(value))
-    except Exception:
-        return dumps(value)
-    return out.getvalue()
-
-
-def _settled(value: Any, above: tuple[Any, ...] = ()) -> Any:
-    """Returns an equal value whose sets were filled in a fixed order; the value itself if it has no sets."""
-    kind = type(value)
-    if kind not in (set, frozenset, tuple, list, dict):
-        return value
-    if len(above) == SETTLED_DEPTH or any(value is one for one in above):  # a value that contains itself stays as it is
-        return value
-    above = (*above, value)
-    if kind is dict:
-        parts = {key: _settled(part, above) for key, part in value.items()}
-        return parts if any(parts[key] is not part for key, part in value.items()) else value
-    if kind in (set, frozenset):
-        return kind(sorted((_settled(part, above) for part in value), key=dump_by_name))
-    several = [_settled(part, above) for part in value]
-    return kind(several) if any(new is not old for new, old in zip(several, value, strict=True)) else value
-
-
-class _NamingPickler(pickle.Pickler):
-    """Writes classes and functions as calls of find_named(), whether this process finds them or not."""
-
-    def reducer_override(self, value: Any) -> Any:
-        if not isinstance(value, type | types.FunctionType) or value is find_named:
-            return NotImplemented
-        if value.__module__.partition(".")[0] in sys.stdlib_module_names:
-            return NotImplemented
-        if "<" in value.__qualname__:
-            raise pickle.PicklingError("it has no name")
-        return find_named, (value.__module__, value.__qualname__)
-
-
-def _dump_by_value(value: object, name: str, sent: dict[str, Any] | None = None) -> bytes:
+def dump_with_code(value: object, name: str, sent: dict[str, Any] | None = None) -> bytes:
+    """Returns a pickle that has the code of the value's functions and classes. An error calls the value ``name``."""
     from mrcore.engine.udf.by_value import dump_by_value
 
     try:

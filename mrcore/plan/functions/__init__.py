@@ -1,8 +1,4 @@
-"""Python functions that do what native code does for text. Workers call them like a user's own functions.
-
-Plans name them through :mod:`mrcore.engine.operators.builtins`. The states of streams have their pickles, so their
-names and attributes are a stored format.
-"""
+"""Functions of single elements, pairs and text. Plans name them through :mod:`mrcore.engine.operators.builtins`."""
 
 from __future__ import annotations
 
@@ -147,7 +143,7 @@ class MostFrequent(Largest):
 
     def result(self, pairs: Iterable[tuple[Any, Any]]) -> list[tuple[Any, Any]]:
         """Returns the best of all pairs."""
-        from mrcore.plan.counted_top import report_rankable
+        from mrcore.engine.functions.ranking_notes import report_rankable
 
         best = self.fold(pairs)
         report_rankable([element for element, _ in best])

@@ -4,22 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.engine.expr.expression_types import typed
-from mrcore.engine.expr.expressions import SHOWN_WHOLE, Col, Expression, Lit, compact, function_of, show
-from mrcore.engine.row_spec import TypesOf
+from mrcore.engine.expr.expressions import SHOWN_WHOLE, Expression, function_of, show
 from mrcore.formats.row_form import Column
 from mrcore.plan.functions.row_functions import value_of_column
 from mrcore.plan.functions.row_makers import Named, RowMaker
-from mrcore.plan.logical_types import annotated, evaluate
-from mrcore.plan.nodes import Apply, Node, Select
-from mrcore.plan.properties import columns_of, fields_of, schema_of
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.plan.schemas import Schema
 
 _NESTED = (dict, list)
 
@@ -92,22 +86,3 @@ class _Returned(Named):
     """Checks what functions have returned."""
 
     remedy = "return such a value or None, or change the function's return annotation"
-
-
-def with_functions(rows: Node, made: tuple[tuple[str, Function | Expression], ...], keeps: bool) -> Node:
-    """Returns the node that makes columns, some of them by functions."""
-    schema = schema_of(rows)
-    if schema is None:
-        return Apply(rows, "map", FunctionColumns(made, keeps, None))
-    made = tuple([(name, one if isinstance(one, Function) else _typed(schema, one)) for name, one in made])
-    alike = [(name, Lit(None, one.type) if isinstance(one, Function) else one) for name, one in made]
-    stated = Select(rows, tuple(alike), keeps)  # a step that makes columns of these types
-    columns, fields = columns_of(stated) or (), fields_of(stated) or ()
-    return Apply(rows, "map", FunctionColumns(made, keeps, columns, fields[len(columns) :]))
-
-
-def _typed(schema: Schema, expression: Expression) -> Expression:
-    """Returns a typed expression that states its logical type, which typing would lose."""
-    if isinstance(expression, Col):
-        return typed(expression, TypesOf(schema))
-    return compact(annotated(typed(expression, TypesOf(schema)), evaluate(schema, expression).logical))

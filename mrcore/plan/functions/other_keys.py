@@ -9,30 +9,9 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from mrcore.engine.expr.expressions import Call, Col
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import CARRIED_KEYS, Column
 from mrcore.plan.functions.row_makers import RowMaker
-from mrcore.plan.nodes import Apply, GroupBy, Node, Select, Union, Where
-
-
-def distinct_rows(rows: Node, columns: tuple[Column, ...]) -> Node:
-    """Returns each distinct row once; those with other keys than the known columns come last."""
-    names = tuple([column.name for column in columns])
-    name = unused_name("other keys", names)
-    groups = GroupBy(Apply(rows, "map", KeysAsText((*columns, Column(name, "string")))), (*names, name), ())
-    # Most rows have no other keys. They get a branch of their own, so that native code goes on with them.
-    is_plain = Call("is_null", (Col(name),))
-    plain = Select(Where(groups, is_plain), tuple([(one, Col(one)) for one in names]))
-    others = Apply(Where(groups, Call("not", (is_plain,))), "map", KeysOfText(columns, name))
-    return Union((plain, others))
-
-
-def unused_name(name: str, names: tuple[str, ...]) -> str:
-    """Returns a name for one more column."""
-    while name in names:
-        name += "_"
-    return name
 
 
 class KeysAsText(RowMaker):

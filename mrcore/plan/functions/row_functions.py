@@ -15,8 +15,8 @@ from mrcore.engine.aggregates.value_aggregates import plain
 from mrcore.engine.expr.expressions import INT_MAX, Expression, function_of
 from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.python.literals import literal
+from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.rows.group_layout import has_series
-from mrcore.engine.udf.pickling import dumps, loads
 from mrcore.errors import UsageError
 from mrcore.formats.arrow_types import PLAIN, TEXT, has_own_type, is_text_if_plain
 from mrcore.formats.csv_header import encode_below_header

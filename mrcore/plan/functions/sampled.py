@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 from xxhash import xxh3_64_intdigest
 
-from mrcore.engine.udf.pickling import dumps
+from mrcore.engine.python.value_pickles import dumps
 from mrcore.kernels.hash import draw
 
 TYPE_CHECKING = False

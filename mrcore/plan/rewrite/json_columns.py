@@ -129,7 +129,7 @@ def _groups(node: GroupBy) -> Node:
     names = _of_json(node.input, (*node.by, *[one.column for one in keyed]))
     if not names:
         return node
-    from mrcore.plan.functions.other_keys import unused_name
+    from mrcore.plan.schemas import unused_name
 
     used = tuple(columns_used(node.by, node.aggregates))
     taken = (*used, *[one.name for one in node.aggregates])

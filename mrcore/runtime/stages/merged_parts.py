@@ -14,8 +14,8 @@ from msgspec.structs import replace
 
 from mrcore import config
 from mrcore.engine.parts import open_part
+from mrcore.engine.python.value_pickles import loads
 from mrcore.engine.spec import MergeLines, PartWrite, RunSource, TaskSpec
-from mrcore.engine.udf.pickling import loads
 from mrcore.executors.base import Step
 from mrcore.kernels.output import elements_of, first_elements, lines_of, put_typed
 from mrcore.runtime.stages.left_parts import LeftPart, remove_file

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from mrcore.engine.python.literals import literal
-from mrcore.engine.udf.pickling import dumps, loads
+from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.kernels.codec import ValueCodec
 from mrcore.kernels.output import Output
 from mrcore.streaming.operators.element_input import ElementInput, Reading

@@ -12,8 +12,8 @@ from mrcore.engine.aggregates import Count, Max, Mean, Sum
 from mrcore.engine.aggregates.list_aggregates import Collect
 from mrcore.engine.context import Context
 from mrcore.engine.python.program import Program, Shuffle
+from mrcore.engine.python.value_pickles import loads
 from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of, value_of
-from mrcore.engine.udf.pickling import loads
 from mrcore.errors import UserCodeError
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.codec import decode_key

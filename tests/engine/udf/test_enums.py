@@ -4,8 +4,8 @@ import enum
 
 import pytest
 
+from mrcore.engine.python.value_pickles import dump_by_name, dumps, loads
 from mrcore.engine.udf.fingerprint import fingerprint_of
-from mrcore.engine.udf.pickling import dump_by_name, dumps, loads
 
 ENUMS = {
     "value": "class A(enum.Enum):\n X = 'NUMBER'",

@@ -9,7 +9,8 @@ from each import each
 
 import mrcore as mr
 from mrcore.engine.python.program import Program
-from mrcore.engine.udf.pickling import dump_by_name, dump_program, dumps, load_program, loads
+from mrcore.engine.python.value_pickles import dump_by_name, dumps, loads
+from mrcore.engine.udf.pickling import dump_program, load_program
 from mrcore.errors import SerializationError
 
 LOCK = threading.Lock()

@@ -1,0 +1,34 @@
+"""Plans ``select`` and ``with_columns`` where functions of the user's make some of the columns."""
+
+from __future__ import annotations
+
+from mrcore.engine.expr.expression_types import typed
+from mrcore.engine.expr.expressions import Col, Expression, Lit, compact
+from mrcore.engine.row_spec import TypesOf
+from mrcore.plan.functions.function_columns import Function, FunctionColumns
+from mrcore.plan.logical_types import annotated, evaluate
+from mrcore.plan.nodes import Apply, Node, Select
+from mrcore.plan.properties import columns_of, fields_of, schema_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.plan.schemas import Schema
+
+
+def with_functions(rows: Node, made: tuple[tuple[str, Function | Expression], ...], keeps: bool) -> Node:
+    """Returns the node that makes columns, some of them by functions."""
+    schema = schema_of(rows)
+    if schema is None:
+        return Apply(rows, "map", FunctionColumns(made, keeps, None))
+    made = tuple([(name, one if isinstance(one, Function) else _typed(schema, one)) for name, one in made])
+    alike = [(name, Lit(None, one.type) if isinstance(one, Function) else one) for name, one in made]
+    stated = Select(rows, tuple(alike), keeps)  # a step that makes columns of these types
+    columns, fields = columns_of(stated) or (), fields_of(stated) or ()
+    return Apply(rows, "map", FunctionColumns(made, keeps, columns, fields[len(columns) :]))
+
+
+def _typed(schema: Schema, expression: Expression) -> Expression:
+    """Returns a typed expression that states its logical type, which typing would lose."""
+    if isinstance(expression, Col):
+        return typed(expression, TypesOf(schema))
+    return compact(annotated(typed(expression, TypesOf(schema)), evaluate(schema, expression).logical))
