@@ -51,7 +51,7 @@ class BadRecordError(InputError):
     """An input record is malformed."""
 
     record: tuple[bytes, int] | None = None
-    """The record's name, as :mod:`mrcore.engine.udf.record_page` describes it, if a task can skip the record."""
+    """The record's name, as :mod:`mrcore.engine.python.record_page` describes it, if a task can skip the record."""
 
 
 class OutputExistsError(MrcoreError):
@@ -78,7 +78,8 @@ class UserCodeError(MrcoreError):
     """The function's own traceback as text, if it raised."""
 
     record: tuple[bytes, int] | None = None
-    """The name of the failing record, as :mod:`mrcore.engine.udf.record_page` describes it, if a task can skip it."""
+    """The name of the failing record, as :mod:`mrcore.engine.python.record_page` describes it, if a task can skip it.
+    """
 
 
 class SerializationError(MrcoreError):

@@ -18,6 +18,7 @@ SPLIT_PACKAGES = {
         f"mrcore.engine.{name}" for name in ("aggregates", "expr", "python", "rows", "scan", "shuffle", "text", "udf")
     ),
     "mrcore.plan": ("mrcore.plan.functions", "mrcore.plan.physical", "mrcore.streaming.planner"),
+    "mrcore.plan.functions": ("mrcore.engine.functions",),
     "mrcore.streaming": ("mrcore.streaming.operators", "mrcore.streaming.state", "mrcore.streaming.worker"),
     "mrcore.streaming.sources": ("mrcore.connectors.files", "mrcore.connectors.listen"),
     "mrcore.cli": (
@@ -55,9 +56,11 @@ RENAMED_MODULES: dict[str, str] = {
     "mrcore.distributed.raft.raft_home": "mrcore.distributed.raft.raft_backend",
     "mrcore.distributed.raft.succession": "mrcore.distributed.raft.takeover",
     "mrcore.distributed.worker.child_desk": "mrcore.distributed.worker.coordinator_proxy",
+    "mrcore.engine.rows.folder_parts": "mrcore.engine.functions.folder_rows",
     "mrcore.engine.udf.program": "mrcore.engine.python.program",
     "mrcore.executors.beginning": "mrcore.executors.worker_startup",
     "mrcore.executors.departure": "mrcore.executors.worker_shutdown",
+    "mrcore.plan.functions": "mrcore.engine.functions.elements",
     "mrcore.service.job_desk": "mrcore.service.job_controller",
     "mrcore.service.stream_desk": "mrcore.service.stream_controller",
     "mrcore.service.view_shelf": "mrcore.service.view_catalog",
@@ -83,7 +86,10 @@ def find_moved(name: str) -> ModuleSpec | None:
     places = (f"{place}.{last}" for place in SPLIT_PACKAGES.get(package, ()))
     target = RENAMED_MODULES.get(name) or MERGED_MODULES.get(name)
     target = target or next(filter(importlib.util.find_spec, places), None)
-    return None if target is None else ModuleSpec(name, _AliasLoader(), loader_state=target)  # type: ignore[arg-type]
+    if target is None:
+        return None
+    is_package = name in SPLIT_PACKAGES
+    return ModuleSpec(name, _AliasLoader(), loader_state=target, is_package=is_package)  # type: ignore[arg-type]
 
 
 @functools.cache
@@ -103,4 +109,8 @@ class _AliasLoader:
 
     def exec_module(self, module: ModuleType) -> None:
         assert module.__spec__ is not None
-        sys.modules[module.__name__] = importlib.import_module(module.__spec__.loader_state)
+        target = importlib.import_module(module.__spec__.loader_state)
+        if module.__name__ in SPLIT_PACKAGES:  # it must stay a package, or Python would not look for its modules
+            vars(module)["__getattr__"] = functools.partial(getattr, target)
+        else:
+            sys.modules[module.__name__] = target

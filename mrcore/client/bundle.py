@@ -8,7 +8,7 @@ import os
 import sys
 import zipfile
 
-from mrcore.engine.udf.flag_pickles import repair_flag_pickles
+from mrcore.engine.python.flag_pickles import repair_flag_pickles
 from mrcore.engine.udf.interpreter_settings import interpreter_settings
 from mrcore.engine.udf.libraries import LIBRARIES_FILE, imported_libraries
 from mrcore.engine.udf.module_files import checks_of_modules

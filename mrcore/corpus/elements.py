@@ -10,7 +10,7 @@ from typing import Any
 
 import cloudpickle
 
-from mrcore.plan.functions.row_functions import json_line
+from mrcore.engine.functions.row_functions import json_line
 
 _STR, _BYTES, _OTHER = range(1, 4)
 

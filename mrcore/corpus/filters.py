@@ -96,7 +96,7 @@ class _Where:
     """Reads the columns of a condition with the reader of tables, so that types mean what they do in other jobs."""
 
     def __init__(self, scan: Scan, step: Where) -> None:
-        from mrcore.plan.functions.row_functions import Condition
+        from mrcore.engine.functions.row_functions import Condition
 
         self._scan, self._step, self._holds = scan, step, Condition(step.condition)
         self._span: object = None

@@ -732,7 +732,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         Raises:
             UsageError: the elements are not text, the pattern is invalid or has no named group, or a type is unknown.
         """
-        from mrcore.plan.functions.row_makers import Extracted
+        from mrcore.engine.functions.row_makers import Extracted
 
         if columns_of(self._plan) is not None or element_type(self._plan) == "pairs":
             raise UsageError("extract() needs text, not rows or pairs: use mr.col('column').extract(pattern)")
@@ -758,7 +758,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         Raises:
             UsageError: the number of names and parts differs, a type is unknown, or a name occurs twice.
         """
-        from mrcore.plan.functions.row_makers import Named
+        from mrcore.engine.functions.row_makers import Named
         from mrcore.plan.text_rows import known_part_types
 
         if any(not isinstance(name, str) for name in names):
@@ -788,7 +788,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
             UsageError: the column does not exist.
         """
         from mrcore.dataflow import grouped
-        from mrcore.plan.functions.row_functions import ColumnOf
+        from mrcore.engine.functions.row_functions import ColumnOf
 
         rows = self._rows()
         known = fields_of(rows.plan)

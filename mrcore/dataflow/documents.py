@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from mrcore.dataflow.grouped import check_column, check_keys_of, types_of
+from mrcore.engine.functions.implied_rows import WORD
 from mrcore.errors import UsageError
-from mrcore.plan.functions.implied_rows import WORD
 from mrcore.plan.properties import columns_of, element_type, fields_of
 from mrcore.plan.word_rows import Documents
 

@@ -407,7 +407,7 @@ class Expr(NumberMethods, Operand):
         Raises:
             UsageError: the pattern does not parse, or has no such group.
         """
-        from mrcore.plan.functions.row_makers import compiled_pattern
+        from mrcore.engine.functions.row_makers import compiled_pattern
 
         found = compiled_pattern(pattern)
         number = min(1, found.groups) if group is None else found.groupindex.get(group, group)  # type: ignore[arg-type]

@@ -10,9 +10,9 @@ import typing
 from typing import Any
 
 from mrcore.dataflow.arguments import types_of
+from mrcore.engine.functions.function_columns import Function
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import check_type
-from mrcore.plan.functions.function_columns import Function
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -75,7 +75,7 @@ class Windowed:
         Raises:
             UsageError: the windows are sessions: use :meth:`WindowGroups.late`.
         """
-        from mrcore.plan.functions.late_rows import late_rows
+        from mrcore.plan.late_rows import late_rows
 
         if isinstance(self._windows, Sessions):
             raise UsageError("late() of sessions needs a key: write group_by('user').late()")

@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection
     from typing import Protocol, TypeVar
 
+    from mrcore.engine.python.record_page import Record, RecordPage
     from mrcore.engine.spec import Code
     from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
-    from mrcore.engine.udf.record_page import Record, RecordPage
     from mrcore.ids import AttemptId, Trace
     from mrcore.storage.budget import DiskBudget
 
@@ -38,7 +38,7 @@ class TaskEnv:
         progress: called with the number of input bytes consumed since the last call, at least every few MiB; may raise
             to stop the task.
         note: called with a kind, ``log`` or ``status``, and a text of the user's function.
-        skip: the names of records that a task with users' functions skips (:mod:`mrcore.engine.udf.record_page`).
+        skip: the names of records that a task with users' functions skips (:mod:`mrcore.engine.python.record_page`).
         page: the page on which such a task names the record at work.
 
     Attributes:

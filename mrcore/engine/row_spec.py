@@ -159,7 +159,7 @@ class Where(Operator, msgspec.Struct, frozen=True, array_like=True, tag="where")
         return self if is_native_step(self) else None
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.row_functions import Condition
+        from mrcore.engine.functions.row_functions import Condition
 
         return "filter", Condition(self.condition)
 
@@ -204,7 +204,7 @@ class Select(
         return self if is_native_step(self) else None
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.row_functions import Computed
+        from mrcore.engine.functions.row_functions import Computed
 
         return "map", Computed(self.columns, self.keeps)
 
@@ -254,7 +254,7 @@ class Explode(Operator, msgspec.Struct, frozen=True, array_like=True, tag="explo
         return self
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.exploded import Exploded
+        from mrcore.engine.functions.exploded import Exploded
 
         return "flat_map", Exploded(self)
 
@@ -291,8 +291,8 @@ class Lookup(Operator, msgspec.Struct, frozen=True, array_like=True, tag="lookup
         return self
 
     def python_step(self) -> Step:
+        from mrcore.engine.functions.operator_functions import native_only, unfiltered
         from mrcore.kernels.lookup import FILTER
-        from mrcore.plan.functions.operator_functions import native_only, unfiltered
 
         return ("filter", unfiltered) if self.how == FILTER else ("flat_map", native_only)
 
@@ -361,7 +361,7 @@ class Clock(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="cl
         return f"with_time({self.time.rpartition(HIDDEN)[2]})"
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.window_functions import ClockOfRows
+        from mrcore.engine.functions.window_functions import ClockOfRows
 
         return "map_record", ClockOfRows(self)
 
@@ -383,7 +383,7 @@ class Windows(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="
     early: int = 0
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.window_functions import RowsInWindows
+        from mrcore.engine.functions.window_functions import RowsInWindows
 
         return "map_record", RowsInWindows(self)
 
@@ -407,7 +407,7 @@ class TooLate(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="
         return "late rows"
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.window_functions import IsLate
+        from mrcore.engine.functions.window_functions import IsLate
 
         return "filter", IsLate(self.windows)
 

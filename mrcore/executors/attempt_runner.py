@@ -41,8 +41,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from mrcore.engine.python.record_page import RecordPage
     from mrcore.engine.spec import Library
-    from mrcore.engine.udf.record_page import RecordPage
     from mrcore.executors.containment import Container
     from mrcore.executors.user_modules import UserModules
     from mrcore.ids import Trace

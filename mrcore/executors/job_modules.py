@@ -33,7 +33,7 @@ FUNCTIONS = (
     "engine.parts.run_part",
 )  # fmt: skip
 ROW_STAGES = (
-    *FUNCTIONS, "plan.functions.operator_functions", "engine.scan.column_rows", "engine.rows.grouped_merge",
+    *FUNCTIONS, "engine.functions.operator_functions", "engine.scan.column_rows", "engine.rows.grouped_merge",
     "engine.rows.join_tasks", "engine.shuffle.least_keys",
 )  # fmt: skip
 STORES = ("engine.store_tasks", "storage.stores.cloud", "storage.stores.aws_credentials")  # which start no thread

@@ -4,7 +4,8 @@ They travel in one of three forms:
 
 * **Stored.** A column that only goes from a file to the output is read as ints if it has timestamps, and else as bytes:
   each value is MessagePack of what Arrow has in memory, so times and decimals are numbers and bytes there.
-* **Pickled.** Python functions write the objects of a row so (:class:`mrcore.plan.functions.row_functions.TableLine`).
+* **Pickled.** Python functions write the objects of a row so
+  (:class:`mrcore.engine.functions.row_functions.TableLine`).
 * **JSON text**, as native code makes it of ``mr.collect`` and ``mr.top_k``.
 """
 

@@ -32,7 +32,7 @@ from mrcore.plan.properties import columns_of
 
 def leave_out_repeats(plan: Node) -> Node:
     """Returns a plan in which events that come again are left out where no window follows, too."""
-    from mrcore.plan.functions.window_functions import visible
+    from mrcore.engine.functions.window_functions import visible
 
 
     def change(node: Node) -> Node:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.engine.functions.row_makers import Named
 from mrcore.formats.row_form import Column
-from mrcore.plan.functions.row_makers import Named
 
 
 class CountRow(Named):

@@ -94,8 +94,8 @@ def _show_io(verb: str, name: str, arguments: str) -> str:
 
 def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     """Returns the call that built a node, with at most ``most`` characters of each expression."""
-    from mrcore.plan.functions import row_functions
-    from mrcore.plan.functions.row_makers import RowMaker
+    from mrcore.engine.functions import row_functions
+    from mrcore.engine.functions.row_makers import RowMaker
 
     if isinstance(node, nodes.Scan) and node.form is not None and node.column is not None:
         return f"{_show_io('read', file_format(node.form).name, _show_paths(node.paths))}.field({node.column.name!r})"

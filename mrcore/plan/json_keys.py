@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Call, Col
+from mrcore.engine.functions.function_columns import FunctionColumns
+from mrcore.engine.functions.known_columns import KnownColumns
+from mrcore.engine.functions.other_keys import KeysAsText, KeysOfText
 from mrcore.formats.row_form import Column, JsonLines
-from mrcore.plan.functions.function_columns import FunctionColumns
-from mrcore.plan.functions.known_columns import KnownColumns
-from mrcore.plan.functions.other_keys import KeysAsText, KeysOfText
 from mrcore.plan.nodes import (
     Apply,
     Explode,

@@ -104,7 +104,7 @@ def _of_batch_function(node: nodes.RowBatches, given: Schema) -> Schema:
 
 def _of_row_maker(node: nodes.Apply, given: Schema) -> Schema | None:
     """A row maker states its columns. Those that it has no function or expression for come from the rows it gets."""
-    from mrcore.plan.functions.row_makers import Named, RowMaker
+    from mrcore.engine.functions.row_makers import Named, RowMaker
 
     maker = node.code
     if not isinstance(maker, RowMaker) or maker.columns is None:

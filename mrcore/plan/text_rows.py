@@ -5,9 +5,9 @@ from __future__ import annotations
 import codecs
 
 from mrcore.engine.expr.expressions import Call, Col
+from mrcore.engine.functions.implied_rows import COUNT, FILE, WORD, PostingRows, TextRow
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
-from mrcore.plan.functions.implied_rows import COUNT, FILE, WORD, PostingRows, TextRow
 from mrcore.plan.nodes import Node
 from mrcore.plan.properties import element_type, fields_of, is_native, maker_of, part_types, schema_of
 
@@ -46,7 +46,7 @@ def _of_grouped_rows(plan: Node, columns: tuple[Column, ...]) -> Node | None:
 
 def _of_native_rows(plan: Node) -> Node | None:
     """Returns words, or the values of a column, as operators on rows make them; None if these cannot."""
-    from mrcore.plan.functions.row_functions import ColumnOf
+    from mrcore.engine.functions.row_functions import ColumnOf
 
     if isinstance(plan, nodes.Apply) and isinstance(plan.code, ColumnOf) and schema_of(plan.input) is not None:
         value = Col(plan.code.name)
@@ -121,7 +121,7 @@ def _column_of(plan: Node) -> Column | None:
         columns = _of_union(maker) or ()
         return columns[0] if len(columns) == 1 else None
     if isinstance(maker, nodes.Apply):
-        from mrcore.plan.functions.row_functions import ColumnOf
+        from mrcore.engine.functions.row_functions import ColumnOf
 
         if isinstance(maker.code, ColumnOf):
             types = {column.name: column.type for column in fields_of(maker.input) or ()}

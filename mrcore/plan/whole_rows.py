@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Col, Lit
-from mrcore.plan.functions.row_makers import Named
+from mrcore.engine.functions.row_makers import Named
 from mrcore.plan.nodes import Apply, GroupBy, Items, Limit, Node, Select, Union
 from mrcore.plan.properties import columns_of, fields_of
 from mrcore.plan.schemas import unused_name

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.expr.text_operations import TOKENS, keys_of, tokens_call
+from mrcore.engine.functions.implied_rows import COUNT, WORD, TextRow
 from mrcore.engine.row_spec import RowAggregate
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
-from mrcore.plan.functions.implied_rows import COUNT, WORD, TextRow
 from mrcore.plan.lists import explode
 from mrcore.plan.nodes import Node
 from mrcore.plan.properties import columns_of, maker_of

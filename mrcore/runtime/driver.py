@@ -283,7 +283,7 @@ def _inputs_of(graph: StageGraph, sizing: Sizing) -> list[Found]:
 
 def _located(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRecordError | None:
     """Returns the error with file and byte, if native code read text that is not in its encoding; None for others."""
-    from mrcore.plan.functions.native_lines import OTHER_ENCODING
+    from mrcore.engine.functions.native_lines import OTHER_ENCODING
 
     for (index, number), splits in sizing.splits.items():
         text = graph.stages[index].sources[number].read

@@ -227,7 +227,7 @@ def _read_table(table: TableForm, path: str) -> Iterator[Any]:
 
 
 def _read_native(stage: Stage, path: str) -> Iterator[Any]:
-    from mrcore.plan.functions.native_lines import read_lines
+    from mrcore.engine.functions.native_lines import read_lines
 
     is_json = stage.lines is not None and stage.lines.format == "jsonl"
     parse: Callable[[bytes], Any] = msgspec.json.decode

@@ -18,12 +18,12 @@ from typing import Any
 
 from mrcore.dataflow.arguments import types_of, whole_number
 from mrcore.dataflow.dataset import Dataset
+from mrcore.engine.functions.row_functions import KeyOfRow, RowOfGroup
+from mrcore.engine.functions.window_functions import bounds_of, id_of, layout_of, time_of
 from mrcore.engine.row_spec import BOUNDS, TIMES
 from mrcore.errors import UsageError
 from mrcore.formats.record_batches import columns_stated
 from mrcore.formats.row_form import Csv
-from mrcore.plan.functions.row_functions import KeyOfRow, RowOfGroup
-from mrcore.plan.functions.window_functions import bounds_of, id_of, layout_of, time_of
 from mrcore.plan.nodes import PLAYED, InSessions, Table
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.streaming.operators.row_windows import Due, FixedWindows, SessionWindows

@@ -108,7 +108,8 @@ class JobKey(Field, frozen=True):
 
 
 class RecordPosition(Field, frozen=True):
-    """The name of the record on which a user's function failed, as :mod:`mrcore.engine.udf.record_page` describes it.
+    """The name of the record on which a user's function failed, as :mod:`mrcore.engine.python.record_page` describes
+    it.
     """
 
     path: Annotated[bytes, msgspec.Meta(max_length=PATH_BYTES_MAX)]

@@ -7,6 +7,7 @@ import pytest
 
 import mrcore as mr
 from mrcore import moved
+from mrcore.engine.functions import elements, row_functions
 from mrcore.streaming.operators import row_windows
 
 
@@ -25,7 +26,16 @@ def test_pickled_cuts_and_sources_have_the_classes_of_today(name):
 
 def test_a_renamed_or_merged_module_is_the_one_of_today():
     for old, new in (moved.RENAMED_MODULES | moved.MERGED_MODULES).items():
-        assert importlib.import_module(old) is importlib.import_module(new)
+        if old not in moved.SPLIT_PACKAGES:
+            assert importlib.import_module(old) is importlib.import_module(new)
+
+
+def test_a_package_that_is_gone_has_its_names_and_its_modules():
+    assert pickle.loads(b"cmrcore.plan.functions\nTokensOf\n.") is elements.TokensOf
+    for module in ("mrcore.plan.functions.row_functions", "mrcore.plan.row_functions"):
+        assert pickle.loads(f"c{module}\nCondition\n.".encode()) is row_functions.Condition
+    assert moved.original_name(elements.__name__) == "mrcore.plan.functions"
+    assert moved.original_name(row_functions.__name__) == "mrcore.plan.row_functions"
 
 
 def test_a_module_that_moved_twice_answers_to_its_first_name(monkeypatch):

@@ -9,7 +9,7 @@ from task_programs import force_python
 
 import mrcore as mr
 from mrcore import col
-from mrcore.plan.functions import row_functions
+from mrcore.engine.functions import row_functions
 from mrcore.plan.joins import HOWS
 from mrcore.plan.nodes import Join, Where, walk
 from mrcore.plan.rewrite.early_conditions import place_conditions

@@ -15,10 +15,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 from row_batches import json_batches
 
+from mrcore.engine.functions.native_lines import read_lines, read_row
 from mrcore.formats.csv_header import encode_row
 from mrcore.kernels.columns import Columns, LineWriter, encode_key
 from mrcore.kernels.csv import CsvReader
-from mrcore.plan.functions.native_lines import read_lines, read_row
 
 VALUES = {
     "int": st.none() | st.integers(-(1 << 63), (1 << 63) - 1),

@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 from mrcore.dataflow.expressions import expression_of
 from mrcore.engine.expr.expression_types import type_of, typed
 from mrcore.engine.expr.expressions import OPERATIONS, Call, Col, Expression, Lit, function_of
+from mrcore.engine.functions.row_functions import json_row
 from mrcore.engine.row_spec import RowStep, Select, Where, columns_after
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.errors import UsageError
@@ -23,7 +24,6 @@ from mrcore.kernels import cpu
 from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.compute import Computer
 from mrcore.kernels.json import JsonReader
-from mrcore.plan.functions.row_functions import json_row
 
 TYPES = {"i": "int", "j": "int", "f": "float", "g": "float", "s": "string", "t": "string", "b": "bool", "c": "bool",
          "x": "binary", "y": "binary"}  # fmt: skip

@@ -15,6 +15,7 @@ import mrcore as mr
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import LET, SHOWN_WHOLE, Call, Col, Expression, function_of, show
 from mrcore.engine.expr.pruning import may_be_true
+from mrcore.engine.functions.row_functions import json_row
 from mrcore.engine.row_spec import Select, Where
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.formats.column_ranges import Range
@@ -22,7 +23,6 @@ from mrcore.formats.row_form import Column
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.json import JsonReader
 from mrcore.kernels.memory import mapped_bytes
-from mrcore.plan.functions.row_functions import json_row
 
 DAY, NOON, TOP = datetime.date(2026, 1, 31), datetime.datetime(2026, 1, 31, 12), (1 << 63) - 1
 MIDNIGHT = NOON.replace(hour=0)

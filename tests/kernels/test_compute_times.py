@@ -11,6 +11,7 @@ import mrcore as mr
 from mrcore.dataflow.expressions import expression_of
 from mrcore.engine.expr.expression_types import type_of, typed
 from mrcore.engine.expr.expressions import TIME_PARTS, function_of
+from mrcore.engine.functions.row_functions import json_line
 from mrcore.engine.row_spec import Select
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.errors import UsageError
@@ -18,7 +19,6 @@ from mrcore.formats.row_form import Column
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.json import JsonReader
 from mrcore.kernels.value import read_value
-from mrcore.plan.functions.row_functions import json_line
 
 EDGES: dict[str, list[Any]] = {
     "date": [None, "1970-01-01", "1969-12-31", "2024-02-29", "2100-03-01", "0001-01-01", "9999-12-31"],

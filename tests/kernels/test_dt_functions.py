@@ -10,13 +10,13 @@ import pytest
 import mrcore as mr
 from mrcore.dataflow.time_functions import from_epoch
 from mrcore.engine.expr.expressions import function_of
+from mrcore.engine.functions.row_functions import json_line
 from mrcore.engine.row_spec import Select
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.formats.row_form import Column
 from mrcore.kernels import cpu
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.json import JsonReader
-from mrcore.plan.functions.row_functions import json_line
 
 EPOCH, US = datetime(1970, 1, 1), timedelta(microseconds=1)
 x = mr.col("x")

@@ -8,11 +8,11 @@ import pytest
 from list_cases import CALLS, VALUES, rows_with_lists
 from row_batches import json_batches
 
+from mrcore.engine.functions.exploded import Exploded
 from mrcore.engine.row_spec import Explode
 from mrcore.formats.row_form import Column
 from mrcore.kernels.columns import BATCH
 from mrcore.kernels.explode import Exploder
-from mrcore.plan.functions.exploded import Exploded
 
 
 def natively(rows: list[dict[str, Any]], types: dict[str, str], step: Explode) -> list[list[dict[str, Any]]]:

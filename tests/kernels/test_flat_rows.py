@@ -12,6 +12,8 @@ from hypothesis import strategies as st
 from row_batches import json_batches
 from rows_reference import rows
 
+from mrcore.engine.functions.operator_functions import join_record, sort_record
+from mrcore.engine.functions.row_functions import Packed
 from mrcore.engine.rows.spilled_rows import SpilledRows
 from mrcore.errors import CorruptionError
 from mrcore.kernels.buckets import BucketReader, BucketWriter
@@ -21,8 +23,6 @@ from mrcore.kernels.columns import Columns
 from mrcore.kernels.flat_rows import HOWS, PairPacker, RowLayout, RowPacker, ShuffledRows, tagged_blocks
 from mrcore.kernels.groups import read_groups
 from mrcore.kernels.rows import NotRows
-from mrcore.plan.functions.operator_functions import join_record, sort_record
-from mrcore.plan.functions.row_functions import Packed
 
 TYPES, NAMES = ("int", "float", "string", "bool", "binary"), tuple("abcde")
 VALUES = (

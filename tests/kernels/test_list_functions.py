@@ -14,11 +14,11 @@ from row_batches import json_batches
 import mrcore as mr
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import Call, Col, Expression, Lit, fold, function_of
+from mrcore.engine.functions.row_functions import json_row
 from mrcore.engine.row_spec import Select
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.formats.row_form import Column
 from mrcore.kernels.columns import Columns, LineWriter
-from mrcore.plan.functions.row_functions import json_row
 
 
 def batches_of(rows: list[dict[str, Any]], types: dict[str, str]) -> Iterator[Columns]:

@@ -9,14 +9,14 @@ from hypothesis import strategies as st
 from row_batches import json_batches
 from rows_reference import best
 
+from mrcore.engine.functions.operator_functions import group_record
+from mrcore.engine.functions.row_functions import Packed
 from mrcore.kernels.buckets import BucketWriter
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.codec import ValueCodec
 from mrcore.kernels.flat_rows import PairPacker, RowLayout, ShuffledRows, tagged_blocks
 from mrcore.kernels.groups import read_groups
 from mrcore.kernels.top_rows import TopPacker, TopRecords
-from mrcore.plan.functions.operator_functions import group_record
-from mrcore.plan.functions.row_functions import Packed
 from tests.kernels.test_flat_rows import NAMES, ORDERS, TABLES, TYPES, Runs
 
 CODEC = ValueCodec(pickle.dumps, pickle.loads)

@@ -16,7 +16,7 @@ from mrcore.engine.context import Context
 from mrcore.engine.operators import Operator
 from mrcore.engine.spec import KeyExtraction
 from mrcore.plan import nodes
-from mrcore.plan.functions import with_file
+from mrcore.engine.functions.elements import with_file
 from mrcore.plan.nodes import Limit
 
 Texts = dict[str, bytes]  # by path

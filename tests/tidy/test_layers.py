@@ -123,8 +123,6 @@ def imports_go_downward(tree: Tree) -> Iterator[Breach]:
             yield Breach(path, f"imports {module}, a forwarding module")
         if not module.startswith("mrcore.") or target == package or module_name(path).startswith(FORWARDING):
             continue
-        if module.startswith("mrcore.plan.functions"):  # the Python implementations of operators
-            continue
         if (package and package not in LAYERS) or target not in LAYERS:
             yield Breach(path, f"{module}: no layer is known for {package or 'mrcore'} or {target}")
         elif package and LAYERS[target] >= max(1, LAYERS[package]):  # modules of layer 0 may import each other

@@ -105,8 +105,8 @@ def _of_values(values: Node, arguments: argparse.Namespace, target: Target) -> t
     """Returns what is written of distinct values, and its format: lines, unless a format of rows is asked for."""
     if not (form := arguments.to or target.format):
         return values, "text"
+    from mrcore.engine.functions.row_makers import Named
     from mrcore.formats.row_form import Column
-    from mrcore.plan.functions.row_makers import Named
 
     name = arguments.field or ("line" if arguments.of == "lines" else "word")
     return Apply(values, "map", Named((Column(name, "string"),))), form

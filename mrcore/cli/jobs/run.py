@@ -211,7 +211,7 @@ def make_job(
         UsageError: the file has no such job, or the job does not take these arguments.
         UserCodeError: the file, or the job's constructor, raises an error.
     """
-    from mrcore.engine.udf.user_code import UserCode
+    from mrcore.engine.python.user_code import UserCode
     from mrcore.storage import standard_input
 
     path, name = _job_and_name(arguments)

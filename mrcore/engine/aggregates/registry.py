@@ -66,7 +66,7 @@ class Definition(NamedTuple):
         returns: ``int``, a count; ``float``; ``same``, the type of the column; one ``value`` of the column; or a
             ``list`` of its values.
         native: the layout in the kernels.
-        untyped: how streams encode values of undeclared types; see :mod:`mrcore.plan.functions.untyped_columns`.
+        untyped: how streams encode values of undeclared types; see :mod:`mrcore.engine.functions.untyped_columns`.
         argument: what follows the column, if anything.
         options: the constructor arguments that select this entry among those of the same class.
         fallback: builds the Python implementation from the argument, where ``cls`` would treat a column differently

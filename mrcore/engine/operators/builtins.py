@@ -37,13 +37,13 @@ class Definition(NamedTuple):
     is_shown: bool = False
 
 
-ELEMENTS = "mrcore.plan.functions"
+ELEMENTS = "mrcore.engine.functions.elements"
 AGGREGATES = "mrcore.engine.aggregates"
-_ROWS = "mrcore.plan.functions.row_functions"
-_MAKERS = "mrcore.plan.functions.row_makers"
-_IMPLIED = "mrcore.plan.functions.implied_rows"
-_SAMPLES = "mrcore.plan.functions.sampled"
-_WINDOWS = "mrcore.plan.functions.window_functions"
+_ROWS = "mrcore.engine.functions.row_functions"
+_MAKERS = "mrcore.engine.functions.row_makers"
+_IMPLIED = "mrcore.engine.functions.implied_rows"
+_SAMPLES = "mrcore.engine.functions.sampled"
+_WINDOWS = "mrcore.engine.functions.window_functions"
 _SESSIONS = {"gap": int, "grace": int, "close_delay": int, "names": _Names}
 _GROUPS = {"by": _Names, "aggregates": tuple[RowAggregate, ...], "shown": _Names, "wide": _Names}
 
@@ -76,11 +76,11 @@ BUILTINS: dict[str, Definition] = {
     "TextRow": Definition(_IMPLIED, {"parts": _Columns, "is_typed": bool}, is_shown=True),
     "PostingRows": Definition(_IMPLIED, {"parts": _Columns, "is_typed": bool}, is_shown=True),
     "PairOf": Definition(_ROWS, {"name": str, "number": str}),
-    "KeysOfText": Definition("mrcore.plan.functions.other_keys", {"columns": _Columns, "name": str}, is_shown=True),
+    "KeysOfText": Definition("mrcore.engine.functions.other_keys", {"columns": _Columns, "name": str}, is_shown=True),
     # Rows with values that the kernels do not know.
     "KeyOfRow": Definition(_ROWS, {"by": _Names, "apart": bool}),
     "RowOfGroup": Definition(_ROWS, _GROUPS, "group_by", is_shown=True),
-    "TopN": Definition("mrcore.plan.functions.operator_functions", {"limit": int}, "top", is_shown=True),
+    "TopN": Definition("mrcore.engine.functions.operator_functions", {"limit": int}, "top", is_shown=True),
     "PickleRow": Definition(_ROWS, {"column": str}),
     "UnpickleRow": Definition(_ROWS, {"column": str, "index": str}),
     # Elements of any type, as the documents of corpus steps.

@@ -41,7 +41,7 @@ class ColumnValues(Operator, msgspec.Struct, frozen=True, array_like=True, tag="
         return f"field({self.name!r})"
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.row_functions import ColumnOf
+        from mrcore.engine.functions.row_functions import ColumnOf
 
         return "flat_map", ColumnOf(self.name)
 
@@ -62,7 +62,7 @@ class DropOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag=
         return selection_of(self.columns)
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.known_columns import KnownColumns
+        from mrcore.engine.functions.known_columns import KnownColumns
 
         return "map_record", KnownColumns(self.columns)
 
@@ -86,7 +86,7 @@ class PackOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag=
         return Select((*selection_of(known).columns, (packed.name, Lit(None, "string"))))
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.other_keys import CarriedKeys, KeysAsText
+        from mrcore.engine.functions.other_keys import CarriedKeys, KeysAsText
 
         return "map", CarriedKeys(self.columns[:-1]) if self.is_reversible else KeysAsText(self.columns)
 
@@ -103,7 +103,7 @@ class RestoreOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, t
         return selection_of(self.columns)
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.other_keys import RestoredKeys
+        from mrcore.engine.functions.other_keys import RestoredKeys
 
         return "map", RestoredKeys(self.columns)
 
@@ -122,7 +122,7 @@ class DivideIntoFolders(Operator, msgspec.Struct, frozen=True, array_like=True, 
         return selection_of([column for column in columns.values() if column.name not in self.by])
 
     def python_step(self) -> Step:
-        from mrcore.engine.rows.folder_parts import FolderRow
+        from mrcore.engine.functions.folder_rows import FolderRow
 
         return "map", FolderRow(self.by)
 
@@ -140,6 +140,6 @@ class EncodeRows(Operator, msgspec.Struct, frozen=True, array_like=True, tag="en
     columns: tuple[Column, ...]
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.row_functions import line_of
+        from mrcore.engine.functions.row_functions import line_of
 
         return "map", line_of(self.format, self.columns)

@@ -72,9 +72,9 @@ class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sh
         return {"sorted": "sort", "grouped": "top"}.get(self.role, "join")
 
     def python_step(self) -> Step:
+        from mrcore.engine.functions import operator_functions as functions
+        from mrcore.engine.functions.row_functions import Packed
         from mrcore.engine.shuffle.least_keys import LeastKeys
-        from mrcore.plan.functions import operator_functions as functions
-        from mrcore.plan.functions.row_functions import Packed
 
         names = [column.name for column in self.by]
         packed = Packed(self.names)
@@ -136,8 +136,8 @@ class RowSort(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="sort"
         return f"sort by {_show_key(self.key.by)}{limit}"
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.operator_functions import sorted_rows
-        from mrcore.plan.functions.row_functions import Packed
+        from mrcore.engine.functions.operator_functions import sorted_rows
+        from mrcore.engine.functions.row_functions import Packed
 
         return "flat_map", partial(sorted_rows, Packed(self.key.names))
 
@@ -160,8 +160,8 @@ class GroupTopN(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="top
         return f"top {self.key.limit} by {_show_key(self.key.order)} per {_show_key(self.key.by)}"
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.operator_functions import top_rows
-        from mrcore.plan.functions.row_functions import Packed
+        from mrcore.engine.functions.operator_functions import top_rows
+        from mrcore.engine.functions.row_functions import Packed
 
         return "flat_map", partial(top_rows, Packed(self.key.names))
 
@@ -203,7 +203,7 @@ class HashJoin(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="join
         return f"sort-merge {show_join(self.how, self.on)}"
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions.operator_functions import JoinedRows
+        from mrcore.engine.functions.operator_functions import JoinedRows
 
         return "flat_map", JoinedRows(self)
 

@@ -43,7 +43,7 @@ class Tokenize(Operator, msgspec.Struct, frozen=True, array_like=True, tag="toke
         return f"{self.method or 'lines'}({', '.join(arguments)})"
 
     def python_step(self) -> Step:
-        from mrcore.plan.functions import TokensOf
+        from mrcore.engine.functions.elements import TokensOf
 
         return "flat_map", TokensOf(self.keys)
 
@@ -58,7 +58,7 @@ class ParseLines(Operator, msgspec.Struct, frozen=True, array_like=True, tag="pa
     """Makes elements of the lines that the kernels of an earlier stage wrote.
 
     Attributes:
-        content: of a line; a key of :data:`mrcore.plan.functions.native_lines.PARSERS`, or ``row``.
+        content: of a line; a key of :data:`mrcore.engine.functions.native_lines.PARSERS`, or ``row``.
         columns: of a row, the names and types.
         encoding: in which keys are decoded; None: they stay bytes.
     """
@@ -69,7 +69,7 @@ class ParseLines(Operator, msgspec.Struct, frozen=True, array_like=True, tag="pa
 
     def parser(self) -> Callable[[bytes], Any]:
         """Returns the function that makes an element of a line without its LF."""
-        from mrcore.plan.functions import native_lines
+        from mrcore.engine.functions import native_lines
 
         if self.content == "row":
             return functools.partial(native_lines.read_row, self.columns)

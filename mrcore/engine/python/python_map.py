@@ -19,7 +19,9 @@ from mrcore.engine.operators.task_plan import read_plan
 from mrcore.engine.parts import open_part
 from mrcore.engine.python.program import BatchFunction
 from mrcore.engine.python.python_output import PythonOutput
+from mrcore.engine.python.record_page import RecordPage, offsets_of
 from mrcore.engine.python.record_progress import RecordProgress, SteppedElementFeed, SteppedKeyFeed, row_places
+from mrcore.engine.python.user_code import Enough, UserCode, UserErrors, leave_if_forked, raised_by_us, set_up
 from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, plain
 from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of
@@ -36,8 +38,6 @@ from mrcore.engine.spec import (
 )
 from mrcore.engine.text.combiner import WINDOW
 from mrcore.engine.text.keys import KeyFeed, is_plain, table_keys
-from mrcore.engine.udf.record_page import RecordPage, offsets_of
-from mrcore.engine.udf.user_code import Enough, UserCode, UserErrors, leave_if_forked, raised_by_us, set_up
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.encodings import BOM, is_signed
 from mrcore.formats.row_form import Columnar, Csv, Parquet

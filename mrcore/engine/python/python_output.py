@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 
 from mrcore.engine.python.literals import literal
+from mrcore.engine.python.user_code import Enough, leave_if_forked
 from mrcore.engine.python.value_pickles import dumps, loads
-from mrcore.engine.udf.user_code import Enough, leave_if_forked
 from mrcore.kernels.codec import ValueCodec
 from mrcore.kernels.output import Output
 

@@ -10,18 +10,18 @@ from msgspec.structs import replace
 from mrcore.engine.aggregates import folder_of
 from mrcore.engine.aggregates.verification import is_tried, tried_again
 from mrcore.engine.context import Context
+from mrcore.engine.functions.folder_rows import FolderRow
 from mrcore.engine.operators.task_plan import read_plan
 from mrcore.engine.parts import open_part
 from mrcore.engine.python.program import Shuffle
 from mrcore.engine.python.program_input import open_input
 from mrcore.engine.python.python_output import PythonOutput
+from mrcore.engine.python.record_page import RecordPage
+from mrcore.engine.python.user_code import Enough, UserCode, set_up, shown_value
 from mrcore.engine.python.value_pickles import dumps, loads
-from mrcore.engine.rows.folder_parts import FolderRow
 from mrcore.engine.rows.row_output import write_merged
 from mrcore.engine.rows.spilled_rows import HeldRows, HoldsRows
 from mrcore.engine.spec import PartWrite, RunSource, TaskResult
-from mrcore.engine.udf.record_page import RecordPage
-from mrcore.engine.udf.user_code import Enough, UserCode, set_up, shown_value
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.codec import KeyCodec, ValueCodec
 from mrcore.kernels.pairs import PREFIX_BYTES

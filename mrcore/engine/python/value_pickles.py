@@ -8,7 +8,7 @@ import sys
 import types
 from typing import Any
 
-from mrcore.engine.udf.flag_pickles import repair_flag_pickles
+from mrcore.engine.python.flag_pickles import repair_flag_pickles
 from mrcore.formats.typed_text import find_named
 
 SETTLED_DEPTH = 20  # levels of nested containers whose sets are filled anew

@@ -17,9 +17,9 @@ from mrcore.engine.aggregates.list_aggregates import Collect
 from mrcore.engine.aggregates.value_aggregates import Quantile
 from mrcore.engine.aggregates.verification import is_tried, tried
 from mrcore.engine.python.program import Shuffle
+from mrcore.engine.python.user_code import UserErrors, leave_if_forked, shown_value
 from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.text.combiner import BUFFER_BYTES, BYPASS_RATIO, TABLE_BYTES
-from mrcore.engine.udf.user_code import UserErrors, leave_if_forked, shown_value
 from mrcore.errors import UserCodeError
 from mrcore.kernels.adder import AccumulatorTable, FloatAdder
 from mrcore.kernels.chain import YieldError, elements_of_group

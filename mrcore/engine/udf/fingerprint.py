@@ -37,10 +37,10 @@ from typing import Any
 
 from xxhash import xxh3_128_hexdigest
 
+from mrcore.engine.python.flag_pickles import repair_flag_pickles
 from mrcore.engine.udf.annotations import annotations_of
 from mrcore.engine.udf.canonical import CanonicalHasher, SetTooLargeError
 from mrcore.engine.udf.enum_parts import unpickled_member_state
-from mrcore.engine.udf.flag_pickles import repair_flag_pickles
 from mrcore.engine.udf.installed import LibraryModules
 from mrcore.engine.udf.interpreter_settings import DecimalSettings, decimal_settings
 from mrcore.engine.udf.module_files import checks_of_modules

@@ -20,8 +20,8 @@ from typing import Any
 
 from xxhash import xxh3_128
 
+from mrcore.engine.python.flag_pickles import repair_flag_pickles
 from mrcore.engine.udf.beside import set_up, with_own_imports
-from mrcore.engine.udf.flag_pickles import repair_flag_pickles
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

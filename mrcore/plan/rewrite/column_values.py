@@ -41,7 +41,7 @@ def group_values(plan: Node) -> Node:
         below = node.inputs[0] if len(node.inputs) == 1 else None
         if not isinstance(below, Apply):
             return node
-        from mrcore.plan.functions.row_functions import ColumnOf, PairOf
+        from mrcore.engine.functions.row_functions import ColumnOf, PairOf
 
         if isinstance(below.code, PairOf):
             return _behind_counts(node, below, below.code.name)
@@ -65,7 +65,7 @@ def _behind_values(node: Node, values: Apply, name: str) -> Node:
     if isinstance(node, Distinct) and not node.approx:
         return values.reading((_groups(rows, name, 0),))
     if isinstance(node, Group) and isinstance(node.aggregate, Counting) and node.aggregate.least <= INT_MAX:
-        from mrcore.plan.functions.row_functions import PairOf
+        from mrcore.engine.functions.row_functions import PairOf
 
         if node == Group(values, node.aggregate):  # without other fields
             return Apply(_groups(rows, name, node.aggregate.least), "flat_map", PairOf(name, _COUNT))

@@ -5,10 +5,10 @@ from __future__ import annotations
 import codecs
 
 from mrcore.engine.expr.expressions import Col
+from mrcore.engine.functions.implied_rows import TextRow
+from mrcore.engine.functions.row_makers import Extracted
 from mrcore.formats.paths import options_of
 from mrcore.formats.row_form import IS_MATCHED, Column, TextLines
-from mrcore.plan.functions.implied_rows import TextRow
-from mrcore.plan.functions.row_makers import Extracted
 from mrcore.plan.nodes import (
     LINES,
     Apply,

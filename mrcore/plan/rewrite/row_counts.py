@@ -40,7 +40,7 @@ def count_rows(plan: Node) -> Node:
     def change(node: Node) -> Node:
         if not isinstance(node, Size) or not _are_made_natively(node.input):
             return node
-        from mrcore.plan.functions.row_functions import ColumnOf
+        from mrcore.engine.functions.row_functions import ColumnOf
 
         tables = [one for one in walk(node.input) if isinstance(one, Table)]
         read = () if all(isinstance(one.form, Columnar | JsonLines) for one in tables) else columns_of(node.input) or ()

@@ -74,7 +74,7 @@ def read_column(plan: Node) -> Node:
         column = node.input if isinstance(node, nodes.Tokens) else None
         if not isinstance(column, nodes.Apply) or type(table := column.input) is not nodes.Table:
             return node
-        from mrcore.plan.functions.row_functions import ColumnOf
+        from mrcore.engine.functions.row_functions import ColumnOf
 
         if not isinstance(column.code, ColumnOf):
             return node

@@ -70,8 +70,8 @@ def _of_branch(node: Node, sample: Sampling) -> Node:
     placed = _by_place(node, sample)
     if placed is not None:
         return placed
-    from mrcore.plan.functions.row_functions import PairOf
-    from mrcore.plan.functions.sampled import ByContent
+    from mrcore.engine.functions.row_functions import PairOf
+    from mrcore.engine.functions.sampled import ByContent
 
     maker = maker_of(node)
     by_key = isinstance(maker, Group) and maker.reduce is None
@@ -81,7 +81,7 @@ def _of_branch(node: Node, sample: Sampling) -> Node:
 
 def _by_place(node: Node, sample: Sampling) -> Node | None:
     """Returns the same if the elements have places, else None."""
-    from mrcore.plan.functions.sampled import ByPlace
+    from mrcore.engine.functions.sampled import ByPlace
 
     steps = []
     while isinstance(node, _PASSED) or (isinstance(node, Apply) and node.kind in ("map", "filter", "key_by")):
@@ -107,7 +107,7 @@ def _is_source(node: Node) -> bool:
 
 def _is_sampled(node: Node) -> bool:
     """Whether a function chooses among elements that have places."""
-    from mrcore.plan.functions.sampled import ByPlace
+    from mrcore.engine.functions.sampled import ByPlace
 
     return isinstance(node, Apply) and isinstance(node.code, ByPlace)
 
@@ -117,8 +117,8 @@ def _apart(node: Node) -> Node | None:
 
     What chains share is kept on disk, where nothing is known of places. None: the elements have none.
     """
-    from mrcore.plan.functions import TokensOf
-    from mrcore.plan.functions.sampled import Apart
+    from mrcore.engine.functions.sampled import Apart
+    from mrcore.engine.functions.elements import TokensOf
 
     steps = list[Node]()
     while not _is_source(node):

@@ -194,7 +194,7 @@ class Delivery:
             self.write((head,), 0)
 
     def _keep_lines(self, lines: Iterable[bytes]) -> None:
-        from mrcore.plan.functions.native_lines import read_lines
+        from mrcore.engine.functions.native_lines import read_lines
 
         limit = self._stage.limit
         wanted = None if limit is None else limit - len(self.elements)

@@ -17,8 +17,8 @@ import msgspec
 from mrcore.engine.context import Context
 from mrcore.engine.python.program import BatchFunction
 from mrcore.engine.python.python_map import RecordSink, record_feed, record_steps
+from mrcore.engine.python.user_code import UserCode
 from mrcore.engine.text.keys import KeyFeed, is_plain
-from mrcore.engine.udf.user_code import UserCode
 from mrcore.errors import UserCodeError
 from mrcore.kernels.chain import Chain, Sink
 from mrcore.kernels.columns import Columns

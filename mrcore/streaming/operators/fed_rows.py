@@ -7,7 +7,7 @@ import os
 import pickle
 from typing import Any, NamedTuple, Protocol
 
-from mrcore.engine.udf.user_code import UserCode
+from mrcore.engine.python.user_code import UserCode
 from mrcore.errors import CorruptionError
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.columns import Columns

@@ -10,9 +10,9 @@ import itertools
 import pickle
 from typing import Any, NamedTuple
 
+from mrcore.engine.python.user_code import UserCode, UserErrors
 from mrcore.engine.row_spec import columns_after
 from mrcore.engine.rows.row_pipeline import RowPipeline
-from mrcore.engine.udf.user_code import UserCode, UserErrors
 from mrcore.errors import UserCodeError
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.groups import read_groups

@@ -11,7 +11,7 @@ import pickle
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
-from mrcore.engine.udf.user_code import UserCode
+from mrcore.engine.python.user_code import UserCode
 from mrcore.errors import UserCodeError
 from mrcore.kernels.chain import Sink
 from mrcore.streaming.operators.element_input import ElementInput, Reading

@@ -17,9 +17,9 @@ from mrcore.engine.aggregates.value_aggregates import Quantile
 from mrcore.engine.context import Context
 from mrcore.engine.python.literals import literal
 from mrcore.engine.python.program import Shuffle
+from mrcore.engine.python.user_code import UserCode, shown_value
 from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of
-from mrcore.engine.udf.user_code import UserCode, shown_value
 from mrcore.errors import UserCodeError
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.codec import KeyCodec, ValueCodec

@@ -12,8 +12,8 @@ import functools
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Call, Lit, compact, fold, show
+from mrcore.engine.functions.function_columns import Function, FunctionColumns
 from mrcore.formats.row_form import Column
-from mrcore.plan.functions.function_columns import Function, FunctionColumns
 from mrcore.plan.nodes import Apply, RowBatches, Select, Where, Write, rebuild
 from mrcore.plan.properties import columns_of
 

@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from mrcore.engine.functions.row_functions import KeyOfRow, RowOfGroup, value_of_column, wide_names
 from mrcore.engine.row_spec import NUMBER, Clock, Explode, Select, Where, columns_used
 from mrcore.engine.rows.group_layout import has_series
 from mrcore.engine.spec import RowSource
@@ -14,7 +15,6 @@ from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar
 from mrcore.plan.clocks import leave_out_repeats
-from mrcore.plan.functions.row_functions import KeyOfRow, RowOfGroup, value_of_column, wide_names
 from mrcore.plan.nodes import (
     LINES,
     Changes,

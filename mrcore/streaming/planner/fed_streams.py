@@ -2,7 +2,7 @@
 :mod:`mrcore.streaming.operators.fed_rows`.
 
 If the columns of these rows are known, native code reads them as if they were a table's. Otherwise it gets the hidden
-columns of :mod:`mrcore.plan.functions.untyped_columns`.
+columns of :mod:`mrcore.engine.functions.untyped_columns`.
 """
 
 from __future__ import annotations
@@ -14,14 +14,13 @@ from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.expr.pruning import may_fail
+from mrcore.engine.functions.row_functions import value_of_column, wide_names
+from mrcore.engine.functions.row_makers import Named
+from mrcore.engine.functions.untyped_columns import UntypedGroups
+from mrcore.engine.functions.window_functions import id_of, time_of
 from mrcore.engine.row_spec import BOUNDS, HIDDEN, TIMES
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Csv
-from mrcore.plan.functions.row_functions import value_of_column, wide_names
-from mrcore.plan.functions.row_makers import Named
-from mrcore.plan.functions.row_writes import may_write
-from mrcore.plan.functions.untyped_columns import UntypedGroups
-from mrcore.plan.functions.window_functions import id_of, time_of
 from mrcore.plan.nodes import (
     Apply,
     Clocked,
@@ -40,6 +39,7 @@ from mrcore.plan.properties import before_steps, columns_of, fields_of
 from mrcore.streaming.operators.fed_rows import Feeding
 from mrcore.streaming.operators.group_functions import FunctionsBehind
 from mrcore.streaming.planner.row_streams import run_steps, step_of
+from mrcore.streaming.planner.row_writes import may_write
 from mrcore.streaming.planner.stream_reading import reading_of
 from mrcore.streaming.worker import bad_rows
 from mrcore.windowing.times import EVENT_MAX, EVENT_MIN

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import functools
 
+from mrcore.engine.functions.row_functions import KeyOfRow, line_of, value_of_column
+from mrcore.engine.functions.window_functions import time_of, visible
 from mrcore.engine.row_spec import TIMES
 from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
-from mrcore.plan.functions.row_functions import KeyOfRow, line_of, value_of_column
-from mrcore.plan.functions.window_functions import time_of, visible
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.streaming.operators.python_windows import RowFunctions
 from mrcore.streaming.operators.row_windows import LateForSessions

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
+from mrcore.engine.functions.row_functions import Computed, Condition
 from mrcore.errors import UsageError
-from mrcore.plan.functions.row_functions import Computed, Condition
 from mrcore.plan.nodes import Apply, Clocked, EventTime, Explode, GroupBy, InSessions, InWindows, Node, Select, Where
 
 TYPE_CHECKING = False
@@ -79,7 +79,7 @@ def steps_behind(plan: Node, end: type[Node], functions: list[Callable[..., Any]
 def step_of(node: Where | Select | Explode) -> Step:
     """Returns a step of expressions as Python takes it."""
     if isinstance(node, Explode):
-        from mrcore.plan.functions.exploded import Exploded
+        from mrcore.engine.functions.exploded import Exploded
 
         return Exploded(node.step)
     return _filter(Condition(node.condition)) if isinstance(node, Where) else _map(Computed(node.columns, node.keeps))

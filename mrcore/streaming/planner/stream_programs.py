@@ -12,14 +12,14 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from mrcore.engine.functions.row_functions import KeyOfRow, RowOfGroup, line_of, value_of_column, wide_names
+from mrcore.engine.functions.window_functions import bounds_of, id_of, layout_of, time_of
 from mrcore.engine.row_spec import BOUNDS, TIMES
 from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.errors import UsageError
 from mrcore.formats.csv_header import head_of
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, TableForm
-from mrcore.plan.functions.row_functions import KeyOfRow, RowOfGroup, line_of, value_of_column, wide_names
-from mrcore.plan.functions.window_functions import bounds_of, id_of, layout_of, time_of
 from mrcore.plan.nodes import Explode, GroupBy, InSessions, Table, Write, walk
 from mrcore.plan.properties import ROW_FORMATS, columns_of
 from mrcore.plan.rewrite.row_columns import state_columns

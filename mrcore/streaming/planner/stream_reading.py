@@ -7,7 +7,7 @@ import msgspec
 from mrcore.engine.spec import RowSource
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import JsonLines
-from mrcore.plan.functions import alone
+from mrcore.engine.functions.elements import alone
 from mrcore.plan.nodes import (
     Apply,
     Batches,

@@ -13,9 +13,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Call, Expression, Lit, compact, fold
+from mrcore.engine.functions.row_functions import value_of_column
 from mrcore.engine.row_spec import BOUNDS, HIDDEN, columns_used
 from mrcore.formats.row_form import Column
-from mrcore.plan.functions.row_functions import value_of_column
 from mrcore.plan.nodes import Apply, Clocked, Scan, Select, Table, Where, rebuild
 from mrcore.plan.rewrite.line_tables import read_line_tables
 from mrcore.streaming.operators.fed_rows import FedFunctions
@@ -127,7 +127,7 @@ def _is_untyped(program: FedProgram) -> bool:
 
 
 class _TypedGroups:
-    """Takes the place of :class:`mrcore.plan.functions.untyped_columns.UntypedGroups`, with the types of a stored
+    """Takes the place of :class:`mrcore.engine.functions.untyped_columns.UntypedGroups`, with the types of a stored
     grouping.
     """
 

@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from mrcore.engine.python.user_code import UserErrors
 from mrcore.engine.scan.row_reader import read_rows
-from mrcore.engine.udf.user_code import UserErrors
 from mrcore.formats.typed_text import parse_line
 from mrcore.storage.partfile import lines_of_part
 from mrcore.streaming.program import TYPED

@@ -20,8 +20,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from mrcore.engine.python.user_code import shown_value
 from mrcore.engine.skipped_rows import SkippedRow
-from mrcore.engine.udf.user_code import shown_value
 from mrcore.errors import MrcoreError, UserCodeError, plain_text, shown
 from mrcore.skip_limit import ROWS_MIN, SKIPS_MAX, SkipLimit
 from mrcore.storage.dead_letters import LetterSpool

@@ -11,8 +11,8 @@ from task_specs import Placed, python_map_spec
 
 from mrcore.engine.environment import TaskEnv
 from mrcore.engine.python.program import Program, Shuffle
+from mrcore.engine.python.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.engine.spec import Elements, KeyExtraction, Span
-from mrcore.engine.udf.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.errors import BadRecordError, UserCodeError
 from mrcore.storage.budget import DiskBudget
 from mrcore.storage.partfile import file_check

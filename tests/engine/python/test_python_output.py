@@ -14,8 +14,8 @@ from each import each
 from mrcore.engine.parts import open_part
 from mrcore.engine.python.literals import literal
 from mrcore.engine.python.python_output import PythonOutput
+from mrcore.engine.python.user_code import Enough
 from mrcore.engine.spec import PartWrite
-from mrcore.engine.udf.user_code import Enough
 from mrcore.errors import CorruptionError, SerializationError
 from mrcore.formats.typed_text import find_named, parse_line, read_typed
 from mrcore.kernels.chain import Chain

@@ -3,7 +3,7 @@
 import pytest
 
 import mrcore as mr
-from mrcore.engine.udf.user_code import UserErrors, user_traceback
+from mrcore.engine.python.user_code import UserErrors, user_traceback
 from mrcore.errors import MrcoreError, UserCodeError
 
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from mrcore.engine.functions.row_makers import RowMaker
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import CARRIED_KEYS, Column
-from mrcore.plan.functions.row_makers import RowMaker
 
 
 class KeysAsText(RowMaker):

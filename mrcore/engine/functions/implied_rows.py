@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.engine.functions.row_makers import RowMaker
 from mrcore.formats.row_form import Column
 from mrcore.kernels.groups import Values
-from mrcore.plan.functions.row_makers import RowMaker
 
 WORD, FILE, COUNT = Column("word", "string"), Column("file", "string"), Column("count", "int")
 

@@ -2,7 +2,7 @@
 
 Each aggregate gets hidden columns of fixed types, and a value goes into those that fit it. Native code aggregates each
 hidden column, and the result of a group is chosen from theirs. It is what
-:class:`mrcore.plan.functions.row_functions.RowOfGroup` makes of the same rows. Values that fit no column, such as
+:class:`mrcore.engine.functions.row_functions.RowOfGroup` makes of the same rows. Values that fit no column, such as
 decimals in a sum, are pickled and collected.
 
 The columns and their encodings are in the snapshots of streams, so they are a stored format.
@@ -22,12 +22,12 @@ from typing import Any
 from mrcore.engine.aggregates.value_aggregates import plain
 from mrcore.engine.expr.expressions import INT_MAX
 from mrcore.engine.expr.wide_values import key_of
+from mrcore.engine.functions.row_functions import RowOfGroup, value_of_column
+from mrcore.engine.python.user_code import shown_value
 from mrcore.engine.row_spec import HIDDEN, RowAggregate
-from mrcore.engine.udf.user_code import shown_value
 from mrcore.formats.row_form import Column
 from mrcore.kernels.columns import encode_key
 from mrcore.kernels.value import counted
-from mrcore.plan.functions.row_functions import RowOfGroup, value_of_column
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,9 +11,9 @@ from typing import Any, NoReturn
 
 from mrcore.engine.aggregates import Several
 from mrcore.engine.expr.wide_values import key_of
+from mrcore.engine.functions.row_functions import Packed, value_of_column
 from mrcore.engine.operators.row_shuffles import RIGHT
 from mrcore.engine.rows.spilled_rows import BLOCK_ROWS, HoldsRows
-from mrcore.plan.functions.row_functions import Packed, value_of_column
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.engine.functions.row_makers import RowMaker
 from mrcore.formats.row_form import Column
-from mrcore.plan.functions.row_makers import RowMaker
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

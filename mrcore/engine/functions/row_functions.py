@@ -1,4 +1,4 @@
-"""Python functions that do what native code does for rows; see :mod:`mrcore.plan.functions`."""
+"""Python functions that do what native code does for rows; see :mod:`mrcore.engine.functions`."""
 
 from __future__ import annotations
 

@@ -13,12 +13,12 @@ from typing import Any
 from mrcore.engine.expr.conversions import failures_of, report_failures
 from mrcore.engine.expr.expressions import OPERATIONS, Col, show
 from mrcore.engine.expr.time_zones import days_of
+from mrcore.engine.functions.row_functions import KeyOfRow, Packed, value_of_column
 from mrcore.engine.row_spec import BOUNDS, HIDDEN, TIMES, Clock, Windows
 from mrcore.engine.rows.row_pipeline import horizons_of
 from mrcore.engine.rows.untimed import report_timed, report_untimed
 from mrcore.findings import example_of
 from mrcore.kernels.columns import encode_key
-from mrcore.plan.functions.row_functions import KeyOfRow, Packed, value_of_column
 from mrcore.windowing.lattice import Lattice, Layout
 from mrcore.windowing.panes import place_of
 from mrcore.windowing.seen_ids import SeenIds

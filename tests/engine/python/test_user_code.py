@@ -5,7 +5,7 @@ import signal
 import pytest
 from each import each
 
-from mrcore.engine.udf.user_code import Enough, UserCode, shown_value, user_traceback
+from mrcore.engine.python.user_code import Enough, UserCode, shown_value, user_traceback
 from mrcore.errors import BudgetError, UserCodeError
 from mrcore.kernels.chain import Chain, Sink, YieldError
 from mrcore.kernels.groups import ValuesReadError

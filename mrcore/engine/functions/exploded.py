@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.plan.functions.row_functions import value_of_column
+from mrcore.engine.functions.row_functions import value_of_column
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Call, Col, Lit
+from mrcore.engine.functions.window_functions import visible
 from mrcore.engine.row_spec import HIDDEN, TIMES, TooLate, Windows
-from mrcore.plan.functions.window_functions import visible
 from mrcore.plan.nodes import Apply, LateForDays, Node, Select, Where
 from mrcore.plan.properties import columns_of
 
