@@ -7,8 +7,9 @@ from typing import Any, Generic, NoReturn, Self, TypeVar
 from mrcore.dataflow.arguments import explains_methods, missing_name, whole_number
 from mrcore.engine.aggregates import Count, Min
 from mrcore.engine.aggregates.registry import identify
+from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import HIDDEN, RowAggregate
+from mrcore.engine.row_spec import RowAggregate
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
 from mrcore.kernels.value import DECIMALS

@@ -9,9 +9,10 @@ from typing import Any
 from mrcore.dataflow.arguments import refuse_uncalled, warn
 from mrcore.dataflow.expressions import Expr, col, expression_of, is_aggregate
 from mrcore.dataflow.placeholders import EACH, Across, Applied, Columns, is_pattern, placeholders_in, with_all_leaves
+from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expression_types import type_of
 from mrcore.engine.expr.expressions import Call, Col, Lit
-from mrcore.engine.row_spec import HIDDEN, TypesOf
+from mrcore.engine.row_spec import TypesOf
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.plan.coercion import fit_expression
 from mrcore.plan.nodes import Items

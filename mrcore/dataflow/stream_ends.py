@@ -8,7 +8,7 @@ from typing import Any
 
 from mrcore.dataflow.arguments import Path, function_of, path_of
 from mrcore.dataflow.sink import Sink, in_memory
-from mrcore.engine.row_spec import BOUNDS
+from mrcore.engine.column_names import BOUNDS
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.plan.nodes import Node, Write
 from mrcore.plan.properties import columns_of, element_type

@@ -5,13 +5,16 @@ They are a part of plans, of task specs (:mod:`mrcore.engine.spec`) and of the s
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import itertools
+import os
 from collections.abc import Mapping
 
 import msgspec
 from xxhash import xxh3_64_intdigest
 
+from mrcore.engine.column_names import BOUNDS, HIDDEN, PIECE_KEY, PIECES, TIMES
 from mrcore.engine.expr.expressions import Col, Expression, columns_in, is_native, show
 from mrcore.engine.operators import Operator
 from mrcore.errors import UsageError
@@ -55,6 +58,18 @@ class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
         if self.definition.takes_two_columns:
             return self.column, self.argument
         return (self.column,) if self.column else ()
+
+    @property
+    def is_long_top(self) -> bool:
+        """Whether so many of the largest values are wanted that a state cannot have them."""
+        from mrcore.kernels.grouping import TOP_MAX
+
+        return self.definition.native.result == "top" and int(self.argument) > TOP_MAX
+
+    @property
+    def needs_series(self) -> bool:
+        """Whether it needs the values of each group in an order (``csrc/mr_series.h``)."""
+        return bool(self.definition.native.series) or self.is_long_top
 
     @property
     def buckets(self) -> str:
@@ -353,6 +368,13 @@ class Clock(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="cl
         """Whether a task must read whole files, because a row depends on those before it."""
         return self.disorder >= 0 or self.future >= 0 or bool(self.ids)
 
+    def horizons_of(self, path: bytes | str | None) -> tuple[int, tuple[tuple[int, int], ...]]:
+        """Returns ``horizon`` and ``later`` of a file; see :class:`mrcore.windowing.watermarks.PartitionClock`."""
+        with contextlib.suppress(OSError):  # whoever reads the file reports that
+            if self.horizons and path and (horizons := dict(self.horizons).get(os.stat(path).st_ino)):
+                return horizons[0][1], horizons[1:]
+        return self.horizon, ()
+
     @property
     def method(self) -> str:
         return "with_time"
@@ -382,6 +404,11 @@ class Windows(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="
     zone: str = ""
     early: int = 0
 
+    @property
+    def first_month(self) -> int | None:
+        """The ``month`` of :class:`MonthWindows`; None if the windows do not count months."""
+        return None
+
     def python_step(self) -> Step:
         from mrcore.engine.functions.window_functions import RowsInWindows
 
@@ -396,6 +423,10 @@ class MonthWindows(Windows, frozen=True, array_like=True, tag="months"):
     """
 
     month: int = 0
+
+    @property
+    def first_month(self) -> int:
+        return self.month
 
 
 class TooLate(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="late"):
@@ -429,7 +460,7 @@ class Sessions(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag=
 
 
 class Pieces(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="pieces"):
-    """Adds :data:`PIECES` to rows that a :class:`Clock` gives, by which they are grouped into pieces of sessions.
+    """Adds columns to rows that a :class:`Clock` gives, by which they are grouped into pieces of sessions.
 
     Attributes:
         gap, grace, close_delay: as of :class:`Sessions`. The stored programs of releases up to 0.10.0 lack the last.
@@ -439,23 +470,6 @@ class Pieces(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="p
     grace: int = 0
     close_delay: int = 0
 
-
-HIDDEN = "\0"
-"""Begins the names of columns that steps hand on to each other. Nobody sees them, and no file has such columns."""
-
-TIMES = (f"{HIDDEN}time", f"{HIDDEN}watermark")
-"""The columns that a :class:`Clock` adds and :class:`Windows` take away: microseconds since 1970."""
-
-BOUNDS = ("window_start", "window_end")
-"""Those that windows add. They replace columns of the same names, as rows of earlier windows have them."""
-
-PIECES = tuple([f"{HIDDEN}{name}" for name in ("cell", "doubt", "turn", "within", "number")])
-"""The columns that :class:`Pieces` adds; see ``csrc/mr_pieces.h``. The first three are the end of a piece's key."""
-
-PIECE_KEY = PIECES[:3]
-
-WITHIN, NUMBER = PIECES[3:]
-"""The time of a row in its piece; and the number by which rows have an order, if they are not grouped in that order."""
 
 RowStep = Where | Select | Lookup | Clock | Windows | MonthWindows | TooLate | Sessions | Pieces | Explode
 

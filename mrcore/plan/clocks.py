@@ -6,8 +6,8 @@ from typing import Any
 
 import msgspec
 
+from mrcore.engine.column_names import TIMES
 from mrcore.engine.expr.expressions import Call, Col, Lit
-from mrcore.engine.row_spec import TIMES
 from mrcore.engine.rows.untimed import PARSED
 from mrcore.errors import UsageError
 from mrcore.plan.nodes import (
@@ -47,7 +47,7 @@ def leave_out_repeats(plan: Node) -> Node:
 
 
 def clocked(plan: Node) -> Node:
-    """Returns rows with the columns :data:`mrcore.engine.row_spec.TIMES`, which steps behind the time hand on.
+    """Returns rows with the columns :data:`mrcore.engine.column_names.TIMES`, which steps behind the time hand on.
 
     Raises:
         UsageError: they have no times, or do not come in the order of files.

@@ -10,11 +10,11 @@ import functools
 import os
 from typing import Any
 
+from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Lit, columns_in, show
 from mrcore.engine.operators.text import Tokenize
 from mrcore.engine.operators.user_functions import name_of
-from mrcore.engine.row_spec import HIDDEN
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import Csv, file_format
 from mrcore.plan import nodes

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from mrcore.engine.column_names import HIDDEN, TIMES
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.functions.window_functions import visible
-from mrcore.engine.row_spec import HIDDEN, TIMES, TooLate, Windows
+from mrcore.engine.row_spec import TooLate, Windows
 from mrcore.plan.nodes import Apply, LateForDays, Node, Select, Where
 from mrcore.plan.properties import columns_of
 

@@ -511,7 +511,7 @@ class EventTime(Step, frozen=True, eq=False):
 
 
 class Clocked(Step, frozen=True, eq=False):
-    """Adds the columns :data:`mrcore.engine.row_spec.TIMES` to each row; see :class:`mrcore.engine.row_spec.Clock`."""
+    """Adds the columns :data:`mrcore.engine.column_names.TIMES` to each row."""
 
     step: Clock
 

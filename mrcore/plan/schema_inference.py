@@ -11,8 +11,9 @@ import copy
 from msgspec.structs import replace
 
 from mrcore.engine import row_spec
+from mrcore.engine.column_names import BOUNDS, HIDDEN, TIMES
 from mrcore.engine.expr.expressions import Call, Col, Lit
-from mrcore.engine.row_spec import BOUNDS, HIDDEN, TIMES, Grouping, columns_after, columns_made
+from mrcore.engine.row_spec import Grouping, columns_after, columns_made
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
 from mrcore.plan.logical_types import TIMEDELTA_LINEAGE, common_logical_type, evaluate, logical_type_of_column, part_of

@@ -12,6 +12,7 @@ import shlex
 
 import msgspec
 
+from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expression_types import CONCAT, converted, scale_of, type_of_leaf, typed_call
 from mrcore.engine.expr.expressions import (
     IS_IN,
@@ -25,7 +26,7 @@ from mrcore.engine.expr.expressions import (
     fold,
     literals_of,
 )
-from mrcore.engine.row_spec import HIDDEN, TypesOf
+from mrcore.engine.row_spec import TypesOf
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import NUMBERS, JsonLines
 from mrcore.kernels.csv import is_missing

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import re
 
+from mrcore.engine.column_names import TIMES
 from mrcore.engine.expr.expressions import TIME_PARTS, Call, show
-from mrcore.engine.row_spec import TIMES
 from mrcore.errors import UsageError
 from mrcore.formats.polars_formats import has_zone
 from mrcore.kernels.dt_functions import PARTS

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.engine.row_spec import BOUNDS, Grouping, Pieces, RowStep, Windows
+from mrcore.engine.column_names import BOUNDS
+from mrcore.engine.row_spec import Grouping, Pieces, RowStep, Windows
 from mrcore.engine.spec import KeyExtraction, RowSource
 from mrcore.formats.compression import ENDINGS
 from mrcore.formats.row_form import Column, TableForm

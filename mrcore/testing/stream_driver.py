@@ -18,9 +18,9 @@ from typing import Any
 
 from mrcore.dataflow.arguments import types_of, whole_number
 from mrcore.dataflow.dataset import Dataset
+from mrcore.engine.column_names import BOUNDS, TIMES
 from mrcore.engine.functions.row_functions import KeyOfRow, RowOfGroup
 from mrcore.engine.functions.window_functions import bounds_of, id_of, layout_of, time_of
-from mrcore.engine.row_spec import BOUNDS, TIMES
 from mrcore.errors import UsageError
 from mrcore.formats.record_batches import columns_stated
 from mrcore.formats.row_form import Csv

@@ -198,7 +198,7 @@ def test_an_end_that_writes_explains_its_own_plan(tmp_path):
     rows = mr.read_csv(tmp_path / "a.csv").sort_by("a")
     shown = rows.write_csv(tmp_path / "b", run=False).explain(HERE)
     assert shown.startswith("write_csv()\n└ sort_by(a)")
-    assert "stage 0    native, and python: rows that native code cannot process" in shown
+    assert "stage 0    native" in shown and "[python]" not in shown
     assert "stage 1    python: its elements are Python objects" in rows.explain(HERE)
     assert not (tmp_path / "b").exists()
 

@@ -13,10 +13,10 @@ from typing import Any
 import reference
 
 from mrcore.engine.context import Context
+from mrcore.engine.functions.elements import with_file
 from mrcore.engine.operators import Operator
 from mrcore.engine.spec import KeyExtraction
 from mrcore.plan import nodes
-from mrcore.engine.functions.elements import with_file
 from mrcore.plan.nodes import Limit
 
 Texts = dict[str, bytes]  # by path

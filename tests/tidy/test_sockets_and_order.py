@@ -13,6 +13,7 @@ MAY_ASK_ADDRESSES = {
     "mrcore/distributed/shared_values.py::_ValueTable.with_references": "knows objects again; the specs give the order",
     "mrcore/engine/needs.py::names_in": "knows lists again; the specs give the order",
     "mrcore/engine/expr/expressions.py::_listed": "finds the calls that it has met; their arguments decide the order",
+    "mrcore/engine/operators/user_functions.py::UserObject.__hash__": "equal plans share a file; no order follows",
     "mrcore/plan/digests.py::_part": "nodes with one function are equal while they live; nothing is written by it",
     "mrcore/engine/udf/canonical.py::address_of": "finds what was met before; nothing is written or sorted by it",
 }

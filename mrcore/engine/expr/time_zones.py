@@ -7,10 +7,13 @@ import functools
 import zoneinfo
 from typing import Any
 
-from mrcore.engine.row_spec import MonthWindows, Windows
 from mrcore.errors import UsageError
 from mrcore.windowing.calendar_days import CalendarDays, CalendarMonths
 from mrcore.windowing.times import DAY, EVENT_MAX, EVENT_MIN
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.row_spec import Windows
 
 _EPOCH = datetime.datetime(1970, 1, 1)
 _MICROSECOND = datetime.timedelta(microseconds=1)
@@ -29,8 +32,8 @@ def check_zone(name: Any) -> None:
 def days_of(step: Windows) -> CalendarDays:
     """Returns where the windows of a step with a zone lie."""
     shift_at = (lambda time: 0) if step.zone == "UTC" else functools.partial(_shift_at, step.zone)
-    if isinstance(step, MonthWindows):
-        return CalendarMonths(step.size, step.every, step.month, step.offset, shift_at)
+    if step.first_month is not None:
+        return CalendarMonths(step.size, step.every, step.first_month, step.offset, shift_at)
     return CalendarDays(step.size // DAY, step.offset, shift_at)
 
 

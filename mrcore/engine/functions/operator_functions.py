@@ -12,7 +12,6 @@ from typing import Any, NoReturn
 from mrcore.engine.aggregates import Several
 from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.functions.row_functions import Packed, value_of_column
-from mrcore.engine.operators.row_shuffles import RIGHT
 from mrcore.engine.rows.spilled_rows import BLOCK_ROWS, HoldsRows
 
 TYPE_CHECKING = False
@@ -113,8 +112,14 @@ class JoinedRows(HoldsRows):
     """Yields the joined rows of one key. The key's right rows arrive first, and are held or spilled."""
 
     def __init__(self, join: HashJoin) -> None:
-        self.how, self.on, self.taken, self.suffix = join.how, join.on, join.taken, join.suffix
-        self.left, self.packed = join.left.names, (Packed(join.right.names), Packed(join.left.names))
+        self.how = join.how
+        self.on = join.on
+        self.taken = join.taken
+        self.suffix = join.suffix
+        self.left_names = join.left.names
+        self.right_names = join.right.names
+        self.right_side = join.right.side
+        self.packed = {key.side: Packed(key.names) for key in (join.left, join.right)}
         # In right and outer joins a key column gets values of both inputs, so its ints become floats.
         self.floats = [one.name for one in join.left.by if one.as_float and join.how in ("right", "outer")]
 
@@ -124,12 +129,12 @@ class JoinedRows(HoldsRows):
         is_matched = has_more = is_spilled = False
         for side, packed in group[1]:
             row = self.packed[side].unpack(packed)
-            if side == RIGHT:
+            if side == self.right_side:
                 count += 1
                 if is_filter:
                     continue
                 rights.append((row, {new: row.get(old) for new, old in self.taken}))
-                has_more |= len(row) > len(self.packed[RIGHT].names)
+                has_more |= len(row) > len(self.right_names)
                 if count % BLOCK_ROWS == 0 and held is not None:
                     if count == BLOCK_ROWS:
                         held.clear()
@@ -152,13 +157,13 @@ class JoinedRows(HoldsRows):
             for row, other in held.before(rights) if held and is_spilled else rights:
                 keys = {a: value_of_column(row, b) for a, b in self.on}
                 floats = {name: float(keys[name]) for name in self.floats if keys[name] is not None}
-                made = {**dict.fromkeys(self.left), **keys, **floats, **other}
+                made = {**dict.fromkeys(self.left_names), **keys, **floats, **other}
                 yield self._with_other_keys(made, row) if has_more else made
 
     def _with_other_keys(self, made: Row, right: Row) -> Row:
         """Adds the JSON keys of a right row that are not among its columns to a joined row, and returns that row."""
         for key, value in right.items():
-            if key not in self.packed[RIGHT].names:
+            if key not in self.right_names:
                 while key in made:
                     key += self.suffix or "_"
                 made[key] = value

@@ -16,7 +16,6 @@ from mrcore.engine.expr.expressions import INT_MAX, Expression, function_of
 from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.python.literals import literal
 from mrcore.engine.python.value_pickles import dumps, loads
-from mrcore.engine.rows.group_layout import has_series
 from mrcore.errors import UsageError
 from mrcore.formats.arrow_types import PLAIN, TEXT, has_own_type, is_text_if_plain
 from mrcore.formats.csv_header import encode_below_header
@@ -268,7 +267,7 @@ class RowOfGroup(Several):
     ) -> None:  # fmt: skip
         self.by, self.aggregates, self.shown, self.wide = by, aggregates, shown, wide
         self._makers = [one.definition.in_python(one.argument) for one in aggregates]
-        self._keeps_values = has_series(tuple([one for one in aggregates if "approx" not in one.definition.options]))
+        self._keeps_values = any(one.needs_series for one in aggregates if "approx" not in one.definition.options)
         self._takes_pairs = [len(one.columns) == 2 for one in aggregates]
 
     def __reduce__(self) -> tuple[type[RowOfGroup], tuple[Any, ...]]:

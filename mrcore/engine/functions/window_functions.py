@@ -10,12 +10,11 @@ import functools
 from operator import itemgetter
 from typing import Any
 
+from mrcore.engine.column_names import BOUNDS, HIDDEN, TIMES
 from mrcore.engine.expr.conversions import failures_of, report_failures
 from mrcore.engine.expr.expressions import OPERATIONS, Col, show
 from mrcore.engine.expr.time_zones import days_of
 from mrcore.engine.functions.row_functions import KeyOfRow, Packed, value_of_column
-from mrcore.engine.row_spec import BOUNDS, HIDDEN, TIMES, Clock, Windows
-from mrcore.engine.rows.row_pipeline import horizons_of
 from mrcore.engine.rows.untimed import report_timed, report_untimed
 from mrcore.findings import example_of
 from mrcore.kernels.columns import encode_key
@@ -32,6 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from mrcore.engine.context import Context
+    from mrcore.engine.row_spec import Clock, Windows
 
     Row = dict[str, Any]
 
@@ -56,7 +56,7 @@ class ClockOfRows:
         if self._input is not ctx.input:
             self._input = ctx.input
             disorder, future = [None if one < 0 else one for one in (self.step.disorder, self.step.future)]
-            horizon, later = horizons_of(self.step, ctx.input.file)
+            horizon, later = self.step.horizons_of(ctx.input.file)
             times, self._has_time = self._clock.state[:3], False
             self._clock = PartitionClock(disorder, future, TIME_MIN, horizon, later)
             if self._partition is ctx.partition():

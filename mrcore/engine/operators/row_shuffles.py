@@ -68,6 +68,11 @@ class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sh
         return self.role in JOIN_INPUTS
 
     @property
+    def side(self) -> int:
+        """Of an input of a join, :data:`RIGHT` or :data:`LEFT`. Its records have this number."""
+        return JOIN_INPUTS.index(self.role)
+
+    @property
     def method(self) -> str:
         return {"sorted": "sort", "grouped": "top"}.get(self.role, "join")
 
@@ -80,7 +85,7 @@ class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sh
         packed = Packed(self.names)
         if self.is_of_join:
             positions = [index for index, column in enumerate(self.by) if column.as_float]
-            return "map", partial(functions.join_record, JOIN_INPUTS.index(self.role), names, positions, packed)
+            return "map", partial(functions.join_record, self.side, names, positions, packed)
         sorted_by = self.order if self.role == "grouped" else self.by
         order = tuple([(column.name, column.descends) for column in sorted_by])
         floats = tuple([column.name for column in (*self.by, *self.order) if column.as_float])

@@ -9,7 +9,7 @@ All decisions follow from the rows and the spec, so a repeated attempt writes th
 
 from __future__ import annotations
 
-from mrcore.engine.row_spec import NUMBER
+from mrcore.engine.column_names import NUMBER
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import SERIES_BYTES, TRIAL_ROWS, VALUE_BYTES, SeriesTrial
 from mrcore.errors import BudgetError

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from mrcore.engine.aggregates.value_aggregates import fraction_of
-from mrcore.engine.row_spec import BOUNDS, NUMBER, WITHIN, Windows
-from mrcore.kernels.grouping import TOP_MAX
+from mrcore.engine.column_names import BOUNDS, NUMBER, WITHIN
+from mrcore.engine.row_spec import Windows
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -47,7 +47,7 @@ class Layout(NamedTuple):
 
 def has_series(aggregates: tuple[RowAggregate, ...]) -> bool:
     """Whether one of the aggregates needs the values of each group in an order (``csrc/mr_series.h``)."""
-    return any(one.definition.native.series or _is_long(one) for one in aggregates)
+    return any(aggregate.needs_series for aggregate in aggregates)
 
 
 def is_distributed(grouping: Grouping, overlap: tuple[int, int]) -> bool:
@@ -74,11 +74,6 @@ def overlap_of(steps: tuple[RowStep, ...], grouping: Grouping) -> tuple[int, int
     layout = layout_of(grouping)
     is_ordered = any(kind in ("first", "last") and by == column for kind, _, column, by, _ in layout.states)
     return (0, 0) if layout.series or is_ordered else (last.size, last.every)
-
-
-def _is_long(aggregate: RowAggregate) -> bool:
-    """Whether so many of the largest values are wanted that a state cannot have them."""
-    return aggregate.definition.native.result == "top" and int(aggregate.argument) > TOP_MAX
 
 
 def layout_of(grouping: Grouping) -> Layout:
@@ -134,7 +129,7 @@ class _Planner:
             at = fraction_of(argument or "0.5")
             found = self._from_series(native.result, native.series, column, at.numerator, at.denominator)
             return found._replace(more=(1,)) if "nearest" in aggregate.definition.options else found
-        if _is_long(aggregate):
+        if aggregate.is_long_top:
             return self._from_series("largest", "sorted", column, int(argument))
         if native.series:
             return self._from_series(native.result, native.series, column)

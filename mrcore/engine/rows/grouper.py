@@ -14,7 +14,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from mrcore.engine.row_spec import NUMBER, PIECE_KEY, Grouping
+from mrcore.engine.column_names import NUMBER, PIECE_KEY
+from mrcore.engine.row_spec import Grouping
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.text.combiner import BUFFER_BYTES
 from mrcore.errors import BudgetError

@@ -5,22 +5,10 @@ from __future__ import annotations
 import contextlib
 import functools
 import itertools
-import os
 from typing import cast
 
-from mrcore.engine.row_spec import (
-    BOUNDS,
-    TIMES,
-    Clock,
-    Explode,
-    Lookup,
-    Pieces,
-    Select,
-    TooLate,
-    Where,
-    Windows,
-    columns_after,
-)
+from mrcore.engine.column_names import BOUNDS, TIMES
+from mrcore.engine.row_spec import Clock, Explode, Lookup, Pieces, Select, TooLate, Where, Windows, columns_after
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.engine.rows.untimed import run_clock
 from mrcore.findings import Findings
@@ -116,7 +104,7 @@ class RowPipeline:
         """Begins a file, or a part of one. If it continues the last one, its watermark and ids stay."""
         for at, stage in enumerate(self._stages):
             if isinstance(stage, windows.Clock):
-                stage.begin(*horizons_of(self._clocks[at], path), continues=continues)
+                stage.begin(*self._clocks[at].horizons_of(path), continues=continues)
 
     @property
     def may_fail(self) -> bool:
@@ -224,14 +212,6 @@ class RowPipeline:
         if isinstance(stage, RowProgram):
             return stage.run_in_parts(batch)
         return run_clock(stage, batch, *self._times[at]) if type(stage) is windows.Clock else stage.run(batch)
-
-
-def horizons_of(step: Clock, path: bytes | str | None) -> tuple[int, tuple[tuple[int, int], ...]]:
-    """Returns ``horizon`` and ``later`` of a file; see :class:`mrcore.windowing.watermarks.PartitionClock`."""
-    with contextlib.suppress(OSError):  # whoever reads the file reports that
-        if step.horizons and path and (found := dict(step.horizons).get(os.stat(path).st_ino)):
-            return found[0][1], found[1:]
-    return step.horizon, ()
 
 
 def memory_of_ids(steps: Sequence[RowStep], memory: int) -> int:

@@ -6,8 +6,8 @@ groups of sessions go to run files, which the reduce tasks of the next stage mer
 
 from __future__ import annotations
 
+from mrcore.engine.column_names import PIECE_KEY
 from mrcore.engine.least_memory import SESSION_SHARES
-from mrcore.engine.row_spec import PIECE_KEY
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import FindSessions, GroupRows, NumberOnly, ShuffleWrite, TaskResult

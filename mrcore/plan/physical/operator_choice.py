@@ -51,12 +51,12 @@ def _own_operator(kind: str, function: Any) -> Operator | None:
 
     if (builtin := builtin_for(kind, function)) is not None or kind == "aggregate":
         return builtin
+    from mrcore.engine.functions.elements import TokensOf
     from mrcore.engine.functions.known_columns import KnownColumns
     from mrcore.engine.functions.other_keys import KeysAsText
     from mrcore.engine.functions.row_functions import ColumnOf
     from mrcore.engine.operators import row_conversions
     from mrcore.engine.operators.text import Tokenize
-    from mrcore.engine.functions.elements import TokensOf
 
     match function:
         case TokensOf():

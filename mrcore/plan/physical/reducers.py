@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.engine.column_names import HIDDEN, PIECE_KEY
 from mrcore.engine.least_memory import MERGE_LEAST, combiner_least, grouper_least
 from mrcore.engine.operators import Operator
 from mrcore.engine.operators.text import ParseLines, show_stop_words
-from mrcore.engine.row_spec import HIDDEN, PIECE_KEY, Grouping
+from mrcore.engine.row_spec import Grouping
 from mrcore.formats.line_order import LineOrder
 
 TYPE_CHECKING = False

@@ -6,9 +6,10 @@ from typing import Any
 
 import msgspec
 
+from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.operators import Operator
 from mrcore.engine.operators.text import ParseLines, Tokenize
-from mrcore.engine.row_spec import HIDDEN, Sampling
+from mrcore.engine.row_spec import Sampling
 from mrcore.engine.spec import LINES, KeyExtraction
 from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles, RowForm, file_format
 

@@ -7,8 +7,9 @@ and their like as keys, so these are always grouped.
 
 from __future__ import annotations
 
+from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import INT_MAX, Call, Col, Lit
-from mrcore.engine.row_spec import HIDDEN, RowAggregate
+from mrcore.engine.row_spec import RowAggregate
 from mrcore.formats.row_form import PLAIN_TYPES
 from mrcore.kernels.value import DECIMALS
 from mrcore.plan.nodes import (

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.engine.column_names import BOUNDS, TIMES
 from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, PARSES, Call, Col, fold, literals_of, set_of
 from mrcore.engine.expr.json_values import key_of
-from mrcore.engine.row_spec import BOUNDS, TIMES, columns_used
+from mrcore.engine.row_spec import columns_used
 from mrcore.formats.row_form import JsonLines
 from mrcore.plan.nodes import (
     Best,

@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import Col, columns_in
-from mrcore.engine.row_spec import HIDDEN
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import PLAIN, STORED, TEXT, holds, is_spelled, name_of, output_type
 from mrcore.formats.inputs import find_inputs

@@ -117,8 +117,8 @@ def _apart(node: Node) -> Node | None:
 
     What chains share is kept on disk, where nothing is known of places. None: the elements have none.
     """
-    from mrcore.engine.functions.sampled import Apart
     from mrcore.engine.functions.elements import TokensOf
+    from mrcore.engine.functions.sampled import Apart
 
     steps = list[Node]()
     while not _is_source(node):

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from mrcore.engine.column_names import BOUNDS, TIMES
 from mrcore.engine.expr.expressions import Col, columns_in
-from mrcore.engine.row_spec import BOUNDS, TIMES, columns_used
+from mrcore.engine.row_spec import columns_used
 from mrcore.formats.row_form import Columnar, Csv
 from mrcore.plan.nodes import (
     Best,

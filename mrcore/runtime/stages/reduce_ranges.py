@@ -276,7 +276,7 @@ def _group_columns(stage: Stage) -> int:
     grouping = stage.grouping
     if grouping is None:
         return ALL_COLUMNS
-    from mrcore.engine.row_spec import PIECE_KEY
+    from mrcore.engine.column_names import PIECE_KEY
     from mrcore.engine.rows.group_layout import layout_of
 
     if grouping.is_of_pieces:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple, Protocol
 
+from mrcore.engine.column_names import BOUNDS
 from mrcore.engine.python.user_code import UserCode
-from mrcore.engine.row_spec import BOUNDS
 from mrcore.errors import UserCodeError
 from mrcore.streaming.operators.row_text import RowText
 from mrcore.streaming.program import PANES, SessionProgram

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.engine.row_spec import PIECE_KEY
+from mrcore.engine.column_names import PIECE_KEY
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import MrcoreError
 from mrcore.storage.runfile import RunWriter

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from mrcore.engine.column_names import NUMBER
 from mrcore.engine.least_memory import grouper_least
-from mrcore.engine.row_spec import NUMBER, columns_after
+from mrcore.engine.row_spec import columns_after
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import RowPipeline

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from mrcore.engine.row_spec import BOUNDS, NUMBER, TIMES, Clock, columns_after
+from mrcore.engine.column_names import BOUNDS, NUMBER, TIMES
+from mrcore.engine.row_spec import Clock, columns_after
 from mrcore.engine.rows.group_layout import layout_of, overlap_of
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import BudgetError, MrcoreError

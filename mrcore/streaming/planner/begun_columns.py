@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import PARSES, Call, Col, compact, fold
-from mrcore.engine.row_spec import HIDDEN
 from mrcore.plan.coercion import fit_expression
 from mrcore.plan.nodes import FollowedTable, GroupBy, InSessions, InWindows, Select, Table, Where, Write, rebuild, walk
 from mrcore.plan.properties import columns_of

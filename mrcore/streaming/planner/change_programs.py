@@ -7,8 +7,9 @@ from typing import Any
 
 import msgspec
 
+from mrcore.engine.column_names import NUMBER
 from mrcore.engine.functions.row_functions import KeyOfRow, RowOfGroup, value_of_column, wide_names
-from mrcore.engine.row_spec import NUMBER, Clock, Explode, Select, Where, columns_used
+from mrcore.engine.row_spec import Clock, Explode, Select, Where, columns_used
 from mrcore.engine.rows.group_layout import has_series
 from mrcore.engine.spec import RowSource
 from mrcore.engine.udf.fingerprint import fingerprint_of

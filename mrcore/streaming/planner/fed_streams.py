@@ -12,13 +12,13 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from mrcore.engine.column_names import BOUNDS, HIDDEN, TIMES
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.expr.pruning import may_fail
 from mrcore.engine.functions.row_functions import value_of_column, wide_names
 from mrcore.engine.functions.row_makers import Named
 from mrcore.engine.functions.untyped_columns import UntypedGroups
 from mrcore.engine.functions.window_functions import id_of, time_of
-from mrcore.engine.row_spec import BOUNDS, HIDDEN, TIMES
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Csv
 from mrcore.plan.nodes import (

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import functools
 
+from mrcore.engine.column_names import TIMES
 from mrcore.engine.functions.row_functions import KeyOfRow, line_of, value_of_column
 from mrcore.engine.functions.window_functions import time_of, visible
-from mrcore.engine.row_spec import TIMES
 from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.errors import UsageError
 from mrcore.plan import nodes

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.engine.column_names import BOUNDS, NUMBER
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import BOUNDS, NUMBER, Explode, Pieces, Select, Windows
+from mrcore.engine.row_spec import Explode, Pieces, Select, Windows
 from mrcore.engine.spec import RowSource
 from mrcore.formats.row_form import Column
 from mrcore.plan.physical.fusion import native_map

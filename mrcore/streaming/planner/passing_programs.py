@@ -5,8 +5,9 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine import row_spec
+from mrcore.engine.column_names import NUMBER
 from mrcore.engine.expr.expressions import Col, is_native
-from mrcore.engine.row_spec import NUMBER, RowStep, columns_after, is_native_step, prune
+from mrcore.engine.row_spec import RowStep, columns_after, is_native_step, prune
 from mrcore.engine.spec import RowSource
 from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.errors import UsageError

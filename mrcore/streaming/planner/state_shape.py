@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import re
 
-from mrcore.engine.row_spec import BOUNDS, HIDDEN, Clock, columns_after, columns_used
+from mrcore.engine.column_names import BOUNDS, HIDDEN
+from mrcore.engine.row_spec import Clock, columns_after, columns_used
 from mrcore.streaming.program import CountProgram, GroupProgram, NativeProgram, PythonProgram, SessionProgram
 
 TYPE_CHECKING = False

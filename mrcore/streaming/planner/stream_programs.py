@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from mrcore.engine.column_names import BOUNDS, TIMES
 from mrcore.engine.functions.row_functions import KeyOfRow, RowOfGroup, line_of, value_of_column, wide_names
 from mrcore.engine.functions.window_functions import bounds_of, id_of, layout_of, time_of
-from mrcore.engine.row_spec import BOUNDS, TIMES
 from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.errors import UsageError
 from mrcore.formats.csv_header import head_of

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.engine.functions.elements import alone
 from mrcore.engine.spec import RowSource
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import JsonLines
-from mrcore.engine.functions.elements import alone
 from mrcore.plan.nodes import (
     Apply,
     Batches,

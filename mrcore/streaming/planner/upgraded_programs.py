@@ -12,9 +12,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from mrcore.engine.column_names import BOUNDS, HIDDEN
 from mrcore.engine.expr.expressions import Call, Expression, Lit, compact, fold
 from mrcore.engine.functions.row_functions import value_of_column
-from mrcore.engine.row_spec import BOUNDS, HIDDEN, columns_used
+from mrcore.engine.row_spec import columns_used
 from mrcore.formats.row_form import Column
 from mrcore.plan.nodes import Apply, Clocked, Scan, Select, Table, Where, rebuild
 from mrcore.plan.rewrite.line_tables import read_line_tables

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from mrcore.engine.column_names import BOUNDS
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import BOUNDS
 from mrcore.engine.rows.group_layout import has_series, layout_of
 from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.plan.explain import show_chain

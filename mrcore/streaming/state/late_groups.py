@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from mrcore.engine.column_names import TIMES
 from mrcore.engine.expr.expressions import Call, Col
 from mrcore.engine.least_memory import grouper_least
-from mrcore.engine.row_spec import TIMES, Where
+from mrcore.engine.row_spec import Where
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.streaming.state.sorted_runs import RunsInMemory

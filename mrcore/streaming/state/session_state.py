@@ -10,8 +10,8 @@ from __future__ import annotations
 import functools
 import os
 
+from mrcore.engine.column_names import PIECE_KEY
 from mrcore.engine.least_memory import grouper_least
-from mrcore.engine.row_spec import PIECE_KEY
 from mrcore.engine.rows.group_layout import Result, layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.errors import BudgetError

@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime
 from typing import Any
 
-from mrcore.engine.row_spec import BOUNDS
+from mrcore.engine.column_names import BOUNDS
 from mrcore.engine.scan.csv_pieces import CsvPieces
 from mrcore.errors import UsageError
 from mrcore.formats.csv_header import encode_row

@@ -8,8 +8,8 @@ from typing import Any, Protocol
 
 import msgspec
 
+from mrcore.engine.column_names import BOUNDS
 from mrcore.engine.python.literals import literal
-from mrcore.engine.row_spec import BOUNDS
 from mrcore.engine.scan.csv_pieces import CsvPieces
 from mrcore.errors import UsageError
 from mrcore.formats.csv_header import encode_row
