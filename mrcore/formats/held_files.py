@@ -42,7 +42,7 @@ def held_file(name: bytes, reader: Reader) -> Iterator[tuple[HeldPaths, BinaryIO
     Raises:
         OutputExistsError, DiskFullError: the file cannot be written.
     """
-    folder = OwnedFolder(os.path.abspath(choose_tmp(None, small=False, option="TMPDIR")[0]))
+    folder = OwnedFolder(choose_tmp(None, small=False, option="TMPDIR")[0])
     path = folder.file("")[:-1] + HELD + name
     paths = HeldPaths([path])
     paths.folder, paths.reader = folder, reader

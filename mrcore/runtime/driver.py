@@ -314,12 +314,14 @@ class _Driver:
 
     def run(self) -> None:
         """Runs all stages."""
-        stages = self._graph.stages
-        is_local = self.steps.options.cluster is None
-        if not is_local:
+        if self.steps.options.cluster is not None:
             self._enter_cluster()
-        runner = StageRunner(self.steps)
-        if is_local:
+        with contextlib.closing(StageRunner(self.steps)) as runner:
+            self._run_stages(runner)
+
+    def _run_stages(self, runner: StageRunner) -> None:
+        stages = self._graph.stages
+        if self.steps.options.cluster is None:
             sizing = self.steps.sizing
             places = None if runner.plan_files is None else runner.plan_files.places
             # Later stages have as many tasks as the output of earlier ones calls for.

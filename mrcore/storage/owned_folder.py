@@ -16,7 +16,7 @@ class OwnedFolder:
     """
 
     def __init__(self, tmp: bytes) -> None:
-        folder = temporary(tmp)
+        folder = temporary(os.path.abspath(tmp))  # the program may change its working directory
         self.file = folder.file
         self.remove = weakref.finalize(self, _remove, folder, os.getpid())
 

@@ -174,3 +174,15 @@ def test_rows_that_a_function_fails_on_are_not_said_to_be_in_the_cache(tmp, tmp_
     assert rows.size(executor) == 47
     result = rows.map(fail).write_jsonl(tmp_path / "out", executor=executor)
     assert (len(list(result.read())), list(result.skipped)) == (46, [])
+
+
+@pytest.mark.parametrize("sink", ["write_csv", "write_parquet"])
+def test_a_cache_under_a_relative_directory_is_read_and_goes_with_its_dataset(tmp, monkeypatch, sink):
+    monkeypatch.chdir(tmp.parent)
+    monkeypatch.setenv("TMPDIR", tmp.name)
+    cached = mr.from_items([1, 2]).named(number=int).cache()
+    for out in ("first", "second"):
+        assert getattr(cached, sink)(out, executor=HERE).counters["records_out"] == 2
+    assert kept(tmp)
+    del cached
+    assert not kept(tmp)

@@ -55,6 +55,10 @@ class StageRunner:
 
             self.plan_files = plan_files.PlanFiles(steps)
 
+    def close(self) -> None:
+        """Breaks the cycle with its tasks, which would keep the plan and its cached files until the next collection."""
+        self._tasks.clear()
+
     def tasks(self, index: int) -> StageTasks:
         """Returns the tasks of a stage."""
         if index not in self._tasks:
