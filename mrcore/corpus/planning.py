@@ -228,12 +228,12 @@ def _where(node: nodes.Where, files: Files) -> steps.Where:
 
     assert isinstance(files, nodes.Table)
     if columns_of(node.input) is None:  # rows of a function, whose values may have any type
-        names = columns_in(node.condition)
-        return steps.Where(node.condition, tuple([Column(name, "json", path=(*name.split("."),)) for name in names]))
+        paths = columns_in(node.condition)
+        return steps.Where(node.condition, tuple([Column(name, "json", path=(*name.split("."),)) for name in paths]))
     typed = type_expressions(node.reading((files,)))
     assert isinstance(typed, nodes.Where)
-    names = columns_in(typed.condition)
-    return steps.Where(typed.condition, tuple([one for one in (*files.columns, *files.inner) if one.name in names]))
+    read = columns_in(typed.condition)
+    return steps.Where(typed.condition, tuple([one for one in (*files.columns, *files.inner) if one.name in read]))
 
 
 def _check_stored(chain: Sequence[nodes.Node], source: nodes.Node) -> None:

@@ -140,7 +140,7 @@ SLOW_FUNCTION = "\0slow function\0"
 
 
 class Code(msgspec.Struct, frozen=True, array_like=True):
-    """A file with a user's functions, written by :mod:`mrcore.engine.python.program`."""
+    """The file with a task's plan and its functions of the user's; see :mod:`mrcore.engine.operators.task_plan`."""
 
     name: bytes  # file name in the job's folder
     size: int

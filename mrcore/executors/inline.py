@@ -86,8 +86,8 @@ class Inline:
         env.output, env.runs = os.path.join(self._folder, attempt.task_name.encode()), runs
         env.note = lambda kind, text: watcher.say(Noted(kind, text, attempt))
         env.traceparent = traceparent_of(self._trace, attempt)
-        if spec.code is not None:
-            from mrcore.engine.udf.loaded_definitions import LoadedDefinitions  # native jobs do not need it
+        if spec.code is not None and spec.code.places:  # only a plan with objects of the user's has places
+            from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
 
             self._definitions = self._definitions or LoadedDefinitions()
             env.definitions = self._definitions

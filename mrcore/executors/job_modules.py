@@ -114,9 +114,8 @@ def modules_of(
         names += ["engine.text.sort_map"]
     if not all(stage.is_fused for stage in graph.stages):
         names += ROW_STAGES if ROWS[0] in names else FUNCTIONS
-        names += PROGRAMS
     if any(stage.merge or stage.sources[0].sides for stage in graph.stages):
         names += ["engine.rows.join_tasks"]
     if has_user_code:  # which needs pyarrow with NumPy, whose threads prevent cloning
-        names = [name for name in names if name != PYARROW]
+        names = [name for name in (*names, *PROGRAMS) if name != PYARROW]
     return tuple(dict.fromkeys(names))

@@ -84,7 +84,7 @@ def test_tf_idf_is_native(folder):
     wanted = {(number, word): n * math.log(len(DOCUMENTS) / having[word]) for number, word, n in COUNTS}
     assert {(number, word): score for number, word, score in values(scores)} == pytest.approx(wanted)
     plan = scores.write_csv(folder / "unused", run=False).explain()
-    assert "python" not in plan.replace("native, and python: rows that native code cannot process", "")
+    assert "python" not in plan
 
 
 def test_nested_columns_and_filtered_lines(tmp_path):

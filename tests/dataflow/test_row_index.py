@@ -58,7 +58,7 @@ def test_rows_are_numbered_natively_in_the_order_of_collect(folder, tmp_path, qu
     assert [list(row.items()) for row in counted.collect(INLINE)] == [list(row.items()) for row in expected]
     counted.write_jsonl(tmp_path / "out.jsonl", split=5000, executor=mr.Local(workers=2))
     assert list(map(json.loads, (tmp_path / "out.jsonl").read_text().splitlines())) == expected
-    assert "python:" not in counted.write_csv("o.csv", run=False).explain().replace("and python:", "")
+    assert "python:" not in counted.write_csv("o.csv", run=False).explain()
 
 
 def test_later_steps_see_the_same_numbers(folder):
@@ -124,7 +124,7 @@ def test_json_lines_are_native_and_keep_keys_outside_the_schema(tmp_path, step):
 def test_selected_keys_of_json_are_numbered_natively(folder):
     rows = mr.read_jsonl(folder / "rows.jsonl")
     found = rows.with_row_index().group_by("text").agg(first=mr.min("index"), id=mr.min("id"), key=mr.max("key"))
-    assert "python:" not in found.explain().replace("and python:", "")
+    assert "python:" not in found.explain()
     assert all(row["first"] == row["id"] for row in found.collect(INLINE))
 
 

@@ -39,7 +39,7 @@ def values(rows):
 
 def assert_native(rows, tmp_path):
     plan = rows.write_csv(tmp_path / "unused", run=False).explain()
-    assert "python" not in plan.replace("native, and python: rows that native code cannot process", ""), plan
+    assert "python" not in plan, plan
 
 
 def test_counts_and_indexes_have_columns_in_both_tiers(corpus, tmp_path):

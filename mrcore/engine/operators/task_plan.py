@@ -100,7 +100,11 @@ class EncodedPlan:
 
     def __init__(self, plan: TaskPlan) -> None:
         self.user_objects: list[Any] = []
-        self.data = msgspec.msgpack.encode(plan, enc_hook=self._number_of)
+        fields = msgspec.to_builtins(plan, builtin_types=(bytes,), enc_hook=self._number_of)
+        try:
+            self.data = msgspec.msgpack.encode(fields)
+        except UnicodeEncodeError:
+            self.data = msgspec.msgpack.encode(_escape_surrogates(fields))
 
     def _number_of(self, held: UserObject) -> int:
         self.user_objects.append(held.value)
@@ -125,6 +129,15 @@ class EncodedPlan:
         with PartWriter(path, sync=False) as part:
             part.write(msgspec.msgpack.encode((self.data, pickled)))
         return Code(path, part.size, part.check, places)
+
+
+def _escape_surrogates(value: Any) -> Any:
+    """Turns the strs in lists and dicts into extensions. MessagePack has no lone surrogates, as file names may."""
+    if isinstance(value, str):
+        return msgspec.msgpack.Ext(0, value.encode("utf-8", "surrogatepass"))
+    if isinstance(value, dict):
+        return {key: _escape_surrogates(item) for key, item in value.items()}
+    return [_escape_surrogates(item) for item in value] if isinstance(value, list | tuple) else value
 
 
 def write_plan(path: bytes, plan: TaskPlan) -> Code:
@@ -162,4 +175,5 @@ def read_plan(code: Code, path: bytes, definitions: LoadedDefinitions | None = N
         module, _, name = OPERATORS[value[0]].rpartition(".")  # a struct is a list that begins with its tag
         return msgspec.convert(value, getattr(importlib.import_module(module), name), dec_hook=decode)
 
-    return msgspec.msgpack.decode(data, type=TaskPlan, dec_hook=decode)
+    fields = msgspec.msgpack.decode(data, ext_hook=lambda _, text: str(text, "utf-8", "surrogatepass"))
+    return msgspec.convert(fields, TaskPlan, dec_hook=decode)

@@ -1,13 +1,12 @@
 // A stage of a plan in plain words. The service has the short texts of explain(); one that is not known here stays.
 
-const NATIVE = "native, and python: ";
 const PIECES = [
   [/^text ▸ lines\(\)/, "read text, line by line"], [/^text ▸/, "read text ▸"], [/^stage (\d+)/, "read stage $1"],
   [/^(?!cached)(\w+) ▸ /, "read $1: "],
-  [/predicate pushdown: /, "skip data that cannot match "], [/ in each task$/, " (partial, in each task)"],
+  [/predicate pushdown: /, "skip data that cannot match "], [/ in each task/, " (partial, in each task)"],
   [/broadcast hash (join .*?) with stage (\d+)/g, "$1 with stage $2, held in memory"],
   [/^by key (hash|range)(?: in (\d+))?/, (_, by, parts) => `shuffle by key ${by}${parts ? ` into ${parts}` : ""}`],
-  [/▸ all values/, "▸ gather the values of each key"],
+  [/▸ all values/, "▸ gather the values of each key"], [/ \[python\]/g, " (in Python)"],
 ];
 const RESULTS = [
   [/^(parquet|arrow) lines$/, "$1 files"], [/^(\w+) lines$/, "lines of $1"], [/^number$/, "one number"],
@@ -26,7 +25,7 @@ export function stepsOf(stage, isRead) {
   const result = reworded(stage.emit, RESULTS)
     .replace(/elements|column file/, isRead ? "kept for later stages" : "returned to the program");
   const tier = whyPython(stage) ? `in Python, because ${whyPython(stage)}`
-    : stage.tier === "native" || stage.tier.startsWith(NATIVE) ? "in native code" : stage.tier;
+    : stage.tier === "native" ? "in native code" : stage.tier;
   return [
     ...stage.paths.map((path, at) => [at ? "" : "input", path]), ...stage.maps.flatMap((text) => pieces("map", text)),
     ...pieces("reduce", stage.reduce), ["result", result.replace(" ▸ ", ", ")], ["runs", tier],
