@@ -230,7 +230,9 @@ def selection_of(columns: Iterable[Column]) -> Select:
 
 
 def _show_expression(expression: Expression) -> str:
-    return show(expression).replace(HIDDEN, "")
+    text = show(expression).replace(HIDDEN, "")
+    is_infix = text.startswith("(") and text.endswith(")")  # show() puts each such operation in parentheses
+    return text[1:-1] if is_infix else text
 
 
 class Explode(Operator, msgspec.Struct, frozen=True, array_like=True, tag="explode"):

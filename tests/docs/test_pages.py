@@ -78,7 +78,9 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/guides/parquet.md": {},
     "CONTRIBUTING.md": {"make develop": How(NOT, "installs, and runs these tests")},
     "docs/operations/tuning.md": {},
-    "docs/internals/architecture.md": {" inputs  ": How(NOT, "a picture"), " calling thread": How(NOT, "a picture")},
+    "docs/internals/architecture.md": {
+        start: How(NOT, "a picture") for start in (" dataflow/", " inputs  ", " calling thread")
+    },
     "docs/internals/testing.md": {
         "pytest -q": How(NOT, "runs these tests"),
         "coverage run": How(NOT, "runs these tests"),
