@@ -14,12 +14,12 @@ _PLAIN = (bool, int, float, str, bytes, type(None))
 
 def literal(value: Any, marked: bool) -> bytes:
     """Returns a value's text: a Python literal, behind ``\\:`` if ``marked``; or ``\\!`` and base64 of its pickle."""
-    if _is_literal(value):
+    if is_literal(value):
         return (rb"\:" if marked else b"") + escape(repr(value).encode("utf-8", "backslashreplace"))
     return rb"\!" + base64.b64encode(dump_by_name(value))
 
 
-def _is_literal(value: Any, depth: int = 0) -> bool:
+def is_literal(value: Any, depth: int = 0) -> bool:
     """Whether ``ast.literal_eval(repr(value))`` returns an equal value."""
     kind = type(value)
     if kind is float:
@@ -31,7 +31,7 @@ def _is_literal(value: Any, depth: int = 0) -> bool:
     if depth > 20:
         return False
     if kind is dict:
-        return all(_is_literal(k, depth + 1) and _is_literal(v, depth + 1) for k, v in value.items())
+        return all(is_literal(k, depth + 1) and is_literal(v, depth + 1) for k, v in value.items())
     if kind not in (tuple, list):
         return False
-    return all(_is_literal(part, depth + 1) for part in value)
+    return all(is_literal(part, depth + 1) for part in value)

@@ -98,6 +98,13 @@ class Objects(Operator, msgspec.Struct, frozen=True):
     items: tuple[Any, ...]
 
     @property
+    def is_plain_row(self) -> bool:
+        """Whether it is one row of built-in values, such as the result of an aggregation that gets no rows."""
+        from mrcore.engine.python.literals import is_literal
+
+        return len(self.items) == 1 and isinstance(self.items[0], dict) and is_literal(self.items[0])
+
+    @property
     def method(self) -> str:
         return "from_items"
 

@@ -17,7 +17,7 @@ from mrcore.runtime.stages.slow_functions import expected_input_bytes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
     from mrcore.engine.operators.task_plan import TaskPlan
     from mrcore.engine.spec import Code, Library
@@ -49,6 +49,11 @@ class PlanFiles:
         self._libraries: tuple[Library, ...] = ()
         # By the digests of plans, because the rounds of a loop have the same. A digest is valid while its plan lives.
         self._written: dict[bytes, tuple[TaskPlan, Code]] = {}
+        self._named: dict[str, Any] = {}  # the classes and functions of __main__ that items use
+        for index, stage in enumerate(steps.graph.stages):
+            for number, source in enumerate(stage.sources):
+                if isinstance(source.read, Objects):
+                    self._write_items(index, number, source.read)
         if has_user_objects(steps.graph):
             self._pickle_user_objects()
         steps.execution.control.meter.expect(expected_input_bytes(steps.sizing))
@@ -57,15 +62,11 @@ class PlanFiles:
         from mrcore.engine.udf.pickling import ProgramPickler
 
         graph = self._steps.graph
-        named: dict[str, Any] = {}  # the classes and functions of __main__ that items use
         plans: list[TaskPlan] = []
         for index, stage in enumerate(graph.stages):
-            for number, source in enumerate(stage.sources):
-                if isinstance(source.read, Objects):
-                    self._write_items(index, number, source.read.items, named)
             plans += () if stage.is_fused else task_plans(graph, index)
         # All stages are pickled together, so that they share the globals of the user's script.
-        self._pickler = ProgramPickler([EncodedPlan(plan).user_objects for plan in plans], named.values())
+        self._pickler = ProgramPickler([EncodedPlan(plan).user_objects for plan in plans], self._named.values())
         if self._steps.options.cluster is not None:
             from mrcore.engine.udf.libraries import imported_libraries
 
@@ -88,10 +89,12 @@ class PlanFiles:
             self._written[digest] = plan, code
         return self._written[digest][1]
 
-    def _write_items(self, index: int, number: int, items: tuple[Any, ...], named: dict[str, Any]) -> None:
+    def _write_items(self, index: int, number: int, read: Objects) -> None:
         from mrcore.kernels.merge import encode_bytes_record
         from mrcore.storage.runfile import RunWriter
 
+        items = read.items
+        dumps = self._pickler_of(read)
         path = self._steps.fresh_file(f"items-{len(self.items)}")
         chunk = max(1, -(-len(items) // ITEM_TASKS))
         starts = range(0, len(items), chunk)
@@ -99,7 +102,7 @@ class PlanFiles:
             for partition, start in enumerate(starts):
                 file.begin()
                 records = 0
-                for block in _encoded(items[start : start + chunk], named):
+                for block in _encoded(items[start : start + chunk], dumps):
                     file.block(encode_bytes_record(b"", block))
                     records += 1
                 file.end(partition, records)
@@ -107,24 +110,33 @@ class PlanFiles:
         self.items[index, number] = [Elements(name, partition, start) for partition, start in enumerate(starts)]
         self.item_bytes[index] = self.item_bytes.get(index, 0) + file.size
 
+    def _pickler_of(self, read: Objects) -> Callable[[Any], bytes]:
+        if read.is_plain_row:
+            from mrcore.engine.python.value_pickles import dumps
+
+            return dumps
+        from mrcore.engine.udf.pickling import dump_item
+
+        return lambda value: dump_item(value, self._named)
+
 
 def has_user_objects(graph: StageGraph) -> bool:
     """Whether tasks get functions of the user's, or elements that may be of the user's classes."""
     reads = [source.read for stage in graph.stages for source in stage.sources]
-    has_objects = any(isinstance(read, Objects) or (isinstance(read, Stored) and not read.columns) for read in reads)
-    return has_objects or graph.calls_user
+    has_items = any(isinstance(read, Objects) and not read.is_plain_row for read in reads)
+    has_cached_objects = any(isinstance(read, Stored) and not read.columns for read in reads)
+    return has_items or has_cached_objects or graph.calls_user
 
 
-def _encoded(items: tuple[Any, ...], named: dict[str, Any]) -> Iterator[bytes]:
-    """Yields the encoded items, in pieces of about a block; ``named`` is ``sent`` of :func:`dump_item`."""
-    from mrcore.engine.udf.pickling import dump_item
+def _encoded(items: tuple[Any, ...], dumps: Callable[[Any], bytes]) -> Iterator[bytes]:
+    """Yields the encoded items, in pieces of about a block. ``dumps`` pickles what has no native encoding."""
     from mrcore.kernels.codec import encode_values
     from mrcore.storage.runfile import BLOCK_SIZE
 
     pending: list[bytes] = []
     size = 0
     for item in items:
-        encoded = encode_values([item], lambda value: dump_item(value, named))
+        encoded = encode_values([item], dumps)
         pending.append(encoded)
         size += len(encoded)
         if size >= BLOCK_SIZE:

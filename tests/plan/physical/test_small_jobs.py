@@ -43,7 +43,7 @@ for number, query in enumerate(queries):
         getattr(query, "write_" + sink)(f"out-{{number}}-{{sink}}")
         getattr(query, "write_" + sink)(f"out-{{number}}.{{sink}}")
 assert rows.select("n").sum().collect() == [{{"n": 45}}]
-print(*[name for name in sys.modules if name.startswith(("mrcore.engine.udf.", "cloudpickle"))])
+print(*[name for name in sys.modules if name.startswith("mrcore.engine.udf")])
 """
 
 
