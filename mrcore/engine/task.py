@@ -26,7 +26,6 @@ from mrcore.engine.spec import (
     TaskResult,
     WriteRows,
 )
-from mrcore.engine.text import map_task, reduce_task  # noqa: F401
 from mrcore.errors import BudgetError
 from mrcore.findings import Findings
 from mrcore.kernels.memory import TASK_MEMORY
@@ -63,8 +62,7 @@ RUNNERS: dict[tuple[object, ...], str] = {
 }
 """The function that runs a task, by the task's phase and the types of its operators.
 
-A runner is imported when its first task runs, so that a job loads only the code that it needs. The two text
-runners are imported with this module, so that a worker has them before its first task arrives.
+A runner is imported when its first task runs, so that a job loads only the code that it needs.
 """
 
 

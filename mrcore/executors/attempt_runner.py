@@ -13,6 +13,7 @@ from mrcore.engine.environment import TaskEnv, traceparent_of
 from mrcore.engine.interruption import INTERRUPT, uninterrupted
 from mrcore.engine.spec import OTHER_VERSION, decode_spec
 from mrcore.engine.task import run_task
+from mrcore.engine.text import map_task, reduce_task  # noqa: F401  # so that a worker has them before its first task
 from mrcore.errors import (
     BadRecordError,
     BudgetError,

@@ -11,7 +11,6 @@ import re
 
 from mrcore.errors import MrcoreError, shown
 from mrcore.findings import Kind, report
-from mrcore.formats.decompression import open_start
 from mrcore.notes import note
 from mrcore.storage.mapped import STDIN, shown_name
 
@@ -38,6 +37,8 @@ def note_json_inputs(inputs: Sequence[Input]) -> None:
     first = next((source for source in inputs if source.size and not source.is_stream), None)
     if first is None or first.copy:  # a look into an object would cost a request
         return
+    from mrcore.formats.decompression import open_start  # every job loads this module, but only text comes here
+
     head = bytearray(HEAD_BYTES)
     with contextlib.suppress(MrcoreError), open_start(first, HEAD_BYTES) as read:  # its task will say what is wrong
         read(memoryview(head))

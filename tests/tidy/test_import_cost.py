@@ -78,13 +78,34 @@ def test_a_native_job_loads_nothing_heavy(job: str, workers: int, tmp_path: Path
     assert ("mrcore.kernels.hyperloglog" in modules) == (job == "distinct --approx")
 
 
-def test_a_small_word_count_loads_few_modules(tmp_path: Path) -> None:
-    """What msgspec loads is left out of the count, because it depends on other packages and on Python's version."""
+NO_SMALL_JOB = (
+    "client", "cluster", "connectors", "corpus", "distributed", "engine.udf", "net", "scheduler", "service",
+    "storage.stores", "streaming.operators", "streaming.runner", "transfer", "views", "windowing.windows", "wire",
+)  # fmt: skip
+
+
+def within(modules: set[str], *names: str) -> set[str]:
+    """Those of the modules that have one of the names below ``mrcore``, or are in a package that has."""
+    return {module for module in modules if f"{module}.".startswith(tuple(f"mrcore.{name}." for name in names))}
+
+
+def test_a_small_word_count_loads_nothing_of_other_jobs(tmp_path: Path) -> None:
     (tmp_path / "text").write_bytes(b"to be or not to be")
     modules = loaded_by("from mrcore.cli.main import main; main(['wordcount', 'text'])", tmp_path)
-    assert "mrcore.engine.task" in modules
-    assert len(modules - loaded_by("import msgspec", tmp_path)) <= 250
-    assert not {"mrcore.formats.parquet", "mrcore.windowing.windows", "mrcore.wire", "mrcore.engine.udf"} & modules
+    assert within(modules, "engine.text")
+    assert within(modules, *NO_SMALL_JOB, "formats.parquet") == set()
+
+
+def test_a_small_parquet_query_loads_nothing_of_other_jobs(tmp_path: Path) -> None:
+    pyarrow = pytest.importorskip("pyarrow")
+    parquet = pytest.importorskip("pyarrow.parquet")
+    parquet.write_table(pyarrow.table({"k": ["a", "b", "a"], "v": [1, 2, 3]}), tmp_path / "rows.parquet")
+    query = "mr.read_parquet('rows.parquet').filter(mr.col('v') > 1).group_by('k').agg(total=mr.sum('v')).collect()"
+    modules = loaded_by(f"import mrcore as mr; {query}", tmp_path)
+    assert within(modules, "engine.scan.parquet_rows")
+    assert tops(modules) & HEAVY == set()
+    other_input = ("engine.text", "engine.scan.csv_rows", "engine.scan.json_rows", "formats.decompression")
+    assert within(modules, *NO_SMALL_JOB, *other_input) == set()
 
 
 def test_a_native_dataset_loads_nothing_heavy(tmp_path: Path) -> None:

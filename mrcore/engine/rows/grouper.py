@@ -17,7 +17,6 @@ from typing import NamedTuple
 from mrcore.engine.column_names import NUMBER, PIECE_KEY
 from mrcore.engine.row_spec import Grouping
 from mrcore.engine.rows.group_layout import layout_of
-from mrcore.engine.text.combiner import BUFFER_BYTES
 from mrcore.errors import BudgetError
 from mrcore.kernels.grouping import GroupTable, SeriesTable, States
 from mrcore.kernels.radix import SortBuffer, bytes_min
@@ -87,6 +86,8 @@ class Grouper:
     """
 
     def __init__(self, scheme: GroupScheme) -> None:
+        from mrcore.engine.text.combiner import BUFFER_BYTES  # most jobs on rows need nothing else of text
+
         self.scheme = scheme
         hashed = scheme.partitions if scheme.splitters is None else 1
         self._buffer_bytes = min(max(BUFFER_BYTES, bytes_min(hashed)), scheme.memory * 2 // 5)

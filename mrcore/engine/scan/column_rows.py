@@ -18,7 +18,7 @@ PROGRESS_BATCHES = 64
 
 
 class ColumnReader:
-    """Reads the spans of a source; see :class:`mrcore.engine.scan.row_reader.RowReader`.
+    """Reads the spans of a source; see :class:`mrcore.engine.scan.text_rows.RowReader`.
 
     A span owns the batches that begin in it. The place of a row is its number in the file.
     """

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.scan.pushdown import Pushdown
-    from mrcore.engine.scan.row_reader import RowReader
+    from mrcore.engine.scan.text_rows import RowReader
     from mrcore.engine.spec import RowRange, RowSource, Span
     from mrcore.kernels.columns import Columns
 
@@ -77,17 +77,17 @@ class FolderReader:
 
     @property
     def skipped(self) -> int:
-        """See :class:`mrcore.engine.scan.row_reader.RowReader`."""
+        """See :class:`mrcore.engine.scan.text_rows.RowReader`."""
         return self._reader.skipped
 
     @property
     def rows(self) -> int:
-        """See :class:`mrcore.engine.scan.row_reader.RowReader`."""
+        """See :class:`mrcore.engine.scan.text_rows.RowReader`."""
         return self._reader.rows
 
     @property
     def pruned(self) -> int:
-        """See :class:`mrcore.engine.scan.row_reader.RowReader`."""
+        """See :class:`mrcore.engine.scan.text_rows.RowReader`."""
         return self._reader.pruned
 
     @property
@@ -101,12 +101,12 @@ class FolderReader:
 
     @property
     def begin(self) -> int:
-        """See :attr:`mrcore.engine.scan.row_reader.RowReader.begin`."""
+        """See :attr:`mrcore.engine.scan.text_rows.RowReader.begin`."""
         return self._reader.begin
 
     @property
     def ranges(self) -> Sequence[RowRange]:
-        """See :class:`mrcore.engine.scan.row_reader.RowReader`."""
+        """See :class:`mrcore.engine.scan.text_rows.RowReader`."""
         return self._reader.ranges
 
     def push_down(self, pushdown: Pushdown, unused: Collection[str]) -> None:
@@ -114,18 +114,18 @@ class FolderReader:
         cast("ParquetReader", self._reader).push_down(pushdown, ())
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
-        """See :meth:`mrcore.engine.scan.row_reader.RowReader.rows_at`."""
+        """See :meth:`mrcore.engine.scan.text_rows.RowReader.rows_at`."""
         rows, places = self._reader.rows_at()
         for row in rows:
             row.update(self._folders.values)
         return rows, places
 
     def places(self) -> Sequence[int]:
-        """See :meth:`mrcore.engine.scan.row_reader.RowReader.places`."""
+        """See :meth:`mrcore.engine.scan.text_rows.RowReader.places`."""
         return self._reader.places()
 
     def batches(self, span: Span) -> Iterator[Columns]:
-        """See :meth:`mrcore.engine.scan.row_reader.RowReader.batches`."""
+        """See :meth:`mrcore.engine.scan.text_rows.RowReader.batches`."""
         program = self._folders.program_of(span.path)
         for columns in self._reader.batches(span):
             yield program.run(columns)

@@ -1,4 +1,4 @@
-"""Reads the rows of columnar files, as :class:`mrcore.engine.scan.row_reader.RowReader` reads those of text.
+"""Reads the rows of columnar files, as :class:`mrcore.engine.scan.text_rows.RowReader` reads those of text.
 
 Parquet is decoded natively wherever :mod:`mrcore.engine.scan.parquet_columns` allows it. All other row groups and
 formats go to :mod:`mrcore.engine.scan.table_rows`, which loads pyarrow.
@@ -57,7 +57,7 @@ _DAY_US = 86_400_000_000
 
 
 class ParquetReader:
-    """Reads the spans of a source; see :class:`mrcore.engine.scan.row_reader.RowReader`, whose members it has.
+    """Reads the spans of a source; see :class:`mrcore.engine.scan.text_rows.RowReader`, whose members it has.
 
     Args:
         limit: bytes of memory for pages and dictionaries. What exceeds it is mapped from files in ``folder``.

@@ -5,6 +5,8 @@ that can be read from the middle on (:mod:`mrcore.formats.packed_blocks`). The t
 pieces (:mod:`mrcore.engine.scan.pieces`). The job's driver writes them into the job's folder while tasks read them
 (:mod:`mrcore.runtime.stages.unpacker`). A piece is removed when its task is done, so if it is needed once more, the
 task makes it again, as it does when the driver could not. Then the task also meets the driver's error, and reports it.
+
+Every task loads this module, so what only text or compressed input needs is imported where it is used.
 """
 
 from __future__ import annotations
@@ -17,12 +19,9 @@ from typing import Any
 import msgspec
 
 from mrcore.engine.spec import RowSource, TextSource
-from mrcore.engine.text.combiner import TokenTooLong
-from mrcore.engine.text.text_feed import check_window, feed_bytes, feed_span, too_long
 from mrcore.errors import InputError
 from mrcore.formats.compressed import HEAD_BYTES, CompressedError, check_head, kind_of, packing_of
 from mrcore.formats.content import content_of, not_rows
-from mrcore.formats.decompression import Decompressor, is_followed_log, memory_of, planned_text, reader_of, small_text
 from mrcore.formats.inputs import RECODED, STREAM
 from mrcore.formats.row_form import Columnar
 from mrcore.storage.files import is_file_locked, open_apart, reading, writing
@@ -38,7 +37,7 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.pieces import Piece
     from mrcore.engine.spec import Span
     from mrcore.engine.text.keys import KeyFeed
-    from mrcore.formats.decompression import Reading
+    from mrcore.formats.decompression import Decompressor, Reading
     from mrcore.kernels.columns import Columns
 
 PREFIX = b"text-"
@@ -107,6 +106,8 @@ def _small_text(span: Span) -> bytes | None:
         CompressedError: the file is compressed, which the plan did not know.
     """
     if span.packing:
+        from mrcore.formats.decompression import small_text
+
         return None if span.piece else small_text(span, span.original, MAP_MIN)
     if span.start or not 0 < span.stop == span.size < MAP_MIN:
         return None
@@ -140,6 +141,8 @@ def feed_text(
     Args:
         on_open: is told the offsets at which the plain text begins and ends, before any of it is fed.
     """
+    from mrcore.engine.text.text_feed import check_window, feed_bytes, feed_span
+
     try:
         if source.rows is None and (small := _small_text(span)) is not None:
             on_open(0, len(small))
@@ -160,6 +163,8 @@ def feed_text(
 def _feed_column(feed: KeyFeed, span: Span, source: RowSource, env: TaskEnv, *, crosses: bool) -> int:
     """Feeds the keys that the values of a column have, in the rows of a plain file."""
     from mrcore.engine.scan.row_reader import reader_of
+    from mrcore.engine.text.combiner import TokenTooLong
+    from mrcore.engine.text.text_feed import too_long
 
     source = msgspec.structs.replace(source, spans=(span,))
     reader = reader_of(source, feed.sink.memory, env.progress, env.left_out, env.folder)
@@ -212,7 +217,11 @@ def held_by_unpacking(source: TextSource | RowSource, memory: int) -> int:
 
 def held(packing: str) -> int:
     """Returns the bytes of memory that it takes to decompress input of a format; 0 if that is none."""
-    return memory_of("zstd" if packing == STREAM else packing) + _BUFFERS if packing else 0
+    if not packing:
+        return 0
+    from mrcore.formats.decompression import memory_of
+
+    return memory_of("zstd" if packing == STREAM else packing) + _BUFFERS
 
 
 def name_of(span: Span, source: TextSource | RowSource) -> bytes:
@@ -258,6 +267,8 @@ def _text_of(
     packed: int, span: Span, rows: RowSource | None, *, may_be_cut: bool
 ) -> tuple[Reading, Decompressor | None]:  # fmt: skip
     """Returns what reads the text of a file, and what unpacks it, unless the user states its encoding."""
+    from mrcore.formats.decompression import Decompressor, is_followed_log, memory_of, planned_text, reader_of
+
     encoding = "" if rows is None else rows.form.encoding
     if encoding or span.is_growing or is_followed_log(span) or not memory_of(span.packing):
         return planned_text(packed, span, encoding), None

@@ -12,7 +12,8 @@ import time
 from msgspec.structs import replace
 
 from mrcore.engine.scan.csv_rows import WINDOW, CsvRows, fault_end
-from mrcore.engine.scan.row_reader import ROW_SHARE, files_of, mended
+from mrcore.engine.scan.row_faults import ROW_SHARE
+from mrcore.engine.scan.text_rows import files_of, mended
 from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.engine.spec import RowSource
 from mrcore.errors import BadRecordError, BudgetError, InputError, shown

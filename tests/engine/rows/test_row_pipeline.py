@@ -7,7 +7,7 @@ from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.parts import open_part
 from mrcore.engine.row_spec import Lookup, Select, Where, columns_after, prune
 from mrcore.engine.rows.row_pipeline import RowPipeline, tables_of
-from mrcore.engine.scan.row_reader import RowReader
+from mrcore.engine.scan.text_rows import RowReader
 from mrcore.engine.spec import PartWrite, RowSource, Span
 from mrcore.errors import BudgetError, CorruptionError
 from mrcore.formats.row_form import Column, ColumnFiles, Csv

@@ -6,8 +6,9 @@ import os
 
 import pytest
 
-from mrcore.engine.scan import row_boundaries, row_reader
-from mrcore.engine.scan.row_reader import Doubt, RowReader, read_rows
+from mrcore.engine.scan import row_boundaries, text_rows
+from mrcore.engine.scan.row_reader import Doubt, read_rows
+from mrcore.engine.scan.text_rows import RowReader
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import BadRecordError, BudgetError, InputError
 from mrcore.formats.row_form import Column, Csv
@@ -56,7 +57,7 @@ def test_each_cut_gives_each_row_once_or_ranges_that_do_not_meet(quoted, monkeyp
 
 
 def test_a_faulty_last_row_without_a_line_end_may_fill_the_window(tmp_path, monkeypatch):
-    monkeypatch.setattr(row_reader, "WINDOW", 64)
+    monkeypatch.setattr(text_rows, "WINDOW", 64)
     path = tmp_path / "in.csv"
     path.write_bytes(b"n,text\n1,a\n" + b"2" * 60)
     found, reader = rows_of(RowSource((), Csv(), COLUMNS, skips=1), os.fsencode(path), 0, path.stat().st_size)
@@ -64,7 +65,7 @@ def test_a_faulty_last_row_without_a_line_end_may_fill_the_window(tmp_path, monk
 
 
 def test_long_rows_and_small_windows(tmp_path, monkeypatch):
-    monkeypatch.setattr(row_reader, "WINDOW", 64)
+    monkeypatch.setattr(text_rows, "WINDOW", 64)
     path = os.fsencode(tmp_path / "long.csv")
     texts = ["x" * size for size in (1, 63, 64, 65, 5000, 2)]
     with open(path, "w", encoding="utf-8") as file:
