@@ -21,7 +21,10 @@ _DECOMPRESSORS = {
     "bzip2": "bz2", "xz": "lzma", "lz4": "lz4.frame",
 }  # fmt: skip
 """By compression. All names but these and that of pyarrow are relative to ``mrcore``."""
-EVERY_JOB = ("executors.attempt_runner", "executors.worker_client", "engine.copy_task", "engine.parts.text_part")
+EVERY_JOB = (
+    "executors.attempt_runner", "executors.worker_client", "engine.copy_task", "engine.parts.text_part",
+    "engine.text.map_task", "engine.text.reduce_task",
+)  # fmt: skip
 ROWS = (
     "engine.rows.group_tasks", "engine.scan.boundary_task", "engine.aggregates.registry", "storage.run_index",
     "engine.parts.column_part",
@@ -30,11 +33,11 @@ COLUMNAR = (*ROWS, "engine.scan.parquet_rows", "engine.scan.pushdown", "engine.e
 BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet")
 FUNCTIONS = (
     "engine.python.python_map", "engine.python.python_reduce", "engine.shuffle.line_merge", "storage.run_index",
-    "engine.parts.run_part",
+    "engine.parts.run_part", "engine.python.text_records", "engine.shuffle.collector",
 )  # fmt: skip
 ROW_STAGES = (
     *FUNCTIONS, "engine.functions.operator_functions", "engine.scan.column_rows", "engine.rows.grouped_merge",
-    "engine.rows.join_tasks", "engine.shuffle.least_keys",
+    "engine.rows.join_tasks", "engine.shuffle.least_keys", "engine.aggregates.column_fallbacks",
 )  # fmt: skip
 STORES = ("engine.store_tasks", "storage.stores.cloud", "storage.stores.aws_credentials")  # which start no thread
 PROGRAMS = ("engine.udf.job_file", "engine.udf.module_files")

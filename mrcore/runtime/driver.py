@@ -19,7 +19,6 @@ from mrcore.errors import BadRecordError, CorruptionError, InputError, JobCancel
 from mrcore.executors.job_events import Planned
 from mrcore.formats.growing import IncompleteLineError, Snapshots
 from mrcore.formats.inputs import Found
-from mrcore.formats.json_words import are_words, note_json_inputs, note_json_pipes
 from mrcore.gc_pause import PausedGC
 from mrcore.notes import note
 from mrcore.plan.physical.describe import describe, describe_folders, describe_inputs
@@ -27,14 +26,10 @@ from mrcore.plan.physical.outputs import Records, Runs
 from mrcore.plan.physical.reducers import LineSort, MultiPass
 from mrcore.plan.physical.scans import Files, Shuffled, Stored, Text
 from mrcore.plan.physical.sizing import LEGACY, size_for_cluster, size_graph
-from mrcore.runtime.finished import find_finished
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.job_scope import JobScope, earlier_identity
 from mrcore.runtime.results import Clock, JobResult, JobResults, readers_of
 from mrcore.runtime.sinks.group import SinkGroup
-from mrcore.runtime.sinks.separation import check_apart
-from mrcore.runtime.sinks.single import DescriptorSink, DeviceSink
-from mrcore.runtime.sinks.skipped_file import SkippedFile
 from mrcore.runtime.skipped import read_skipped, skipped_of
 from mrcore.runtime.stages.runner import StageRunner
 from mrcore.runtime.stages.stage_steps import StageSteps
@@ -85,18 +80,25 @@ def run_ends(
     snapshots, slots = (Snapshots(), None) if earlier is None else (Snapshots(earlier.snapshots), earlier.slots)
     uploads = any(sink is not None and sink.is_resumable and sink.is_final for sink in sinks)
     options = _with_skips_of_cuts(graph, options)._replace(uploads=uploads)
-    with control.heeded(), SkippedFile(options) as file, contextlib.ExitStack() as copies:
+    with control.heeded(), contextlib.ExitStack() as stack:
+        skipped_file = None
+        if options.skipped is not None:
+            from mrcore.runtime.sinks.skipped_file import SkippedFile
+
+            skipped_file = stack.enter_context(SkippedFile(options.skipped, options.tmp))
+        skipped_sink = None if skipped_file is None else skipped_file.sink
         if any(isinstance(stage.reducer, LineSort | MultiPass) for stage in graph.stages):  # they read input twice
             from mrcore.runtime.spooled_inputs import without_pipes
 
-            graph, options = copies.enter_context(without_pipes(graph, options, control, sinks))
+            graph, options = stack.enter_context(without_pipes(graph, options, control, sinks))
         results = None
         for _ in range(RERUNS_MAX):
             with contextlib.suppress(Rerun):
-                results = _run_ends(graph, options, sinks, control, file.sink, snapshots, slots, may_rerun=True)
+                results = _run_ends(graph, options, sinks, control, skipped_sink, snapshots, slots, may_rerun=True)
                 break
-        results = results or _run_ends(graph, options, sinks, control, file.sink, snapshots, slots)
-        file.write(results[0].skipped)
+        results = results or _run_ends(graph, options, sinks, control, skipped_sink, snapshots, slots)
+        if skipped_file is not None:
+            skipped_file.write(results[0].skipped)
     return results
 
 
@@ -127,7 +129,10 @@ def _run_ends(
     clock = Clock()
     with PausedGC():
         sizing = size_graph(graph, options, snapshots, slots)
-    check_apart([path for files in graph.inputs for path in files.paths], sizing.inputs, [*sinks, more])
+    if any(sink is not None for sink in (*sinks, more)):
+        from mrcore.runtime.sinks.separation import check_apart
+
+        check_apart([path for files in graph.inputs for path in files.paths], sizing.inputs, [*sinks, more])
     group = SinkGroup(graph.ends, sinks, options.cluster)
 
     def identity() -> Identity:
@@ -135,11 +140,16 @@ def _run_ends(
 
         return identity_of(graph, options, sizing.inputs, LEGACY if sizing.is_legacy else sizing.slots)
 
-    if (finished := find_finished(group, identity, options.tmp)) is not None:
-        ends = len(graph.ends)
-        return _known(graph, options, sizing, finished[:ends], sinks[:ends], control, clock)
-    word_inputs = _word_inputs(graph, sizing)
-    note_json_inputs(word_inputs)
+    if group.is_resumable:
+        from mrcore.runtime.finished import find_finished
+
+        if (finished := find_finished(group, identity, options.tmp)) is not None:
+            ends = len(graph.ends)
+            return _known(graph, options, sizing, finished[:ends], sinks[:ends], control, clock)
+    if word_inputs := _word_inputs(graph, sizing):
+        from mrcore.formats import json_words
+
+        json_words.note_json_inputs(word_inputs)
     control.say(Planned(sizing.input_bytes, sum(map(_halves, graph.stages))))
     control.check()
     about = _about(graph, sizing)
@@ -160,7 +170,7 @@ def _run_ends(
             check_times(findings)
             findings += left_out_of_windows(counters[0])
         if word_inputs:
-            note_json_pipes(findings)
+            json_words.note_json_pipes(findings)
         for found in findings:
             if found.kind.is_told:
                 note(found.text())
@@ -194,8 +204,11 @@ def _word_inputs(graph: StageGraph, sizing: Sizing) -> list[Input]:
     inputs: list[Input] = []
     for (index, number), splits in sizing.splits.items():
         read = graph.stages[index].sources[number].read
-        if isinstance(read, Text) and read.form is None and not read.raw and are_words(read.keys.tokenizer):
-            inputs += splits.inputs
+        if isinstance(read, Text) and read.form is None and not read.raw:
+            from mrcore.formats.json_words import are_words
+
+            if are_words(read.keys.tokenizer):
+                inputs += splits.inputs
     return inputs
 
 
@@ -215,6 +228,8 @@ def _run_checked(driver: _Driver) -> None:
 
 def _can_rerun(steps: StageSteps, sinks: Sequence[Sink | None]) -> bool:
     """Whether all input can be read again, and all output taken back."""
+    from mrcore.runtime.sinks.single import DescriptorSink, DeviceSink
+
     return not steps.sizing.has_streams and not any(
         isinstance(sink, DeviceSink) or (isinstance(sink, DescriptorSink) and (delivery.bytes or delivery.records))
         for sink, delivery in zip(sinks, steps.deliveries.values(), strict=False)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import queue
 import threading
 from typing import Generic
 
@@ -12,6 +11,7 @@ from mrcore.runtime.job_control import JobControl
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    import queue
     from collections.abc import Callable, Iterator, Mapping
     from typing import Protocol
 
@@ -144,6 +144,8 @@ class JobHandle(Generic[R]):
 
         An interrupt (Ctrl-C) while this waits interrupts the job, as in :meth:`wait`.
         """
+        import queue
+
         follower: queue.SimpleQueue[JobEvent] = queue.SimpleQueue()
         with self.control.lock:
             known = list(self.history)

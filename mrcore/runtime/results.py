@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import os
 import time
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 
@@ -13,6 +13,7 @@ from mrcore.errors import BadRecordError, InputError, shown
 from mrcore.formats.row_form import Columnar, JsonLines, RowForm, file_format
 from mrcore.plan.physical.outputs import Records
 from mrcore.storage.remote_files import dataset_of, local_copy
+from mrcore.tuples import NamedTuple
 
 BYTES_AT_ONCE = 1 << 18  # of lines that become elements together
 

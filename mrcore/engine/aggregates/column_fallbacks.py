@@ -6,12 +6,14 @@ import heapq
 from decimal import Context, Decimal, localcontext
 from typing import Any
 
-from mrcore.engine.aggregates import Mean, Several, Sum
+from mrcore.engine.aggregates import Max, Mean, Min, Several, Sum
 from mrcore.engine.aggregates.value_aggregates import plain, rank
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
+
+    from mrcore.engine.aggregates.list_aggregates import TopK
 
 
 class Total(Several):
@@ -56,8 +58,8 @@ def _sum(values: list[Decimal]) -> Decimal:
 class Extreme(Several):
     """The least or the largest value of a column; NaN is above all others, as native code has it."""
 
-    def __init__(self, choose: Callable[..., Any]) -> None:
-        self._choose = choose
+    def __init__(self, extreme: Min | Max) -> None:
+        self._choose: Callable[..., Any] = min if isinstance(extreme, Min) else max
 
     def fold(self, values: Iterable[Any]) -> list[Any]:
         """Returns one value."""
@@ -75,8 +77,8 @@ class Extreme(Several):
 class Largest(Several):
     """The largest values of a column; NaN is above all others."""
 
-    def __init__(self, limit: int) -> None:
-        self._limit = limit
+    def __init__(self, top: TopK) -> None:
+        self._limit = top.k
 
     def fold(self, values: Iterable[Any]) -> list[Any]:
         """Returns them, largest first."""

@@ -7,13 +7,9 @@ and views, so existing entries must not change.
 
 from __future__ import annotations
 
+import importlib
 from typing import Any, Literal
 
-from mrcore.engine.aggregates import Count, First, Last, Max, Mean, Min, Sum
-from mrcore.engine.aggregates.column_fallbacks import Extreme, Largest, Total
-from mrcore.engine.aggregates.list_aggregates import Collect, TopK
-from mrcore.engine.aggregates.moments import Corr, Std, Var
-from mrcore.engine.aggregates.value_aggregates import Distinct, Quantile
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -61,7 +57,7 @@ class Definition(NamedTuple):
     """Everything that the planner, the engine and the command need to know about one aggregate.
 
     Attributes:
-        cls: the public class, whose first argument is the column.
+        class_name: the full name of the public class, whose first argument is the column. It is imported on first use.
         takes: ``numbers``; ``ordered`` values; other ``scalar`` values; or ``any``, which includes JSON of mixed types.
         returns: ``int``, a count; ``float``; ``same``, the type of the column; one ``value`` of the column; or a
             ``list`` of its values.
@@ -69,22 +65,28 @@ class Definition(NamedTuple):
         untyped: how streams encode values of undeclared types; see :mod:`mrcore.engine.functions.untyped_columns`.
         argument: what follows the column, if anything.
         options: the constructor arguments that select this entry among those of the same class.
-        fallback: builds the Python implementation from the argument, where ``cls`` would treat a column differently
-            than the kernels do.
+        fallback: a class of :mod:`mrcore.engine.aggregates.column_fallbacks` that wraps the public one in the Python
+            tier, where that would treat a column differently than the kernels do.
         is_order_sensitive: the result depends on the order of the rows.
         usage: the call for error messages, if it is not ``mr.NAME('column')``.
     """
 
-    cls: type[Any]
+    class_name: str
     takes: Literal["numbers", "ordered", "scalar", "any"]
     returns: Literal["int", "float", "same", "value", "list"]
     native: Native
     untyped: str
     argument: Argument | None = None
     options: Mapping[str, Any] = {}
-    fallback: Callable[[str], Any] | None = None
+    fallback: str = ""
     is_order_sensitive: bool = False
     usage: str = ""
+
+    @property
+    def cls(self) -> Any:
+        """The public class."""
+        module, _, name = self.class_name.rpartition(".")
+        return getattr(importlib.import_module(module), name)
 
     @property
     def takes_two_columns(self) -> bool:
@@ -98,51 +100,64 @@ class Definition(NamedTuple):
 
     def in_python(self, argument: str) -> Any:
         """Returns the object that aggregates a column's non-null values, or pairs of them, in the Python tier."""
-        if self.fallback is not None:
-            return self.fallback(argument)
-        return self.cls(**self.options) if self.takes_two_columns else self.build(None, argument)
+        public = self.cls(**self.options) if self.takes_two_columns else self.build(None, argument)
+        if not self.fallback:
+            return public
+        from mrcore.engine.aggregates import column_fallbacks
+
+        return getattr(column_fallbacks, self.fallback)(public)
 
     def empty_result(self) -> Any:
         """Returns the result for a group without values."""
         return {"int": 0, "list": []}.get(self.returns)
 
 
+_SIMPLE = "mrcore.engine.aggregates"
+_MOMENTS = "mrcore.engine.aggregates.moments"
+_LISTS = "mrcore.engine.aggregates.list_aggregates"
+_QUANTILE = "mrcore.engine.aggregates.value_aggregates.Quantile"
+_DISTINCT = "mrcore.engine.aggregates.value_aggregates.Distinct"
+
 AGGREGATES: dict[str, Definition] = {
-    "count": Definition(Count, "any", "int", Native("values"), "presence"),
-    "sum": Definition(Sum, "numbers", "same", Native("state", ("sum",)), "numbers", fallback=lambda _: Total(Sum())),
-    "mean": Definition(Mean, "numbers", "float", Native("mean", ("sum",)), "numbers", fallback=lambda _: Total(Mean())),
-    "min": Definition(Min, "ordered", "value", Native("state", ("min",)), "ascending", fallback=lambda _: Extreme(min)),
+    "count": Definition(f"{_SIMPLE}.Count", "any", "int", Native("values"), "presence"),
+    "sum": Definition(f"{_SIMPLE}.Sum", "numbers", "same", Native("state", ("sum",)), "numbers", fallback="Total"),
+    "mean": Definition(f"{_SIMPLE}.Mean", "numbers", "float", Native("mean", ("sum",)), "numbers", fallback="Total"),
+    "min": Definition(f"{_SIMPLE}.Min", "ordered", "value", Native("state", ("min",)), "ascending", fallback="Extreme"),
     "max": Definition(
-        Max, "ordered", "value", Native("state", ("max",)), "descending", fallback=lambda _: Extreme(max)),
-    "first": Definition(First, "any", "value", Native("state", ("first",)), "pickled", is_order_sensitive=True),
-    "last": Definition(Last, "any", "value", Native("state", ("last",)), "pickled", is_order_sensitive=True),
-    "var": Definition(Var, "numbers", "float", Native("variance", ("sum", "squares")), "numbers"),
-    "std": Definition(Std, "numbers", "float", Native("deviation", ("sum", "squares")), "numbers"),
+        f"{_SIMPLE}.Max", "ordered", "value", Native("state", ("max",)), "descending", fallback="Extreme"),
+    "first": Definition(
+        f"{_SIMPLE}.First", "any", "value", Native("state", ("first",)), "pickled", is_order_sensitive=True),
+    "last": Definition(
+        f"{_SIMPLE}.Last", "any", "value", Native("state", ("last",)), "pickled", is_order_sensitive=True),
+    "var": Definition(f"{_MOMENTS}.Var", "numbers", "float", Native("variance", ("sum", "squares")), "numbers"),
+    "std": Definition(f"{_MOMENTS}.Std", "numbers", "float", Native("deviation", ("sum", "squares")), "numbers"),
     "corr": Definition(
-        Corr, "numbers", "float", Native("correlation"), "floats", SECOND_COLUMN, usage="mr.corr('column', 'another')"),
+        f"{_MOMENTS}.Corr", "numbers", "float", Native("correlation"), "floats", SECOND_COLUMN,
+        usage="mr.corr('column', 'another')"),
     "median": Definition(
-        Quantile, "numbers", "float", Native("between", series="sorted"), "numbers",
+        _QUANTILE, "numbers", "float", Native("between", series="sorted"), "numbers",
         options={"quantile": 0.5, "interpolate": True}),
     "quantile": Definition(
-        Quantile, "ordered", "value", Native("at", series="sorted"), "ascending", FRACTION,
+        _QUANTILE, "ordered", "value", Native("at", series="sorted"), "ascending", FRACTION,
         usage="mr.quantile('column', 0.95)"),
     "quantile_cont": Definition(
-        Quantile, "numbers", "float", Native("between", series="sorted"), "numbers", FRACTION, {"interpolate": True},
+        _QUANTILE, "numbers", "float", Native("between", series="sorted"), "numbers", FRACTION, {"interpolate": True},
         usage="mr.quantile('column', 0.95, interpolate=True)"),
     "quantile_nearest": Definition(
-        Quantile, "numbers", "float", Native("between", series="sorted"), "numbers", FRACTION, {"nearest": True},
+        _QUANTILE, "numbers", "float", Native("between", series="sorted"), "numbers", FRACTION, {"nearest": True},
         usage="mr.col('column').quantile(0.95)"),
     "approx_quantile": Definition(
-        Quantile, "numbers", "float", Native("at", series="sorted"), "floats", FRACTION, {"approx": True},
+        _QUANTILE, "numbers", "float", Native("at", series="sorted"), "floats", FRACTION, {"approx": True},
         usage="mr.quantile('column', 0.95, approx=True)"),
-    "distinct": Definition(Distinct, "any", "int", Native("different", series="sorted"), "distinct"),
+    "distinct": Definition(_DISTINCT, "any", "int", Native("different", series="sorted"), "distinct"),
     "approx_distinct": Definition(
-        Distinct, "any", "int", Native("about", series="sketch"), "sketches", options={"approx": True},
+        _DISTINCT, "any", "int", Native("about", series="sketch"), "sketches", options={"approx": True},
         usage="mr.distinct('column', approx=True)"),
     "top": Definition(
-        TopK, "ordered", "list", Native("top", ("top",)), "descending", LIMIT, fallback=lambda k: Largest(int(k)),
+        f"{_LISTS}.TopK", "ordered", "list", Native("top", ("top",)), "descending", LIMIT, fallback="Largest",
         usage="mr.top_k('column', 10)"),
-    "collect": Definition(Collect, "scalar", "list", Native("all", series="input"), "pickled", is_order_sensitive=True),
+    "collect": Definition(
+        f"{_LISTS}.Collect", "scalar", "list", Native("all", series="input"), "pickled", is_order_sensitive=True),
 }  # fmt: skip
 
 
@@ -151,9 +166,10 @@ def identify(aggregate: object) -> tuple[str, str] | None:
 
     Among the entries of its class, the one with the most matching options wins.
     """
+    class_name = f"{type(aggregate).__module__}.{type(aggregate).__qualname__}"
     matches = [
         name for name, one in AGGREGATES.items()
-        if type(aggregate) is one.cls
+        if class_name == one.class_name
         and all(type(value)(getattr(aggregate, option)) == value for option, value in one.options.items())
     ]  # fmt: skip
     if not matches:

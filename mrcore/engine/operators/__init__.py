@@ -58,6 +58,8 @@ class Operator:
 
     __slots__ = ()
 
+    is_shuffle_key = False  # tells a ShuffleKey, whose module only plans with a sort or a join load
+
     @property
     def method(self) -> str:
         """The method of the API that it stands for, which names tasks in progress reports; empty if there is none."""

@@ -62,6 +62,8 @@ class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sh
     order: tuple[KeyColumn, ...] = ()
     limit: int | None = None
 
+    is_shuffle_key = True
+
     @property
     def is_of_join(self) -> bool:
         """Whether the rows are an input of a join."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import base64
+import binascii
 from typing import Any
 
 from mrcore.engine.python.value_pickles import dump_by_name
@@ -16,7 +16,7 @@ def literal(value: Any, marked: bool) -> bytes:
     """Returns a value's text: a Python literal, behind ``\\:`` if ``marked``; or ``\\!`` and base64 of its pickle."""
     if is_literal(value):
         return (rb"\:" if marked else b"") + escape(repr(value).encode("utf-8", "backslashreplace"))
-    return rb"\!" + base64.b64encode(dump_by_name(value))
+    return rb"\!" + binascii.b2a_base64(dump_by_name(value), newline=False)
 
 
 def is_literal(value: Any, depth: int = 0) -> bool:

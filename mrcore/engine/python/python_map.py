@@ -20,11 +20,10 @@ from mrcore.engine.parts import open_part
 from mrcore.engine.python.program import BatchFunction
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.python.record_page import RecordPage, offsets_of
-from mrcore.engine.python.record_progress import RecordProgress, SteppedElementFeed, SteppedKeyFeed, row_places
-from mrcore.engine.python.user_code import Enough, UserCode, UserErrors, leave_if_forked, raised_by_us, set_up
+from mrcore.engine.python.record_progress import RecordProgress, SteppedElementFeed, row_places
+from mrcore.engine.python.user_code import Enough, UserCode, UserErrors, leave_if_forked, set_up
 from mrcore.engine.python.value_pickles import dumps, loads
-from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, plain
-from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of
+from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.engine.spec import (
     NO_DOCUMENT,
@@ -36,70 +35,33 @@ from mrcore.engine.spec import (
     TaskResult,
     TextSource,
 )
-from mrcore.engine.text.combiner import WINDOW
-from mrcore.engine.text.keys import KeyFeed, is_plain, table_keys
-from mrcore.errors import BadRecordError, shown
-from mrcore.formats.encodings import BOM, is_signed
+from mrcore.errors import shown
 from mrcore.formats.row_form import Columnar, Csv, Parquet
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.output import elements_of
-from mrcore.kernels.pairs import ElementFeed, RecordFeed
+from mrcore.kernels.pairs import ElementFeed
 from mrcore.storage.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from typing_extensions import Buffer
-
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.operators import Step
     from mrcore.engine.python.batches import BatchFeed
     from mrcore.engine.python.program import Program, RowPairing, RowShuffle, RowWriting
     from mrcore.engine.python.row_batches import RowBatches
     from mrcore.engine.python.row_feed import RowFeed
     from mrcore.engine.rows.row_output import RowTaker
     from mrcore.engine.scan.parquet_rows import ParquetReader
-    from mrcore.engine.spec import KeyExtraction, Span, TaskSpec
+    from mrcore.engine.spec import TaskSpec
     from mrcore.kernels.chain import Sink
     from mrcore.kernels.lookup import LookupTable
+    from mrcore.kernels.pairs import RecordFeed
     from mrcore.kernels.top_rows import TopPacker
 
     Feed = RecordFeed | BatchFeed | ElementFeed | RowBatches | RowFeed
 
 TOP_BYTES = 192 << 20  # most memory for the groups of a top-N, of which only the needed part is touched
-RECORD_SHARE = 4  # a record of text may take a quarter of the memory
-
-
-class RecordSink:
-    """Gives a feed of records the interface that :class:`KeyFeed` expects of a sink.
-
-    The exact offsets of keys are lost when an expander writes them out. Such keys get approximate offsets, which ascend
-    from key to key of a file, so that each offset names one key.
-    """
-
-    window = WINDOW
-    key_share = RECORD_SHARE
-    unit = "record"
-
-    def __init__(self, feed: RecordFeed | BatchFeed, memory: int, written_out: bool) -> None:
-        self.records, self.memory, self._written_out = feed, memory, written_out
-        self._path, self._next = b"", 0  # the file at work, and the first offset that none of its keys has yet
-
-    def open(self, path: bytes) -> None:
-        """Sets the file of the text that is fed next."""
-        if path != self._path:
-            self._path, self._next = path, 0
-
-    def locate(self, base: int) -> None:
-        """Sets the offset in its file at which the text that is fed next begins."""
-        self.records.base = max(base, self._next)
-
-    def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        fed = self.records.feed(data, start, stop, final)
-        if self._written_out:
-            self._next = self.records.base = self.records.base + stop
-        return fed
 
 
 class _OwnRunWriter(RunWriter):
@@ -112,7 +74,7 @@ class _OwnRunWriter(RunWriter):
         super().begin()
 
 
-class _Task:
+class MapTask:
     """One map task while it runs."""
 
     def __init__(self, spec: TaskSpec, env: TaskEnv) -> None:
@@ -173,7 +135,7 @@ class _Task:
 
 def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a map task with users' functions; see :func:`mrcore.engine.task.run_task`."""
-    task = _Task(spec, env)
+    task = MapTask(spec, env)
     try:
         if isinstance(spec.target, PartWrite):
             return _run_part(task, spec.target)
@@ -186,7 +148,7 @@ def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         task.ctx.open(None, lambda: 0)
 
 
-def _run_part(task: _Task, target: PartWrite) -> TaskResult:
+def _run_part(task: MapTask, target: PartWrite) -> TaskResult:
     spec, env = task.spec, task.env
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
         output = PythonOutput(part, task.plan.columns)
@@ -218,7 +180,9 @@ def _held_by_input(spec: TaskSpec) -> int:
     return 0 if isinstance(source, ElementSource | RunSource) else held_by_unpacking(source, spec.memory)
 
 
-def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
+def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
+    from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of
+
     spec, env = task.spec, task.env
     scheme = scheme_of(task.program, target.partitions, spec.memory - _held_by_input(spec))
     store = env.take(PairStore, scheme)
@@ -241,7 +205,7 @@ def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
     )  # fmt: skip
 
 
-def _run_flat(task: _Task, target: ShuffleWrite, shuffle: RowShuffle) -> TaskResult:
+def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskResult:
     """Distributes the rows of a sort, a top-N or a join to buckets."""
     from mrcore.engine.rows.row_output import RowTaker
     from mrcore.kernels.buckets import BucketWriter
@@ -283,7 +247,7 @@ def _run_flat(task: _Task, target: ShuffleWrite, shuffle: RowShuffle) -> TaskRes
     )  # fmt: skip
 
 
-def _tables(task: _Task, doing: RowPairing | RowWriting) -> Sequence[LookupTable]:
+def _tables(task: MapTask, doing: RowPairing | RowWriting) -> Sequence[LookupTable]:
     source = task.spec.source
     if not isinstance(source, RowSource) or not source.sides:
         return ()
@@ -292,7 +256,7 @@ def _tables(task: _Task, doing: RowPairing | RowWriting) -> Sequence[LookupTable
     return tables_of(doing.steps, source.sides, task.spec.memory, task.env)
 
 
-def _run_source(task: _Task, sink: Sink) -> tuple[int, int]:
+def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
     """Runs everything that the task reads through its functions; returns the bytes and the records that it read."""
     source, ctx = task.spec.source, task.ctx
     if isinstance(source, RowSource) and task.rows is not None and task.plan.row_batches is None:
@@ -300,16 +264,18 @@ def _run_source(task: _Task, sink: Sink) -> tuple[int, int]:
             feed = SteppedElementFeed(_fallback(task, sink), task.progress, cell=task.page.cell)
             return _run_rows(task, source, feed)
     program = task.program
-    chain = Chain(record_steps(program, ctx), sink, ctx)
     with UserCode(task.where):
         set_up(program.setup, ctx)
     try:
         if isinstance(source, TextSource):
-            read = _run_text(task, source, chain)
+            from mrcore.engine.python.text_records import record_steps, run_text
+
+            read = run_text(task, source, Chain(record_steps(program, ctx), sink, ctx))
         elif isinstance(source, RowSource):
+            chain = Chain(program.steps, sink, ctx)
             read = _run_rows(task, source, _feed_behind(task, source, chain, sink) or _row_feed(task, chain))
         else:
-            read = _run_elements(task, chain)
+            read = _run_elements(task, Chain(program.steps, sink, ctx))
     finally:
         task.page.close()
     if program.teardown is not None:
@@ -320,7 +286,7 @@ def _run_source(task: _Task, sink: Sink) -> tuple[int, int]:
     return read
 
 
-def _fallback(task: _Task, sink: Sink) -> Chain:
+def _fallback(task: MapTask, sink: Sink) -> Chain:
     """Returns the chain for the rows that the kernels turn down. It loads the functions only if there is such a row."""
 
     @functools.cache
@@ -331,80 +297,7 @@ def _fallback(task: _Task, sink: Sink) -> Chain:
     return Chain([("filter", lambda row: functions().push(row))], sink, task.ctx)
 
 
-def _run_text(task: _Task, source: TextSource, chain: Chain) -> tuple[int, int]:
-    feed = record_feed(task.program, source.keys, chain, task.page.cell)
-    sink = RecordSink(feed, task.spec.memory, not is_plain(source.keys))
-    keys = SteppedKeyFeed(source.keys, sink, task.progress, is_whole=not isinstance(feed, RecordFeed))
-    bytes_in = 0
-    try:
-        for span in source.spans:
-            if span.document == NO_DOCUMENT:
-                span = msgspec.structs.replace(span, path=task.env.file(span.path))
-            sink.open(span.path)
-            bytes_in += _run_span(task, feed, keys, span, source)
-    finally:
-        task.skipped = feed.skipped + keys.skipped
-    return bytes_in, feed.records
-
-
-def record_feed(
-    program: Program, keys: KeyExtraction, chain: Chain, cell: memoryview | None = None
-) -> RecordFeed | BatchFeed:  # fmt: skip
-    """Returns what runs the keys of a text through a chain, one by one or in batches.
-
-    Args:
-        cell: as of :class:`mrcore.kernels.pairs.RecordFeed`.
-    """
-    tokenizer, lower = table_keys(keys)
-    if program.batches is not None and not isinstance(program.batches, BatchFunction):
-        from mrcore.engine.python.batches import BatchFeed
-
-        return BatchFeed(program.batches, chain, tokenizer, cell=cell)
-    encoding = "utf-8" if _is_signed(program) else program.encoding
-    return RecordFeed(chain, tokenizer, lower, encoding, cell=cell)
-
-
-def _is_signed(program: Program) -> bool:
-    return program.encoding is not None and is_signed(program.encoding)
-
-
-def record_steps(program: Program, ctx: Context) -> tuple[Step, ...]:
-    """Returns the steps of the chain. With ``utf-8-sig`` the first one removes the byte order mark of a file."""
-    if not _is_signed(program):
-        return program.steps
-
-    def without_mark(record: str) -> str:
-        return record if ctx.input.offset else record.removeprefix(BOM)
-
-    return (("map", without_mark), *program.steps)
-
-
-def _run_span(task: _Task, feed: RecordFeed | BatchFeed, keys: KeyFeed, span: Span, source: TextSource) -> int:
-    task.ctx.open(None if span.document == NO_DOCUMENT else span.path, lambda: feed.offset, continues=span.continues)
-    task.page.open(span.path)
-    feed.skip, skipped = offsets_of(span.path, task.env.skip), feed.skipped
-    # Text is counted when it is read, and rows after they are processed.
-    on_read = task.progress.on_read_ahead if source.rows is None else task.progress.on_processed
-    with task.progress.reading(span, on_read), task.guard():
-        try:
-            size = feed_text(keys, span, source, task.env, copied=True, on_open=task.progress.open)
-        except UnicodeDecodeError as error:
-            if not raised_by_us(error):
-                raise
-            bad = BadRecordError(
-                f"not {task.program.encoding}: {shown(span.path)}, byte {feed.offset + error.start}: give another "
-                "encoding, or omit it to read bytes, or pass errors='replace' to read_text()"
-            )
-            bad.record = task.page.read()
-            raise bad from error
-    if feed.skip and span.document != NO_DOCUMENT:
-        if source.rows is None:
-            task.env.left_out.begin(span.path, goes_on=False)
-        task.note_failed(span.path, feed, skipped)
-    return size
-
-
-def _run_rows(task: _Task, source: RowSource, feed: ElementFeed | RowBatches | RowFeed) -> tuple[int, int]:
+def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches | RowFeed) -> tuple[int, int]:
     from mrcore.engine.scan.row_reader import reader_of
 
     if isinstance(task.spec.target, PartWrite) and task.spec.target.table:
@@ -451,7 +344,7 @@ def _run_rows(task: _Task, source: RowSource, feed: ElementFeed | RowBatches | R
     return bytes_in, feed.records + filtered + (0 if native is None else native.rows)
 
 
-def _row_feed(task: _Task, chain: Chain) -> ElementFeed | RowBatches:
+def _row_feed(task: MapTask, chain: Chain) -> ElementFeed | RowBatches:
     """Returns what takes the rows or elements of a task, one by one or in batches."""
     if not isinstance(task.program.batches, BatchFunction):
         return SteppedElementFeed(chain, task.progress, cell=task.page.cell)
@@ -461,7 +354,7 @@ def _row_feed(task: _Task, chain: Chain) -> ElementFeed | RowBatches:
     return RowBatches(task.program.batches, chain, task.rows, source, task.page.cell, task.ctx, task.progress)
 
 
-def _feed_behind(task: _Task, source: RowSource, chain: Chain, sink: Sink) -> RowFeed | None:
+def _feed_behind(task: MapTask, source: RowSource, chain: Chain, sink: Sink) -> RowFeed | None:
     """Returns what takes the rows of a task if native code takes the first steps, else None."""
     if (feeding := task.plan.feeding) is None:
         return None
@@ -471,13 +364,13 @@ def _feed_behind(task: _Task, source: RowSource, chain: Chain, sink: Sink) -> Ro
     return RowFeed(feeding, source, chain, rest, task.page.cell, task.progress)
 
 
-def _finish(task: _Task, feed: ElementFeed | RowBatches | RowFeed) -> None:
+def _finish(task: MapTask, feed: ElementFeed | RowBatches | RowFeed) -> None:
     if task.plan.row_batches is not None:
         with task.guard():
             cast("RowBatches", feed).finish()
 
 
-def _run_elements(task: _Task, chain: Chain) -> tuple[int, int]:
+def _run_elements(task: MapTask, chain: Chain) -> tuple[int, int]:
     feed = _row_feed(task, chain)
     bytes_in = 0
     assert isinstance(task.spec.source, ElementSource)

@@ -14,7 +14,6 @@ import time
 from typing import Any
 
 from mrcore.engine.spec import SLOW_FUNCTION
-from mrcore.engine.text.keys import KeyFeed
 from mrcore.formats.row_form import Columnar, ColumnFiles, Parquet
 from mrcore.kernels.pairs import ElementFeed
 from mrcore.storage.files import reading
@@ -24,11 +23,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from typing_extensions import Buffer
-
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.spec import KeyExtraction, Span, TaskSpec
-    from mrcore.engine.text.keys import KeySink
+    from mrcore.engine.spec import Span, TaskSpec
     from mrcore.kernels.chain import Chain
 
 STEPS = 256  # of a task; each costs a few microseconds
@@ -154,40 +150,6 @@ def row_places(span: Span, form: object) -> range | None:
         return range(rows * span.start // span.size, rows * span.stop // span.size)
     owned = owned_groups(groups, span)
     return range(owned[0].first_row, owned[-1].first_row + owned[-1].rows) if owned else range(0)
-
-
-class SteppedKeyFeed(KeyFeed):
-    """Feeds text in steps, and reports each one.
-
-    Args:
-        is_whole: each text is fed in one step, because a function of batches would see the cuts.
-    """
-
-    def __init__(self, keys: KeyExtraction, sink: KeySink, progress: RecordProgress, *, is_whole: bool) -> None:
-        super().__init__(keys, sink)
-        self._progress = progress
-        self._is_whole = is_whole
-        self._base = 0
-
-    def locate(self, base: int) -> None:
-        """See :meth:`mrcore.engine.text.keys.KeyFeed.locate`."""
-        self._base = base
-        super().locate(base)
-
-    def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """See :meth:`mrcore.engine.text.keys.KeyFeed.feed`."""
-        step_bytes = stop - start if self._is_whole else self._progress.step_places
-        window_bytes = step_bytes
-        while True:
-            until = min(start + window_bytes, stop)
-            fed = super().feed(data, start, until, final and until == stop)
-            if fed > start:
-                self._progress.reach(self._base + fed)
-            if until == stop:
-                return fed
-            # A record that is longer than the window is fed again in a larger one.
-            window_bytes = step_bytes if fed > start else 2 * window_bytes
-            start = fed
 
 
 class SteppedElementFeed(ElementFeed):

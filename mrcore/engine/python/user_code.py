@@ -11,7 +11,6 @@ import os
 import re
 import signal
 import sys
-import traceback
 import types
 from typing import Any
 
@@ -195,7 +194,7 @@ def _is_to_stop(error: BaseException) -> bool:
     return isinstance(error, Interrupted) or (isinstance(error, KeyboardInterrupt) and not is_ignored)
 
 
-_BYTES_FOR_STR = re.compile(
+_BYTES_FOR_STR = (
     r"a bytes-like object is required, not 'str'|expected (a )?bytes-like object|not 'bytes' and 'str'"
     r"|can't concat str to bytes|can't concat bytes|must be bytes or a tuple of bytes, not str"
     r"|must be str, not bytes|can only concatenate str \(not .bytes.\)|expected str instance, bytes found"
@@ -205,7 +204,7 @@ _BYTES_FOR_STR = re.compile(
 
 
 def _remedy(error: BaseException) -> str:
-    if isinstance(error, TypeError | AttributeError) and _BYTES_FOR_STR.search(_said(error)):
+    if isinstance(error, TypeError | AttributeError) and re.search(_BYTES_FOR_STR, _said(error)):
         return "records are bytes without encoding='utf-8', in read_text() or in the job's class: see its traceback"
     return "see its traceback"
 
@@ -229,6 +228,8 @@ def _wrapped(
 
 def user_traceback(error: BaseException) -> str:
     """Returns an exception as Python prints it, without the frames of mrcore above those of the user."""
+    import traceback
+
     first = _traceback_of(error)
     while first is not None and first.tb_next is not None and _is_ours(first):
         first = first.tb_next

@@ -10,7 +10,7 @@ from __future__ import annotations
 import collections
 import importlib
 import sys
-from typing import Any, NamedTuple
+from typing import Any
 
 from mrcore.engine.expr.conversions import may_fail_on, report_failures
 from mrcore.engine.expr.expression_types import type_of, type_of_leaf, typed, typed_call
@@ -37,6 +37,7 @@ from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.compute import Computer
 from mrcore.kernels.memory import BATCH_ROOM, ROOM, TASK_MEMORY, NoRoom
 from mrcore.kernels.value import TYPES
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import bisect
 import itertools
-from typing import NamedTuple
 
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.engine.expr.pruning import may_be_true
 from mrcore.kernels.columns import BATCH
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

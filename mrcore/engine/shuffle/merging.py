@@ -10,12 +10,12 @@ from __future__ import annotations
 
 import itertools
 import os
-from typing import NamedTuple
 
 from mrcore.errors import BudgetError, shown
 from mrcore.kernels.merge import Merge, find_key
 from mrcore.storage.run_footer import Segment
 from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
+import traceback  # noqa: F401  # for errors of users' functions, which may leave no descriptor to import it with
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 
 from xxhash import xxh3_128_hexdigest

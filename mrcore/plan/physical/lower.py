@@ -7,6 +7,7 @@ a fused reducer they start a new stage instead, which reads the output of the fu
 from __future__ import annotations
 
 from collections import Counter
+from typing import cast
 
 import msgspec
 
@@ -494,11 +495,9 @@ def _aggregated(node: nodes.GroupBy, source: Source) -> Stage:
 
 
 def _shuffle_key_of(node: Node) -> ShuffleKey | None:
-    if not isinstance(node, nodes.Operate):
-        return None
-    from mrcore.engine.operators.row_shuffles import ShuffleKey
-
-    return node.operator if isinstance(node.operator, ShuffleKey) else None
+    if isinstance(node, nodes.Operate) and node.operator.is_shuffle_key:
+        return cast("ShuffleKey", node.operator)
+    return None
 
 
 def _only_scans_rows(stage: Stage) -> bool:

@@ -6,7 +6,6 @@ Tasks decide again for each row group, so a wrong forecast costs only time or me
 from __future__ import annotations
 
 import contextlib
-from typing import NamedTuple
 
 from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
 from mrcore.errors import InputError
@@ -17,6 +16,7 @@ from mrcore.formats.row_form import Parquet
 from mrcore.plan.physical.scans import Rows, Text
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ kernels run what they can; see :mod:`mrcore.plan.physical.fusion`.
 from __future__ import annotations
 
 import functools
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 
 import msgspec
 
@@ -66,11 +66,9 @@ class Source(msgspec.Struct, frozen=True):
     @property
     def key(self) -> ShuffleKey | None:
         """The last operator, if it makes the shuffle records of a sort, a top-N or a join."""
-        if not self.operators:
-            return None
-        from mrcore.engine.operators.row_shuffles import ShuffleKey
-
-        return self.operators[-1] if isinstance(self.operators[-1], ShuffleKey) else None
+        if self.operators and self.operators[-1].is_shuffle_key:
+            return cast("ShuffleKey", self.operators[-1])
+        return None
 
     @property
     def row_batches(self) -> MapRowBatches | None:

@@ -115,3 +115,28 @@ class ResumableSink(Sink, Protocol):
     def replace_finished(self) -> None:
         """Lets the job replace the complete output that :meth:`find_finished` has found, as ``overwrite`` does."""
         ...
+
+
+class Unresumed:
+    """Base of the sinks whose jobs cannot be resumed."""
+
+    resumed = is_resumable = is_final = False
+    ending = ""
+
+    def find_finished(self) -> list[Part] | None:
+        """Returns None, because these sinks resume nothing."""
+        return None
+
+    def adopt(self, task: int) -> bytes | None:
+        """Returns None, because these sinks resume nothing."""
+        return None
+
+    def leave(self, fetch: Callable[[Iterable[bytes]], None]) -> bool:
+        """Returns False: the parts are wanted here."""
+        return False
+
+    def settle(self) -> None:
+        """Does nothing. :class:`mrcore.runtime.sinks.single.FileSink`, which can take a result back, has its own."""
+
+    def undo(self) -> None:
+        """Does nothing, as :meth:`settle`."""

@@ -11,7 +11,7 @@ import os
 
 from mrcore.errors import UsageError, shown
 from mrcore.plan.options import ClusterPlace
-from mrcore.runtime.sinks.single import Unresumed
+from mrcore.runtime.sinks.base import Unresumed
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
 from mrcore.storage.partfile import PartWriter
 from mrcore.storage.workdir import WorkDir, temporary

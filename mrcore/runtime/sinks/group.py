@@ -14,7 +14,6 @@ from typing import cast
 
 from mrcore.errors import MrcoreError, shown
 from mrcore.ids import parse_step
-from mrcore.runtime.sinks.dataset import DatasetSink
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -23,6 +22,7 @@ if TYPE_CHECKING:
 
     from mrcore.plan.options import ClusterPlace, EnginePlace
     from mrcore.runtime.sinks.base import ResumableSink, Sink
+    from mrcore.runtime.sinks.dataset import DatasetSink
     from mrcore.runtime.skipped import Skipped
     from mrcore.storage.workdir import WorkDir
 
@@ -50,9 +50,9 @@ class SinkGroup:
         self, ends: Sequence[int], sinks: Sequence[Sink | None], cluster: ClusterPlace | EnginePlace | None = None
     ) -> None:
         self.sinks = sinks
-        for sink in sinks:
-            if isinstance(sink, DatasetSink):
-                sink.cluster = cluster
+        self._datasets = _datasets_among(sinks)
+        for dataset in self._datasets:
+            dataset.cluster = cluster
         self._by_stage = dict(zip(ends, sinks, strict=False))
         named = [sink for sink in sinks if sink is not None]
         lasting = sorted([sink for sink in named if sink.is_resumable], key=lambda sink: not sink.is_final)
@@ -106,10 +106,10 @@ class SinkGroup:
             skipped: what the job left out.
         """
         outputs: dict[int, tuple[bytes, ...]] = {}
-        for sink in self.sinks if len(self.sinks) > 1 else ():
-            if isinstance(sink, DatasetSink):
-                sink.prepare()
-        last = self.main if self.is_resumable and not any(isinstance(one, DatasetSink) for one in self.sinks) else None
+        if len(self.sinks) > 1:
+            for dataset in self._datasets:
+                dataset.prepare()
+        last = self.main if self.is_resumable and not self._datasets else None
         ranks = [(sink is not None and (sink.is_final or sink is last), sink is self.main) for sink in self.sinks]
         try:
             for at, sink in sorted(enumerate(self.sinks), key=lambda one: ranks[one[0]]):
@@ -148,3 +148,11 @@ class SinkGroup:
         for sink in (*self._others, *([self.main] if self.main is not None else [])):
             if sink not in self._left:
                 sink.abandon()
+
+
+def _datasets_among(sinks: Sequence[Sink | None]) -> list[DatasetSink]:
+    if not any(sink is not None and sink.is_final for sink in sinks):  # most jobs need not load their module
+        return []
+    from mrcore.runtime.sinks.dataset import DatasetSink
+
+    return [sink for sink in sinks if isinstance(sink, DatasetSink)]

@@ -16,6 +16,7 @@ import stat
 
 from mrcore.engine.spec import FileRange
 from mrcore.errors import OutputExistsError, reason, shown
+from mrcore.runtime.sinks.base import Unresumed
 from mrcore.runtime.sinks.separation import regular_file
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
 from mrcore.storage.files import is_file_locked, publish, sync_directory, write_error, writing
@@ -33,37 +34,11 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskResult
     from mrcore.runtime.sinks.base import FileId
     from mrcore.runtime.skipped import Skipped
-    from mrcore.storage.manifest import Part
 
 _COPY_BYTES = 4 << 20
 _STANDARD = {b"stdin": 0, b"stdout": 1, b"stderr": 2}
 _DESCRIPTOR = rb"/dev/(?:fd/([0-9]+)|(stdin|stdout|stderr))|/proc/(self|thread-self|[0-9]+)/fd/([0-9]+)"
 _MADE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
-
-
-class Unresumed:
-    """Base of the sinks whose jobs cannot be resumed."""
-
-    resumed = is_resumable = is_final = False
-    ending = ""
-
-    def find_finished(self) -> list[Part] | None:
-        """Returns None, because these sinks resume nothing."""
-        return None
-
-    def adopt(self, task: int) -> bytes | None:
-        """Returns None, because these sinks resume nothing."""
-        return None
-
-    def leave(self, fetch: Callable[[Iterable[bytes]], None]) -> bool:
-        """Returns False: the parts are wanted here."""
-        return False
-
-    def settle(self) -> None:
-        """Does nothing. :class:`FileSink`, which can take a result back, has its own."""
-
-    def undo(self) -> None:
-        """Does nothing, as :meth:`settle`."""
 
 
 class FileSink(Unresumed):
@@ -173,6 +148,10 @@ class FileSink(Unresumed):
         """Appends ranges of these sizes, which tasks on this machine fill; None if they cannot open the file."""
         with writing(self.path):
             return _reserve(self._fd, os.path.realpath(self._temporary), self.path, sizes, is_durable=True)
+
+    def is_at_end_of_file(self) -> bool:
+        """Returns True, because nobody else writes to the file; see :meth:`DescriptorSink.is_at_end_of_file`."""
+        return True
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
         """Appends the text; returns its size in bytes."""

@@ -15,7 +15,7 @@ from mrcore.plan.nodes import Select, Write
 from mrcore.plan.properties import schema_of
 from mrcore.plan.rewrite.output_types import with_output_types
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
-from mrcore.runtime.sinks.single import Unresumed
+from mrcore.runtime.sinks.base import Unresumed
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.storage.owned_folder import OwnedFolder
 from mrcore.storage.partfile import copy_part

@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from mrcore.plan.physical.outputs import Lines, Records
 from mrcore.runtime.sinks.group import resumable
-from mrcore.runtime.sinks.single import DescriptorSink, FileSink
 from mrcore.runtime.stages.left_parts import remove_file
 
 TYPE_CHECKING = False
@@ -18,6 +17,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import PartWrite, TaskResult
     from mrcore.runtime.sinks.base import Sink
+    from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.stages.single_file import SingleFile
     from mrcore.runtime.stages.stage_steps import StageSteps
 
@@ -55,10 +55,14 @@ class Delivery:
         if sink is not None and self._lines is not None:
             sink.ending = self._lines.ending
             self._head = _single_head(self._lines) if sink.ordered else b""
-        if isinstance(sink, FileSink | DescriptorSink) and not isinstance(self._stage.emit, Records):
+        if sink is not None and sink.ordered and not isinstance(self._stage.emit, Records):
             self._prepare_file(steps, index, sink)
 
-    def _prepare_file(self, steps: StageSteps, index: int, sink: FileSink | DescriptorSink) -> None:
+    def _prepare_file(self, steps: StageSteps, index: int, sink: Sink) -> None:
+        from mrcore.runtime.sinks.single import DescriptorSink, FileSink
+
+        if not isinstance(sink, FileSink | DescriptorSink):
+            return
         lines = self._lines
         is_plain = not sink.compression and (lines is None or (lines.table is None and lines.text is None))
         if not is_plain or steps.can_copy_into(sink):

@@ -14,10 +14,11 @@ from msgspec.structs import replace
 
 from mrcore.engine.spec import NO_DOCUMENT, CopyText, PartWrite, Span, TaskSpec, TextSource
 from mrcore.executors.base import Step
+from mrcore.runtime.stages.left_parts import ranges_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Sequence
 
     from mrcore.engine.spec import TaskResult
     from mrcore.runtime.stages.stage_steps import StageSteps
@@ -103,22 +104,6 @@ def compressed_range_bytes(total: int, compression: str, least: int = 0) -> int:
 
     block = block_bytes(compression)
     return max(COMPRESSED_BYTES, total // TASKS_MAX + block, least + block) // block * block
-
-
-def ranges_of(files: Iterable[Span], size: int, before: int = 0) -> Iterator[tuple[Span, ...]]:
-    """Divides the concatenated files into ranges of ``size`` bytes; the first is ``before`` bytes shorter."""
-    spans, room = list[Span](), size - before
-    for file in files:
-        start = 0
-        while start < file.size:
-            stop = min(file.size, start + room)
-            spans.append(replace(file, start=start, stop=stop))
-            start, room = stop, room - (stop - start)
-            if not room:
-                yield tuple(spans)
-                spans, room = [], size
-    if spans:
-        yield tuple(spans)
 
 
 def spans_of_pieces(pieces: Iterable[TaskResult]) -> tuple[Span, ...]:

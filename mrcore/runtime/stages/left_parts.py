@@ -6,13 +6,15 @@ import contextlib
 import itertools
 import os
 
+from msgspec.structs import replace
+
 from mrcore.engine.spec import NO_DOCUMENT, Span
 from mrcore.formats.row_form import ROW_NUMBER
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from mrcore.engine.spec import KeySample, RowSource, TaskResult
     from mrcore.executors.base import Executor
@@ -196,3 +198,19 @@ def remove_file(path: bytes, disk: DiskBudget) -> None:
         size = os.path.getsize(path)
         os.unlink(path)
         disk.give(size)
+
+
+def ranges_of(files: Iterable[Span], size: int, before: int = 0) -> Iterator[tuple[Span, ...]]:
+    """Divides the concatenated files into ranges of ``size`` bytes; the first is ``before`` bytes shorter."""
+    spans, room = list[Span](), size - before
+    for file in files:
+        start = 0
+        while start < file.size:
+            stop = min(file.size, start + room)
+            spans.append(replace(file, start=start, stop=stop))
+            start, room = stop, room - (stop - start)
+            if not room:
+                yield tuple(spans)
+                spans, room = [], size
+    if spans:
+        yield tuple(spans)

@@ -17,7 +17,6 @@ from mrcore.plan.physical.scans import LeftRows, Objects, Shuffled, Stored
 from mrcore.plan.physical.stages import Source
 from mrcore.plan.physical.task_plans import task_plans
 from mrcore.runtime.stages.left_parts import LeftPart
-from mrcore.runtime.stages.merged_parts import sampled_for_merge
 from mrcore.runtime.stages.reduce_ranges import with_samples
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import row_sources, task_sources
@@ -214,6 +213,8 @@ class OperatorTasks(StageTasks):
 
     def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
         """Their sources lack the type of the keys, which only the map tasks find out."""
+        from mrcore.runtime.stages.merged_parts import sampled_for_merge
+
         steps = self.steps
         names = tuple([os.path.basename(run.path) for run in runs])
         source = RunSource(names=names) if isinstance(self.stage.sources[0].read, Shuffled) else RunSource(behind=names)

@@ -24,8 +24,8 @@ from mrcore.engine.spec import CopyText, PartWrite, TaskResult, TaskSpec, TextSo
 from mrcore.executors.base import Step
 from mrcore.formats.compression import compressed
 from mrcore.formats.text_options import TextOptions
-from mrcore.runtime.stages.joined_parts import compressed_range_bytes, compression_specs, ranges_of, spans_of_pieces
-from mrcore.runtime.stages.left_parts import remove_file
+from mrcore.runtime.stages.joined_parts import compressed_range_bytes, compression_specs, spans_of_pieces
+from mrcore.runtime.stages.left_parts import ranges_of, remove_file
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
 

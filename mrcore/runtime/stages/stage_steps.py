@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from mrcore.engine.spec import CopyText, PartWrite
 from mrcore.errors import BadRecordError
 from mrcore.runtime.counters import Counters
-from mrcore.runtime.sinks.single import FileSink
 from mrcore.runtime.stages.delivery import Delivery
 from mrcore.runtime.stages.left_parts import LeftParts
 from mrcore.runtime.stages.step_numbers import StepNumbers
@@ -31,7 +30,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.job_scope import JobScope
     from mrcore.runtime.results import Clock
     from mrcore.runtime.sinks.base import Sink
-    from mrcore.runtime.sinks.single import DescriptorSink
+    from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.stages.csv_splits import SplitAligner
     from mrcore.runtime.stages.unpacker import Unpacker
 
@@ -178,7 +177,7 @@ class StageSteps:
         """Whether several tasks can copy pieces into a single output, and all pieces may be kept until then."""
         if self.options.cluster is not None or self.sizing.slots < 2 or self.execution.disk.limit is not None:
             return False
-        return isinstance(sink, FileSink) or sink.is_at_end_of_file()
+        return sink.is_at_end_of_file()
 
     def can_join(self, target: PartWrite) -> bool:
         """Whether several tasks may write the text of one part, as pieces for :meth:`join`.

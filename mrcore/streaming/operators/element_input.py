@@ -16,7 +16,7 @@ import msgspec
 
 from mrcore.engine.context import Context
 from mrcore.engine.python.program import BatchFunction
-from mrcore.engine.python.python_map import RecordSink, record_feed, record_steps
+from mrcore.engine.python.text_records import RecordSink, record_feed, record_steps
 from mrcore.engine.python.user_code import UserCode
 from mrcore.engine.text.keys import KeyFeed, is_plain
 from mrcore.errors import UserCodeError

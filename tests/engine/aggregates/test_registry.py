@@ -63,7 +63,7 @@ def test_each_entry_works_everywhere(name, path):
 def test_a_new_aggregate_needs_only_a_class_and_an_entry(path, monkeypatch):
     with pytest.raises(mr.UsageError, match="not a column aggregate"):
         mr.read_csv(path).agg(x=MedianLow("w"))
-    entry = Definition(MedianLow, "ordered", "value", Native("at", series="sorted"), "ascending")
+    entry = Definition(f"{__name__}.MedianLow", "ordered", "value", Native("at", series="sorted"), "ascending")
     monkeypatch.setitem(AGGREGATES, "median_low", entry)
     assert results_everywhere(path, "median_low") == 3 * [[4, None]]
     windows = mr.read_csv(path).with_time("ts", unit="s").window(mr.Tumbling("4s")).agg(x=MedianLow("v"))

@@ -1,0 +1,171 @@
+"""Gives the functions of a map task or a stream the records of a text: its lines, words or n-grams."""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.engine.python.program import BatchFunction
+from mrcore.engine.python.record_page import offsets_of
+from mrcore.engine.python.user_code import raised_by_us
+from mrcore.engine.scan.unpacking import feed_text
+from mrcore.engine.spec import NO_DOCUMENT
+from mrcore.engine.text.combiner import WINDOW
+from mrcore.engine.text.keys import KeyFeed, is_plain, table_keys
+from mrcore.errors import BadRecordError, shown
+from mrcore.formats.encodings import BOM, is_signed
+from mrcore.kernels.pairs import RecordFeed
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing_extensions import Buffer
+
+    from mrcore.engine.context import Context
+    from mrcore.engine.operators import Step
+    from mrcore.engine.python.batches import BatchFeed
+    from mrcore.engine.python.program import Program
+    from mrcore.engine.python.python_map import MapTask
+    from mrcore.engine.python.record_progress import RecordProgress
+    from mrcore.engine.spec import KeyExtraction, Span, TextSource
+    from mrcore.engine.text.keys import KeySink
+    from mrcore.kernels.chain import Chain
+
+RECORD_SHARE = 4  # a record of text may take a quarter of the memory
+
+
+def run_text(task: MapTask, source: TextSource, chain: Chain) -> tuple[int, int]:
+    """Runs the text of a task through a chain; returns the bytes and the records that it read."""
+    feed = record_feed(task.program, source.keys, chain, task.page.cell)
+    sink = RecordSink(feed, task.spec.memory, not is_plain(source.keys))
+    keys = SteppedKeyFeed(source.keys, sink, task.progress, is_whole=not isinstance(feed, RecordFeed))
+    bytes_in = 0
+    try:
+        for span in source.spans:
+            if span.document == NO_DOCUMENT:
+                span = msgspec.structs.replace(span, path=task.env.file(span.path))
+            sink.open(span.path)
+            bytes_in += _run_span(task, feed, keys, span, source)
+    finally:
+        task.skipped = feed.skipped + keys.skipped
+    return bytes_in, feed.records
+
+
+def _run_span(task: MapTask, feed: RecordFeed | BatchFeed, keys: KeyFeed, span: Span, source: TextSource) -> int:
+    task.ctx.open(None if span.document == NO_DOCUMENT else span.path, lambda: feed.offset, continues=span.continues)
+    task.page.open(span.path)
+    feed.skip, skipped = offsets_of(span.path, task.env.skip), feed.skipped
+    # Text is counted when it is read, and rows after they are processed.
+    on_read = task.progress.on_read_ahead if source.rows is None else task.progress.on_processed
+    with task.progress.reading(span, on_read), task.guard():
+        try:
+            size = feed_text(keys, span, source, task.env, copied=True, on_open=task.progress.open)
+        except UnicodeDecodeError as error:
+            if not raised_by_us(error):
+                raise
+            bad = BadRecordError(
+                f"not {task.program.encoding}: {shown(span.path)}, byte {feed.offset + error.start}: give another "
+                "encoding, or omit it to read bytes, or pass errors='replace' to read_text()"
+            )
+            bad.record = task.page.read()
+            raise bad from error
+    if feed.skip and span.document != NO_DOCUMENT:
+        if source.rows is None:
+            task.env.left_out.begin(span.path, goes_on=False)
+        task.note_failed(span.path, feed, skipped)
+    return size
+
+
+def record_feed(
+    program: Program, keys: KeyExtraction, chain: Chain, cell: memoryview | None = None
+) -> RecordFeed | BatchFeed:  # fmt: skip
+    """Returns what runs the keys of a text through a chain, one by one or in batches.
+
+    Args:
+        cell: as of :class:`mrcore.kernels.pairs.RecordFeed`.
+    """
+    tokenizer, lower = table_keys(keys)
+    if program.batches is not None and not isinstance(program.batches, BatchFunction):
+        from mrcore.engine.python.batches import BatchFeed
+
+        return BatchFeed(program.batches, chain, tokenizer, cell=cell)
+    encoding = "utf-8" if _is_signed(program) else program.encoding
+    return RecordFeed(chain, tokenizer, lower, encoding, cell=cell)
+
+
+def record_steps(program: Program, ctx: Context) -> tuple[Step, ...]:
+    """Returns the steps of the chain. With ``utf-8-sig`` the first one removes the byte order mark of a file."""
+    if not _is_signed(program):
+        return program.steps
+
+    def without_mark(record: str) -> str:
+        return record if ctx.input.offset else record.removeprefix(BOM)
+
+    return (("map", without_mark), *program.steps)
+
+
+def _is_signed(program: Program) -> bool:
+    return program.encoding is not None and is_signed(program.encoding)
+
+
+class RecordSink:
+    """Gives a feed of records the interface that :class:`KeyFeed` expects of a sink.
+
+    The exact offsets of keys are lost when an expander writes them out. Such keys get approximate offsets, which ascend
+    from key to key of a file, so that each offset names one key.
+    """
+
+    window = WINDOW
+    key_share = RECORD_SHARE
+    unit = "record"
+
+    def __init__(self, feed: RecordFeed | BatchFeed, memory: int, written_out: bool) -> None:
+        self.records, self.memory, self._written_out = feed, memory, written_out
+        self._path, self._next = b"", 0  # the file at work, and the first offset that none of its keys has yet
+
+    def open(self, path: bytes) -> None:
+        """Sets the file of the text that is fed next."""
+        if path != self._path:
+            self._path, self._next = path, 0
+
+    def locate(self, base: int) -> None:
+        """Sets the offset in its file at which the text that is fed next begins."""
+        self.records.base = max(base, self._next)
+
+    def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
+        fed = self.records.feed(data, start, stop, final)
+        if self._written_out:
+            self._next = self.records.base = self.records.base + stop
+        return fed
+
+
+class SteppedKeyFeed(KeyFeed):
+    """Feeds text in steps, and reports each one.
+
+    Args:
+        is_whole: each text is fed in one step, because a function of batches would see the cuts.
+    """
+
+    def __init__(self, keys: KeyExtraction, sink: KeySink, progress: RecordProgress, *, is_whole: bool) -> None:
+        super().__init__(keys, sink)
+        self._progress = progress
+        self._is_whole = is_whole
+        self._base = 0
+
+    def locate(self, base: int) -> None:
+        """See :meth:`mrcore.engine.text.keys.KeyFeed.locate`."""
+        self._base = base
+        super().locate(base)
+
+    def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
+        """See :meth:`mrcore.engine.text.keys.KeyFeed.feed`."""
+        step_bytes = stop - start if self._is_whole else self._progress.step_places
+        window_bytes = step_bytes
+        while True:
+            until = min(start + window_bytes, stop)
+            fed = super().feed(data, start, until, final and until == stop)
+            if fed > start:
+                self._progress.reach(self._base + fed)
+            if until == stop:
+                return fed
+            # A record that is longer than the window is fed again in a larger one.
+            window_bytes = step_bytes if fed > start else 2 * window_bytes
+            start = fed
