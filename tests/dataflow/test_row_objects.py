@@ -12,7 +12,7 @@ from mrcore import col
 from mrcore.engine.functions import row_functions
 from mrcore.plan.joins import HOWS
 from mrcore.plan.nodes import Join, Where, walk
-from mrcore.plan.rewrite.early_conditions import place_conditions
+from mrcore.plan.rewrite.predicate_pushdown import place_conditions
 
 HERE = mr.Inline()
 STEPS = {

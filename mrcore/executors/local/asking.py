@@ -35,7 +35,7 @@ _LOOK_S = 1.0
 _LATER = (
     "plan.tables", "dataflow.dataset", "runtime.driver", "runtime.stages.aggregate_tasks", "executors.local.executor",
     "plan.physical.lower", "runtime.sinks.places", "runtime.progress.history_writer", "storage.history",
-    "engine.aggregates.column_aggregates", "plan.rewrite.early_conditions", "plan.rewrite.wanted_columns",
+    "engine.aggregates.column_aggregates", "plan.rewrite.predicate_pushdown", "plan.rewrite.projection_pushdown",
 )  # fmt: skip
 """Modules that a job needs. They are loaded until the answer is there."""
 

@@ -37,11 +37,11 @@ def prepare(plan: Node, memory: int | None = None) -> Node:
 
 def _prepare_rows(plan: Node, memory: int | None) -> Node:
     from mrcore.plan.rewrite.column_values import group_values
-    from mrcore.plan.rewrite.early_conditions import place_conditions
     from mrcore.plan.rewrite.json_columns import key_json_values
+    from mrcore.plan.rewrite.predicate_pushdown import place_conditions
+    from mrcore.plan.rewrite.projection_pushdown import leave_out_columns
     from mrcore.plan.rewrite.row_columns import state_columns, type_expressions
     from mrcore.plan.rewrite.row_counts import count_rows
-    from mrcore.plan.rewrite.wanted_columns import leave_out_columns
 
     kinds = set(map(type, walk(plan)))
     if nodes.Scan in kinds and plan.is_bounded:  # the state of a stream has a say; see code_like()

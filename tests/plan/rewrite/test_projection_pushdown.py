@@ -57,7 +57,7 @@ def test_the_results_are_the_same(monkeypatch, sides, case):
     make, _ = CASES[case]
     found = make(*sides).collect(mr.Inline())
     assert found
-    monkeypatch.setattr("mrcore.plan.rewrite.wanted_columns.leave_out_columns", lambda plan: plan)
+    monkeypatch.setattr("mrcore.plan.rewrite.projection_pushdown.leave_out_columns", lambda plan: plan)
     assert make(*sides).collect(mr.Inline()) == found
 
 
