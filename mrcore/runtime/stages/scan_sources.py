@@ -75,8 +75,20 @@ def row_sources(steps: StageSteps, index: int, number: int) -> list[RowSource]:
 
     parts = steps.left.read_by(index, read.stage)
     if not stage.is_fused and steps.graph.stages[read.stage].limit is None:  # a limit has a part file even if empty
-        parts = [part for part in parts if part.rows]
+        # A result without rows keeps one part file, from which readers learn its columns.
+        parts = parts[:1] if number == 0 and _writes_no_rows(steps, index) else [part for part in parts if part.rows]
     return [replace(rows, spans=spans) for spans in split_rows(parts, steps.graph, index, source, steps.sizing.slots)]
+
+
+def _writes_no_rows(steps: StageSteps, index: int) -> bool:
+    """Whether a stage writes the rows of earlier stages without a shuffle, and these have left none."""
+    stage = steps.graph.stages[index]
+    if stage.exchange is not None or stage.lines is None:
+        return False
+    return all(
+        isinstance(read, LeftRows) and not any(part.rows for part in steps.left.read_by(index, read.stage))
+        for read in [source.read for source in stage.sources]
+    )
 
 
 def _with_scanned_columns(rows: RowSource, steps: StageSteps, index: int, source: Source) -> RowSource:
