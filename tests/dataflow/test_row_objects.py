@@ -12,7 +12,7 @@ from mrcore import col
 from mrcore.engine.functions import row_functions
 from mrcore.plan.joins import HOWS
 from mrcore.plan.nodes import Join, Where, walk
-from mrcore.plan.rewrite.predicate_pushdown import place_conditions
+from mrcore.plan.rewrite.predicate_pushdown import push_filters_below_shuffles
 
 HERE = mr.Inline()
 STEPS = {
@@ -190,7 +190,7 @@ def test_a_condition_behind_a_join_may_stand_before_it(sides, how):
             continue
         meaning = row_functions.Condition(condition.made)
         assert chain.collect(HERE) == [row for row in everything if meaning(row)]
-        early += isinstance(place_conditions(chain.plan), Join)
+        early += isinstance(push_filters_below_shuffles(chain.plan), Join)
     assert early == EARLY[how]
 
 
@@ -198,7 +198,7 @@ def test_a_condition_stays_behind_rows_that_others_read_too(sides):
     """They are made once, whatever several ends want of them."""
     groups = sides[0].group_by("k").agg(n=mr.count())
     chain = groups.where(col("k") > 1).join(groups.where(col("k") > 2), on="k", suffix="_too")
-    placed = [type(node).__name__ for node in walk(place_conditions(chain.plan))]
+    placed = [type(node).__name__ for node in walk(push_filters_below_shuffles(chain.plan))]
     assert placed == ["Table", "GroupBy", "Where", "Where", "Join"]
 
 
@@ -208,7 +208,7 @@ def test_a_condition_on_the_key_of_groups_may_stand_before_them(sides):
     chain = groups.where((col("k") > 1) & (col("n") > 5) & (col("t") == "x"))
     wanted = [row for row in everything if (row["k"] or 0) > 1 and row["n"] > 5 and row["t"] == "x"]
     assert wanted and chain.collect(HERE) == wanted
-    names = [type(node).__name__ for node in walk(place_conditions(chain.plan))]
+    names = [type(node).__name__ for node in walk(push_filters_below_shuffles(chain.plan))]
     assert names == ["Table", "Where", "GroupBy", "Where", "Order"]
     floats = sides[0].with_columns(f=col("a") * 1.0).group_by("f").agg(n=mr.count()).where(col("f") > 1)
-    assert isinstance(place_conditions(floats.plan), Where), "0.0 and -0.0 are one key"
+    assert isinstance(push_filters_below_shuffles(floats.plan), Where), "0.0 and -0.0 are one key"

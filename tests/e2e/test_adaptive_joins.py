@@ -188,7 +188,7 @@ def test_rows_reach_unions_and_limits_without_python_objects(tables, monkeypatch
     assert "Python objects" not in by_day(rows).explain()
     tables[0].write_parquet("sales", executor=mr.Inline())
     days = BETWEEN_STAGES[case](*[mr.read_parquet("sales")] * 2).group_by("day").agg(n=mr.count())
-    assert ("amount" in days.explain().split("\n\n")[1]) == (case == "union"), "only a sort reads that column"
+    assert "amount" not in days.explain().split("\n\n")[1], "no result shows the sort by that column"
     found = []
     for name, how in {"a": {}, "b": {"split": "9KiB", "executor": mr.Inline(memory="200MiB")}}.items():
         rows.write_csv(f"{name}.csv", single=True, **{"executor": mr.Inline(), **how})

@@ -65,6 +65,10 @@ def joined(size):
     return chain(lambda made, _: made.join(other, on="a", how="semi"))(size)
 
 
+def diamonds(size):
+    return chain(lambda made, n: made.where(a > n).union(made.where(a < -n)))(size)
+
+
 SIZE = 200
 CASES = {  # what makes a dataset of a size, and its column a
     "new columns": (chain(added), [1 + SIZE, 5000 + SIZE]),
@@ -113,7 +117,7 @@ MAKERS = {name: CASES[name][0] for name in ("new columns", "where", "when", "sha
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize("make", [*MAKERS.values(), joined], ids=[*MAKERS, "joins"])
+@pytest.mark.parametrize("make", [*MAKERS.values(), joined, diamonds], ids=[*MAKERS, "joins", "diamonds"])
 def test_ten_times_the_size_takes_ten_times_the_calls(make):
     calls_to_plan(make, 2)  # imports
     assert calls_to_plan(make, 100) < 11 * calls_to_plan(make, 10)

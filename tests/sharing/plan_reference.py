@@ -1,32 +1,38 @@
 """What a plan means: an interpreter of lists and dicts, against which rewrites, lowering and runs are tested.
 
-It reads texts from memory, runs each node on all elements at once, and knows neither stages nor tiers.
+It reads texts and tables from memory, runs each node on all elements at once, and knows neither stages nor tiers.
 """
 
 from __future__ import annotations
 
 import functools
+import math
 import re
 from collections import Counter, defaultdict
 from typing import Any
 
 import reference
 
+from mrcore.engine import row_spec
 from mrcore.engine.context import Context
+from mrcore.engine.expr.expressions import function_of
 from mrcore.engine.functions.elements import with_file
 from mrcore.engine.operators import Operator
 from mrcore.engine.spec import KeyExtraction
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Limit
+from mrcore.plan.properties import columns_of
 
-Texts = dict[str, bytes]  # by path
+Texts = dict[str, Any]  # by path: the bytes of a text, or the rows of a table
+Row = dict[str, Any]
 
 
 def interpret(plan: nodes.Node, texts: Texts) -> Any:
     """The elements of a plan in the order of ``collect()``; of an end what that gives: elements, lines, a number."""
     made: dict[bytes, Any] = {}
     for node in nodes.walk(plan):
-        made[node.digest] = _MEANINGS[type(node)](node, [made[one.digest] for one in node.inputs], texts)
+        meaning = next(_MEANINGS[kind] for kind in type(node).__mro__ if kind in _MEANINGS)
+        made[node.digest] = meaning(node, [made[one.digest] for one in node.inputs], texts)
     return made[plan.digest]
 
 
@@ -150,7 +156,107 @@ def _write(node: nodes.Write, inputs: list[Any], _: Texts) -> bytes:
     return b"".join(b"\t".join(row) + b"\n" for row in texts)
 
 
+# ---- rows
+
+
+def _evaluator(expression: Any) -> Any:
+    return function_of(expression, lambda row, name: row[name])
+
+
+def _after_step(step: Any, rows: list[Row]) -> list[Row]:
+    """The rows after a filter, a projection or an explode, be it a node or a step inside a scan."""
+    if isinstance(step, nodes.Where | row_spec.Where):
+        test = _evaluator(step.condition)
+        return [row for row in rows if test(row) is True]
+    if isinstance(step, nodes.Select | row_spec.Select):
+        columns = {name: _evaluator(value) for name, value in step.columns}
+        return [(row if step.keeps else {}) | {name: value(row) for name, value in columns.items()} for row in rows]
+    (name,) = step.names
+    of_null, of_empty = [[None] if is_kept else [] for is_kept in (step.keep_nulls, step.empty_as_null)]
+    return [row | {name: value} for row in rows for value in (of_null if row[name] is None else row[name] or of_empty)]
+
+
+def _table(node: nodes.Table, _: Any, texts: Texts) -> list[Row]:
+    rows = [row for path in node.paths for row in texts[str(path)]]
+    for step in node.steps:
+        rows = _after_step(step, rows)
+    return rows
+
+
+def _key(row: Row, names: Any) -> tuple[Any, ...]:
+    """Null is the least value."""
+    return tuple((row[name] is not None, row[name]) for name in names)
+
+
+def _sorted(rows: list[Row], by: Any) -> list[Row]:
+    for name, descends in reversed(by):
+        rows = sorted(rows, key=functools.partial(_key, names=[name]), reverse=descends)
+    return rows
+
+
+def _groups(rows: list[Row], by: Any) -> list[list[Row]]:
+    groups = defaultdict(list)
+    for row in rows:
+        groups[_key(row, by)].append(row)
+    return [groups[key] for key in sorted(groups)]
+
+
+def _row_aggregate(aggregate: row_spec.RowAggregate, rows: list[Row]) -> Any:
+    values = [row[aggregate.column] for row in rows if row[aggregate.column] is not None] if aggregate.column else rows
+    if aggregate.function == "count":
+        return len(values)
+    if not values:
+        return None
+    total = math.fsum if isinstance(values[0], float) else sum
+    return {"sum": total, "min": min, "max": max, "first": _first}[aggregate.function](values)
+
+
+def _group_by(node: nodes.GroupBy, inputs: list[Any], _: Texts) -> list[Row]:
+    return [
+        {name: rows[0][name] for name in node.by} | {one.name: _row_aggregate(one, rows) for one in node.aggregates}
+        for rows in _groups(inputs[0], node.by)
+    ]
+
+
+def _best(node: nodes.Best, inputs: list[Any], _: Texts) -> list[Row]:
+    return [row for rows in _groups(inputs[0], node.by) for row in _sorted(rows, node.order)[: node.limit]]
+
+
+def _join(node: nodes.Join, inputs: list[Any], _: Texts) -> list[Row]:
+    """In the order of the keys. A key with a null meets nothing; such right rows come first, then such left ones."""
+    left_names, right_names = [[column.name for column in columns_of(side) or ()] for side in node.inputs]
+    taken = {name + node.suffix * (name in left_names): name for name in right_names if name not in node.right_on}
+    sides: dict[Any, tuple[list[Row], list[Row]]] = defaultdict(lambda: ([], []))
+    for side, on in enumerate((node.left_on, node.right_on)):
+        for row in inputs[side]:
+            key = tuple(row[name] for name in on)
+            sides[(0, -side) if None in key else (1, key)][side].append(row)
+    joined = []
+    for key in sorted(sides):
+        lefts, rights = sides[key]
+        if node.how in ("semi", "anti"):
+            joined += lefts if bool(rights) == (node.how == "semi") else []
+            continue
+        pairs = [(left, right) for left in lefts for right in rights]
+        if not rights and node.how in ("left", "outer"):
+            pairs = [(left, dict.fromkeys(right_names)) for left in lefts]
+        if not lefts and node.how in ("right", "outer"):
+            on = dict(zip(node.left_on, node.right_on, strict=True))
+            pairs = [({name: right.get(on.get(name)) for name in left_names}, right) for right in rights]
+        joined += [left | {new: right[old] for new, old in taken.items()} for left, right in pairs]
+    return joined
+
+
+def _row_index(node: nodes.RowIndex, inputs: list[Any], _: Texts) -> list[Row]:
+    return [{node.name: number} | row for number, row in enumerate(inputs[0], node.offset)]
+
+
 _MEANINGS: dict[type[nodes.Node], Any] = {
+    nodes.Table: _table, nodes.GroupBy: _group_by, nodes.Best: _best, nodes.Join: _join, nodes.RowIndex: _row_index,
+    nodes.Where: lambda node, inputs, texts: _after_step(node, inputs[0]),
+    nodes.Select: lambda node, inputs, texts: _after_step(node, inputs[0]),
+    nodes.Explode: lambda node, inputs, texts: _after_step(node.step, inputs[0]),
+    nodes.Order: lambda node, inputs, texts: _sorted(inputs[0], node.by),
     nodes.Scan: _scan, nodes.Tokens: _tokens, nodes.Apply: _apply, nodes.Group: _group,
     nodes.Operate: _operate, nodes.Repartition: _repartition, nodes.Write: _write,
     nodes.Items: lambda node, inputs, texts: list(node.items),

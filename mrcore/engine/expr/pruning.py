@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from mrcore.engine.row_spec import RowStep
 
 COLUMNS_MAX = 4  # of a condition; with more, the combinations would be too many
+SINGLE_COLUMNS_MAX = 16  # of such a condition that are tried one by one
 UNKNOWN = ""  # stands for a computed column
 _MAY_FAIL = {"add", "subtract", "multiply", "floor", "remainder", "absolute", "round", "days_after", "to_int", *PARSES}
 _ANY = frozenset((True, False, None))
@@ -94,10 +95,14 @@ def may_fail(expression: Expression) -> bool:
         constants = tuple([one for one in arguments if isinstance(one, Lit)])
         if len(constants) == len(arguments):
             return _constant(Call(call.operation, constants)) or True
-        fails = OPERATIONS[call.operation].may_fail if "." in call.operation else call.operation in _MAY_FAIL
-        return fails or True in arguments
+        return operation_may_fail(call.operation) or True in arguments
 
     return fold(expression, lambda leaf: isinstance(leaf, Lit) and leaf, of_call) is True
+
+
+def operation_may_fail(operation: str) -> bool:
+    """Whether an operation fails for some values of some types."""
+    return OPERATIONS[operation].may_fail if "." in operation else operation in _MAY_FAIL
 
 
 def _constant(call: Call) -> Lit | None:
@@ -116,8 +121,8 @@ def renamed(expression: Expression, names: Mapping[str, str]) -> Expression:
     return substituted(expression, {name: Col(new) for name, new in names.items()})
 
 
-def substituted(expression: Expression, values: Mapping[str, Col | Lit]) -> Expression:
-    """Returns an expression with columns or constants in place of its columns. Parts without columns are computed."""
+def substituted(expression: Expression, values: Mapping[str, Expression]) -> Expression:
+    """Returns an expression with other expressions in place of its columns. Parts without columns are computed."""
 
     def of_leaf(leaf: Col | Lit) -> Expression:
         return values.get(leaf.name, Col(UNKNOWN)) if isinstance(leaf, Col) else leaf
@@ -135,6 +140,9 @@ def may_be_true(condition: Expression, ranges: Mapping[str, Range]) -> bool:
     Args:
         ranges: of columns, by name; of others nothing is known.
     """
+    names = [name for name in columns_in(condition) if name in ranges]
+    if len(names) > COLUMNS_MAX:  # one column alone may still rule it out, as in a conjunction
+        return all(may_be_true(condition, {name: ranges[name]}) for name in names[:SINGLE_COLUMNS_MAX])
     return any(True in results for results in _results_by_kinds(condition, ranges))
 
 

@@ -8,11 +8,11 @@ overflow before them. Nothing moves before a step that reports values, or that k
 
 from __future__ import annotations
 
-import functools
 from typing import NamedTuple
 
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import LET, Call, Col, Expression, Lit, columns_in, compact, fold
+from mrcore.engine.expr.predicates import conjunction, conjuncts
 from mrcore.engine.expr.pruning import is_always_true, renamed
 from mrcore.engine.row_spec import Lookup, Select, Where, prune, take_step
 from mrcore.engine.rows.row_steps import CompiledSteps, RowProgram
@@ -183,20 +183,20 @@ class Pushdown:
         """Adds a test for each set of columns that the terms of a conjunction read. Yields what is left of the step."""
         terms, left = dict[frozenset[str], list[Expression]](), list[Expression]()
         types = {name: column.type for name, column in self._columns.items()}
-        for term in _terms_of(step.condition):
+        for term in conjuncts(step.condition):
             inlined = _inlined(term, known)
             if inlined is None or _is_constant(inlined, types):
                 left.append(term)
             else:
                 terms.setdefault(frozenset(columns_in(inlined)), []).append(inlined)
-        for test in map(_conjunction, terms.values()):
+        for test in map(conjunction, terms.values()):
             names = tuple(columns_in(test))
             folded = renamed(typed(test, types), dict(zip(names, names, strict=True)))
             self._tests.append(_Test(test, names, -1 if is_exact else len(self._guards), folded))
         if not is_exact:
             yield step
         elif left:
-            yield Where(_conjunction(left))
+            yield Where(conjunction(left))
 
     def _add_keys(self, step: Lookup, known: Mapping[str, Expression], tables: Sequence[LookupTable]) -> None:
         key = known.get(step.on[0][0]) if len(step.on) == 1 and step.how not in ("left", "anti") else None
@@ -215,20 +215,10 @@ def _compiled(expression: Expression, columns: Mapping[str, Column]) -> Compiled
     return CompiledSteps(tuple([columns[name] for name in columns_in(expression)]), (Select((("", expression),)),))
 
 
-def _terms_of(condition: Expression) -> list[Expression]:
-    if isinstance(condition, Call) and condition.operation == "and":
-        return [term for one in condition.arguments for term in _terms_of(one)]
-    return [condition]
-
-
 def _is_constant(expression: Expression, types: Mapping[str, str]) -> bool:
     """Whether an expression reads no column, or is null whatever they have."""
     has_null = fold(expression, lambda leaf: leaf == Lit(None), lambda call, found: any(found))
     return not columns_in(typed(expression, types) if has_null else expression)
-
-
-def _conjunction(terms: Sequence[Expression]) -> Expression:
-    return compact(functools.reduce(lambda a, b: Call("and", (a, b)), terms))
 
 
 def _inlined(expression: Expression, known: Mapping[str, Expression]) -> Expression | None:

@@ -30,18 +30,20 @@ def prepare(plan: Node, memory: int | None = None) -> Node:
         memory: bytes that the user allows the job; None: the user did not say.
     """
     plan = keep_types(plan)
-    if not all(isinstance(node, _TEXT_NODES) for node in walk(plan)):
-        plan = _prepare_rows(plan, memory)
-    return rewrite(use_caches(plan))
+    if all(isinstance(node, _TEXT_NODES) for node in walk(plan)):
+        return rewrite(use_caches(plan))
+    from mrcore.plan.rewrite.projection_pushdown import prune_columns
+
+    plan = rewrite(use_caches(_optimize_rows(_normalize_rows(plan), memory)))
+    # Only now is it known which rows are stored for several readers, and which steps each scan repeats instead.
+    return prune_columns(plan) if plan.is_bounded else plan
 
 
-def _prepare_rows(plan: Node, memory: int | None) -> Node:
+def _normalize_rows(plan: Node) -> Node:
+    """Expresses what it can by typed steps on rows, which the optimizer understands."""
     from mrcore.plan.rewrite.column_values import group_values
     from mrcore.plan.rewrite.json_columns import key_json_values
-    from mrcore.plan.rewrite.predicate_pushdown import place_conditions
-    from mrcore.plan.rewrite.projection_pushdown import leave_out_columns
-    from mrcore.plan.rewrite.row_columns import state_columns, type_expressions
-    from mrcore.plan.rewrite.row_counts import count_rows
+    from mrcore.plan.rewrite.row_columns import type_expressions
 
     kinds = set(map(type, walk(plan)))
     if nodes.Scan in kinds and plan.is_bounded:  # the state of a stream has a say; see code_like()
@@ -53,23 +55,39 @@ def _prepare_rows(plan: Node, memory: int | None) -> Node:
         from mrcore.plan.lists import read_fields
 
         plan = read_fields(plan)
-    plan = place_conditions(type_expressions(key_json_values(plan)))
-    plan = leave_out_columns(count_rows(plan))
+    return type_expressions(key_json_values(plan))
+
+
+def _optimize_rows(plan: Node, memory: int | None) -> Node:
+    """Pushes filters and projections down, and chooses how sorts and joins run."""
+    from mrcore.plan.rewrite.predicate_pushdown import push_filters_below_shuffles, push_predicates
+    from mrcore.plan.rewrite.projection_pushdown import project_before_shuffles
+    from mrcore.plan.rewrite.row_columns import state_columns
+    from mrcore.plan.rewrite.row_counts import count_rows
+
+    plan = project_before_shuffles(count_rows(push_filters_below_shuffles(plan)))
+    kinds = set(map(type, walk(plan)))
     if nodes.Order in kinds:
         from mrcore.plan.rewrite.kept_orders import keep_orders
 
         plan = keep_orders(plan)
     plan = state_columns(plan)
-    if {nodes.Order, nodes.GroupBy} <= set(map(type, walk(plan))):
+    if {nodes.Order, nodes.GroupBy} <= kinds:
         from mrcore.plan.rewrite.needless_sorts import drop_needless_sorts
 
         plan = drop_needless_sorts(plan)
-    if not any(isinstance(node, nodes.Join) for node in walk(plan)):
+    if nodes.Join in kinds:
+        from mrcore.plan.rewrite.broadcast_joins import choose_broadcast_joins
+
+        plan = choose_broadcast_joins(plan, memory)
+    # Part files show which joins are broadcast, so further pushdown must wait for that choice.
+    if plan.is_bounded:  # a stream's state has its steps as they are
+        plan = push_predicates(plan)
+    if nodes.Join not in kinds:
         return plan
-    from mrcore.plan.rewrite.broadcast_joins import choose_broadcast_joins
     from mrcore.plan.rewrite.build_sides import choose_build_sides
 
-    plan = choose_build_sides(choose_broadcast_joins(plan, memory))
+    plan = choose_build_sides(plan)
     joined = [below.digest for node in walk(plan) if isinstance(node, nodes.Join) for below in node.inputs]
     if len(set(joined)) == len(joined):
         return plan

@@ -1,130 +1,302 @@
-"""Leaves columns that nobody reads out of rows, so that no shuffle and no file between stages carries them."""
+"""Projection pushdown: keeps columns that no result needs out of scans, shuffles and the files between stages.
+
+The plan is walked from its end to its scans with the set of required columns. Where rows are about to be shuffled or
+stored, a projection to that set is inserted. A scan then reads what the steps up to its first projection name.
+
+Like :mod:`mrcore.plan.rewrite.predicate_pushdown`, the rule runs twice:
+
+1. :func:`project_before_shuffles` counts every column that a step names as required. Results show this round, so it
+   must not be extended: the width of a join's input decides whether it is broadcast, and CSV and JSON are checked only
+   in the columns that are read, which decides which jobs fail and which rows ``skip_bad`` skips.
+2. :func:`prune_columns` runs last. It also removes pure expressions (:mod:`mrcore.plan.rewrite.purity`) and aggregates
+   whose results are not required. Scans of text read the same columns as before, but shuffle only the required ones.
+"""
 
 from __future__ import annotations
 
+from collections import Counter
+
+from msgspec.structs import replace
+
+from mrcore.engine import row_spec
 from mrcore.engine.column_names import BOUNDS, TIMES
-from mrcore.engine.expr.expressions import Col, columns_in
-from mrcore.engine.row_spec import columns_used
+from mrcore.engine.expr.expressions import Call, Col, columns_in
+from mrcore.engine.row_spec import RowAggregate, columns_used
 from mrcore.formats.row_form import Columnar, Csv
-from mrcore.plan.nodes import (
-    Best,
-    Explode,
-    GroupBy,
-    InSessions,
-    Join,
-    Limit,
-    Node,
-    Order,
-    RowIndex,
-    Select,
-    Table,
-    Union,
-    Where,
-    walk,
-)
-from mrcore.plan.properties import columns_of, has_all_columns
+from mrcore.plan import nodes
+from mrcore.plan.nodes import Node
+from mrcore.plan.properties import columns_of, has_all_columns, schema_of
+from mrcore.plan.rewrite.purity import PurityProver
+from mrcore.plan.rewrite.row_columns import state_columns
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Iterable
+Required = set[str] | None
+"""The names of the columns that are read of some rows; None: all, including keys of JSON outside the schema."""
+Projection = list[str] | None
+"""The columns to select, in order; None: the rows stay as they are."""
 
-    Names = dict[str, None]
-    Wanted = Names | None  # names of columns; None: all that there are
-
-_SHUFFLES = Join, Order, Best, InSessions
+_SHUFFLES = nodes.Join | nodes.Order | nodes.Best | nodes.InSessions
+_ROW_STEPS = nodes.Where | nodes.Select | nodes.Explode
+_REMOVABLE_AGGREGATES = ("count", "min", "max", "first", "last", "mean")
+"""These cannot overflow, and their presence does not change the encoding of keys, which places groups in part files."""
 
 
-def leave_out_columns(plan: Node) -> Node:
-    """Returns the plan with a ``select()`` in front of joins, sorts, unions and limits with unwanted columns.
-
-    Unions and limits of text files keep theirs: ``skip_bad`` must skip the rows with bad values in any of them.
-    """
-    nodes = walk(plan)
-    is_typed = all(isinstance(node.form, Columnar) for node in nodes if isinstance(node, Table))
-    narrowed: tuple[type[Node], ...] = (*_SHUFFLES, Union, Limit) if is_typed else _SHUFFLES
-    if not any(isinstance(node, Table) and isinstance(node.form, Csv) for node in nodes):
-        narrowed = (*narrowed, RowIndex)
-    if not any(isinstance(node, narrowed) for node in nodes):
-        return plan
-    wanted: dict[bytes, Wanted] = {plan.digest: None}  # of each node, by all of its readers together
-    edges: dict[tuple[bytes, int], Wanted] = {}
-    for node in reversed(nodes):
-        here = None if isinstance(node, Union | RowIndex) and not isinstance(node, narrowed) else wanted[node.digest]
-        for index, (below, names) in enumerate(zip(node.inputs, _wanted_below(node, here), strict=True)):
-            known = wanted.get(below.digest, {})
-            wanted[below.digest] = None if known is None or names is None else known | names
-            edges[node.digest, index] = names
-    made: dict[bytes, Node] = {}
-    for node in nodes:
-        inputs = [made[below.digest] for below in node.inputs]
-        if isinstance(node, narrowed):
-            closes = isinstance(node, RowIndex)
-            inputs = [_only(below, edges[node.digest, index], closes=closes) for index, below in enumerate(inputs)]
-        made[node.digest] = node.reading(tuple(inputs))
-    return made[plan.digest]
+def project_before_shuffles(plan: Node) -> Node:
+    """Returns the plan with projections below joins, sorts, unions, limits and row numbers with unused columns."""
+    return _Projections(plan).run()
 
 
-def _wanted_below(node: Node, wanted: Wanted) -> list[Wanted]:
-    """Returns which columns of each input a node reads, if these are wanted of it."""
-    if isinstance(node, GroupBy):
-        return [columns_used(node.by, node.aggregates)]
-    if isinstance(node, InSessions):
-        left = None if wanted is None else {name: None for name in wanted if name not in BOUNDS}
-        return [None if left is None else left | _named([*node.by, *TIMES])]
-    if isinstance(node, Select):
-        read = {name: None for _, one in node.columns for name in columns_in(one)}
-        if not node.keeps:
-            return [read]
-        computed = dict(node.columns)
-        return [None if wanted is None else read | {name: None for name in wanted if name not in computed}]
-    if isinstance(node, Explode):
-        fields = {column.name for column in node.inner}
-        return [None if wanted is None else _named([*node.step.names, *[one for one in wanted if one not in fields]])]
-    if isinstance(node, Join):
-        return _wanted_of_sides(node, wanted)
-    if isinstance(node, Union | Limit) and wanted is not None and (columns := columns_of(node)):
-        return [wanted or {columns[0].name: None}] * len(node.inputs)
-    if isinstance(node, RowIndex) and wanted is not None and (columns := columns_of(node.input)):
-        return [{name: None for name in wanted if name != node.name} or {columns[0].name: None}]
-    if wanted is None or not isinstance(node, Where | Order | Best):
-        return [None] * len(node.inputs)
-    if isinstance(node, Best):
-        return [wanted | _named([*node.by, *[name for name, _ in node.order]])]
-    return [wanted | (columns_in(node.condition) if isinstance(node, Where) else _named(name for name, _ in node.by))]
+def prune_columns(plan: Node) -> Node:
+    """Returns a bounded and otherwise final plan without the columns that no result depends on."""
+    pruned = _PruningProjections(plan).run()
+    return plan if pruned == plan else state_columns(pruned)
 
 
-def _wanted_of_sides(node: Join, wanted: Wanted) -> list[Wanted]:
+class _Projections:
+    """The walk over the plan, with the changes of the first round."""
+
+    def __init__(self, plan: Node) -> None:
+        self._nodes = nodes.walk(plan)
+
+    def run(self) -> Node:
+        """Returns the new plan."""
+        required: dict[Node, Required] = {self._nodes[-1]: None}  # by all readers of a node together
+        pruned: dict[Node, Node] = {}
+        projections: dict[Node, list[Projection]] = {}  # of each input of a node that stores or shuffles its rows
+        shared_projections: dict[Node, Projection] = {}
+        for node in reversed(self._nodes):
+            # The walk owns this set and hands it down, so that a step costs nothing for the columns that pass it.
+            names = required.pop(node)
+            if schema_of(node) is None:
+                names = None
+            if names is not None and self._is_stored_for_readers(node):
+                names = names or _any_column(node)
+                shared_projections[node] = _projection(node, names)
+            pruned[node] = node if names is None else self._pruned(node, names)
+            of_inputs = self._required_of_inputs(pruned[node], names)
+            if self._projects_inputs(node):
+                projections[node] = list(map(_projection, node.inputs, of_inputs))
+            for source, of_input in zip(node.inputs, of_inputs, strict=True):
+                if source in required:
+                    of_others = required[source]
+                    of_input = None if of_others is None or of_input is None else of_others | of_input
+                required[source] = of_input
+
+        rebuilt: dict[Node, Node] = {}
+        for node in self._nodes:
+            inputs = [rebuilt[source] for source in node.inputs]
+            drops_other_keys = isinstance(node, nodes.RowIndex)  # native code numbers only rows without them
+            for index, projection in enumerate(projections.get(node, ())):
+                inputs[index] = self._projected(inputs[index], projection, drops_other_keys=drops_other_keys)
+            rows = self._with_inputs(pruned[node], tuple(inputs))
+            rebuilt[node] = self._projected(rows, shared_projections.get(node))
+        return rebuilt[self._nodes[-1]]
+
+    def _projects_inputs(self, node: Node) -> bool:
+        """Whether an operator gets only the required columns. Some have the text below them checked in all columns."""
+        if isinstance(node, nodes.Union | nodes.Limit):
+            return not _text_forms(node)
+        if isinstance(node, nodes.RowIndex):
+            return Csv not in _text_forms(node)
+        return isinstance(node, _SHUFFLES)
+
+    def _is_stored_for_readers(self, node: Node) -> bool:
+        """Whether a projection is inserted above a node, for all its readers."""
+        return False
+
+    def _pruned(self, node: Node, names: set[str]) -> Node:
+        """Returns an operator that computes no more than it must to give some columns."""
+        return node
+
+    def _required_of_inputs(self, node: Node, names: Required) -> list[Required]:
+        """Returns the columns that an operator needs of each input to give some. May change and return that set."""
+        if isinstance(node, nodes.GroupBy):
+            return [set(columns_used(node.by, node.aggregates))]
+        if isinstance(node, nodes.Join):
+            return _required_of_sides(node, names)
+        if isinstance(node, nodes.Select) and not node.keeps:
+            names = set()
+        if names is None:
+            return [None] * len(node.inputs)
+        if isinstance(node, nodes.Union) and self._projects_inputs(node) and _are_columns(node, names):
+            return [set(names or _any_column(node)) for _ in node.branches]
+        if isinstance(node, nodes.Select):
+            names.difference_update([name for name, _ in node.columns])
+            names.update(*[columns_in(value) for _, value in node.columns])
+        elif isinstance(node, nodes.Where):
+            names.update(columns_in(node.condition))
+        elif isinstance(node, nodes.Explode):
+            names.difference_update([field.name for field in node.inner])
+            names.update(node.step.names)
+        elif isinstance(node, nodes.Order):
+            names.update(dict(node.by))
+        elif isinstance(node, nodes.Best):
+            names.update(node.by, dict(node.order))
+        elif isinstance(node, nodes.InSessions):
+            names.difference_update(BOUNDS)
+            names.update(node.by, TIMES)
+        elif isinstance(node, nodes.RowIndex) and self._projects_inputs(node):
+            names.discard(node.name)
+        elif not isinstance(node, nodes.Limit | nodes.SortedRows):
+            return [None] * len(node.inputs)
+        return [names if names or isinstance(node, _ROW_STEPS) else _any_column(node.inputs[0])]
+
+    def _projected(self, rows: Node, names: Projection, *, drops_other_keys: bool = False) -> Node:
+        """Returns rows with only some columns.
+
+        Args:
+            drops_other_keys: keys of JSON outside the schema are left out even if all columns are required.
+        """
+        if names is None or (names == _column_names(rows) and (has_all_columns(rows) or not drops_other_keys)):
+            return rows
+        return _selected(rows, names)
+
+    def _with_inputs(self, node: Node, inputs: tuple[Node, ...]) -> Node:
+        return node.reading(inputs)
+
+
+class _PruningProjections(_Projections):
+    """The second round."""
+
+    def __init__(self, plan: Node) -> None:
+        super().__init__(plan)
+        self._prover = PurityProver()
+        self._reader_counts = Counter(source for node in self._nodes for source in node.inputs)
+
+    def _projects_inputs(self, node: Node) -> bool:
+        return super()._projects_inputs(node) or _columns_consumed(node) is not None
+
+    def _is_stored_for_readers(self, node: Node) -> bool:
+        return isinstance(node, _ROW_STEPS) and self._reader_counts[node] > 1 and not _is_unprojected_text(node)
+
+    def _pruned(self, node: Node, names: set[str]) -> Node:
+        if isinstance(node, nodes.Select) and not _is_unprojected_text(node.input):
+            columns = [
+                (name, value) for name, value in node.columns
+                if name in names or not self._prover.is_pure(value, node.input)
+            ]  # fmt: skip
+            if not columns and not node.keeps:  # rows cannot be without columns
+                columns = list(node.columns[:1])
+            return replace(node, columns=tuple(columns))
+        # An aggregation reads and computes only what it uses, so a removed aggregate would take its checks with it.
+        if isinstance(node, nodes.GroupBy) and not _text_forms(node) and not _has_computed_columns(node):
+            aggregates = [
+                aggregate for aggregate in node.aggregates
+                if aggregate.name in names or not _is_removable(node, aggregate)
+            ]  # fmt: skip
+            if node.aggregates and not aggregates:  # windows need an aggregate, and this one reads no column
+                aggregates = [RowAggregate(node.aggregates[0].name, "count")]
+            return replace(node, aggregates=tuple(aggregates))
+        return node
+
+    def _required_of_inputs(self, node: Node, names: Required) -> list[Required]:
+        if None in map(schema_of, node.inputs):  # behind a cache, only the node itself still knows its input's columns
+            return [None] * len(node.inputs)
+        if (consumed := _columns_consumed(node)) is not None:
+            return [consumed]
+        return super()._required_of_inputs(node, names)
+
+    def _projected(self, rows: Node, names: Projection, *, drops_other_keys: bool = False) -> Node:
+        if isinstance(rows, nodes.Materialized):  # its readers depend on its partitions, and read only what they use
+            return rows
+        projected = super()._projected(rows, names, drops_other_keys=drops_other_keys)
+        if projected is rows or not _is_unprojected_text(rows):
+            return projected
+        return projected.reading((_selected(rows, _column_names(rows)),))  # the scan still checks all columns
+
+    def _with_inputs(self, node: Node, inputs: tuple[Node, ...]) -> Node:
+        """Returns a node with new inputs, and without what :func:`state_columns` has recorded of the old ones."""
+        if isinstance(node, nodes.Select) and node.keeps and not node.columns:
+            return inputs[0]
+        if inputs == node.inputs or None in map(schema_of, inputs):
+            return node.reading(inputs)
+        node = node.reading(inputs)
+        if isinstance(node, nodes.Join):
+            return replace(node, columns=None)
+        if isinstance(node, nodes.Order | nodes.Best):
+            return replace(node, names=(), columns=())
+        if isinstance(node, nodes.GroupBy | nodes.RowIndex | nodes.SortedRows):
+            return replace(node, columns=())
+        return node
+
+
+def _required_of_sides(join: nodes.Join, names: Required) -> list[Required]:
     from mrcore.plan.joins import renamed
 
-    on = _named(node.left_on), _named(node.right_on)
-    if node.how in ("semi", "anti"):
-        return [None if wanted is None else wanted | on[0], on[1]]
-    left, right = columns_of(node.left), columns_of(node.right)
-    if wanted is None or left is None or right is None:
+    if join.how in ("semi", "anti"):
+        return [None if names is None else names.union(join.left_on), set(join.right_on)]
+    if names is None or not _are_columns(join, names):
         return [None, None]
-    names = _named(column.name for column in left)
-    others = [pair for pair in renamed(node, names, [column.name for column in right]) if pair[0] in wanted]
-    own = [name for name in wanted if name in names]
-    if len(own) + len(others) < len(wanted):  # a value inside an object
-        return [None, None]
-    taken = _named(old for new, old in others if new != old)  # a column has another name as long as its own is taken
-    return [_named(own) | taken | on[0], _named(old for _, old in others) | on[1]]
+    left = _column_names(join.left)
+    taken = {new: old for new, old in renamed(join, left, _column_names(join.right)) if new in names}
+    # A right column has the suffix only as long as the left side has a column of its name.
+    namesakes = [old for new, old in taken.items() if new != old]
+    return [names.intersection(left).union(namesakes, join.left_on), {*taken.values(), *join.right_on}]
 
 
-def _only(rows: Node, wanted: Wanted, *, closes: bool) -> Node:
-    """Returns rows with the wanted columns alone, unless one of these is a value inside an object.
+def _columns_consumed(node: Node) -> Required:
+    """Returns the columns that ``size()`` or ``field()`` needs of columnar files; None for any other node."""
+    if not isinstance(node, nodes.Size | nodes.Apply) or isinstance(node.input, nodes.Apply):
+        return None
+    if schema_of(node.input) is None or _text_forms(node):
+        return None
+    if isinstance(node, nodes.Size):
+        return _any_column(node.input)
+    from mrcore.engine.functions.row_functions import ColumnOf
 
-    Args:
-        closes: keys of JSON that no column has are left out even if all columns are wanted.
-    """
-    columns = columns_of(rows)
-    names = _named(column.name for column in columns or ())
-    if wanted is None or not all(name in names for name in wanted):
-        return rows
-    if len(wanted) == len(names) and not (closes and not has_all_columns(rows)):
-        return rows
-    return Select(rows, tuple([(name, Col(name)) for name in names if name in wanted]), keeps=False)
+    return {node.code.name} if isinstance(node.code, ColumnOf) else None
 
 
-def _named(names: Iterable[str]) -> Names:
-    return dict.fromkeys(names)
+def _is_removable(groups: nodes.GroupBy, aggregate: RowAggregate) -> bool:
+    if aggregate.function == "sum":
+        return any(column.name == aggregate.name and column.type == "float" for column in columns_of(groups) or ())
+    return aggregate.function in _REMOVABLE_AGGREGATES
+
+
+def _any_column(rows: Node) -> set[str]:
+    """Returns a column by which rows can be counted."""
+    return set(_column_names(rows)[:1])
+
+
+def _projection(rows: Node, names: Required) -> Projection:
+    """Returns required columns in their order, which all branches of a union must share whatever is pruned below."""
+    if names is None or not _are_columns(rows, names):  # a projection would lose the fields inside objects
+        return None
+    return [name for name in _column_names(rows) if name in names]
+
+
+def _are_columns(rows: Node, names: set[str]) -> bool:
+    """Whether all names are those of known columns, and none that of a field inside an object."""
+    return bool(columns_of(rows)) and names.issubset(_column_names(rows))
+
+
+def _column_names(rows: Node) -> list[str]:
+    return [column.name for column in columns_of(rows) or ()]
+
+
+def _selected(rows: Node, projection: list[str]) -> Node:
+    return nodes.Select(rows, tuple([(name, Col(name)) for name in projection]))
+
+
+@nodes.cached_in_nodes()
+def _text_forms(node: Node) -> frozenset[type]:
+    """Returns the classes of the forms of all CSV and JSON files from which a node is computed."""
+    if isinstance(node, nodes.Table) and not isinstance(node.form, Columnar):
+        return frozenset([type(node.form)])
+    return frozenset().union(*map(_text_forms, node.inputs))
+
+
+@nodes.cached_in_nodes()
+def _has_computed_columns(node: Node) -> bool:
+    """Whether a projection at or below a node does more than to copy columns."""
+    steps = node.steps if isinstance(node, nodes.Table) else (node,)
+    values = [value for step in steps if isinstance(step, nodes.Select | row_spec.Select) for _, value in step.columns]
+    return Call in map(type, values) or any(map(_has_computed_columns, node.inputs))
+
+
+@nodes.cached_in_nodes()
+def _is_unprojected_text(node: Node) -> bool:
+    """Whether rows come straight from CSV or JSON files, so that the next projection decides which columns are read."""
+    if isinstance(node, nodes.Table):
+        return not isinstance(node.form, Columnar)
+    passes_on = node.keeps if isinstance(node, nodes.Select) else isinstance(node, _ROW_STEPS | nodes.Union)
+    return passes_on and any(map(_is_unprojected_text, node.inputs))

@@ -133,11 +133,12 @@ def differences(earlier, today, *, with_work=False):
 
 
 def is_better_pushdown(difference, earlier, today):
-    """Tells whether a counter differs because more row groups are skipped."""
+    """Tells whether a counter differs because more row groups, folders or columns are skipped."""
     sink, _, counter = difference.aspect.rpartition("counter ")
     skipped = f"{sink}counter row_groups_skipped"
-    if today.get(skipped, 0) <= earlier.get(skipped, 0):
+    read = f"{sink}counter bytes_in"
+    if today.get(skipped, 0) <= earlier.get(skipped, 0) and today.get(read, 0) >= earlier.get(read, 0):
         return False
-    return counter == "row_groups_skipped" or (
-        counter in ("records_in", "bytes_in") and difference.today < difference.earlier
-    )
+    if counter == "row_groups_skipped":
+        return difference.today > difference.earlier
+    return counter in ("records_in", "bytes_in") and difference.today < difference.earlier

@@ -1,14 +1,19 @@
 """Columns that nobody reads are left out of joins and sorts, and the results are the same."""
 
 import json
+import re
 
+import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 
 import mrcore as mr
-from mrcore.plan.nodes import Collect
+from mrcore import col
+from mrcore.plan.nodes import Collect, Join, walk
 from mrcore.plan.physical import lower
 from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.scans import Rows
+from mrcore.plan.rewrite import prepare, projection_pushdown
 
 
 @pytest.fixture(scope="module")
@@ -57,7 +62,8 @@ def test_the_results_are_the_same(monkeypatch, sides, case):
     make, _ = CASES[case]
     found = make(*sides).collect(mr.Inline())
     assert found
-    monkeypatch.setattr("mrcore.plan.rewrite.projection_pushdown.leave_out_columns", lambda plan: plan)
+    monkeypatch.setattr(projection_pushdown, "project_before_shuffles", lambda plan: plan)
+    monkeypatch.setattr(projection_pushdown, "prune_columns", lambda plan: plan)
     assert make(*sides).collect(mr.Inline()) == found
 
 
@@ -67,3 +73,74 @@ def test_only_what_is_wanted_is_read(sides, case):
     graph = lower.graph_of(Collect(make(*sides).plan))
     sources = [source for stage in graph.stages for source in stage.sources if isinstance(source.read, Rows)]
     assert [" ".join(column.name for column in scanned(source)[0]) for source in sources] == expected
+
+
+# ---- columns that a step names, but no result needs
+
+
+@pytest.fixture(scope="module")
+def wide(tmp_path_factory):
+    path = tmp_path_factory.mktemp("wide") / "wide.parquet"
+    columns = {"k": [1, 2, 1], "a": [4, 5, 6], "f": [0.5, 1.5, 2.5], "s": ["1", "x", "y"], "big": [0, 0, 1 << 62]}
+    pq.write_table(pa.table(columns), path)
+    return mr.read_parquet(path)
+
+
+def columns_scanned(explained):
+    scans = re.findall(r"map +parquet ▸ ([^▸\n]*)", explained)
+    return [" ".join(re.findall(r"(\w+) (?:int|float|string)", scan)) for scan in scans]
+
+
+def shared_by_two_joins(rows):
+    shared = rows.filter(col("k") > 0)
+    return shared.select("a").join(shared.select("k"), left_on="a", right_on="k", how="anti")
+
+
+NAMING = {  # steps that name or carry all columns, and what is read for column a of their result
+    "rename": (lambda rows: rows.rename({"s": "text"}), "a"),
+    "drop": (lambda rows: rows.drop("s").sort("k", descending=True), "k a"),
+    "with_columns": (lambda rows: rows.with_columns(x=col("f") * 2, y=col("k") + 1).limit(9), "a"),
+    "concat": (lambda rows: mr.concat([rows.drop("s"), rows.drop("s")]), "a"),
+    "aggregates": (lambda rows: rows.group_by("k").agg(a=mr.max("a"), f=mr.sum("f"), s=mr.min("s")), "k a"),
+    "two sorts": (lambda rows: rows.sort("k").rename({"s": "text"}).sort("a"), "k a"),
+    "shared": (shared_by_two_joins, "k a"),
+    "an overflow": (lambda rows: rows.with_columns(x=col("big") // 2 * col("big"), y=col("f")).limit(9), "a big"),
+    "a conversion": (lambda rows: rows.with_columns(x=col("s").cast(float), y=col("f")).limit(9), "a s"),
+}
+ENDS = {
+    "collect": lambda rows, path: rows.select("a").collect(run=False),
+    "field": lambda rows, path: rows.field("a").collect(run=False),
+    "parts": lambda rows, path: rows.select("a").write_parquet(path, run=False),
+    "file": lambda rows, path: rows.select("a").write_csv(path, single=True, run=False),
+}
+
+
+@pytest.mark.parametrize("end", ENDS)
+@pytest.mark.parametrize("case", NAMING)
+def test_a_scan_of_parquet_reads_only_what_the_result_depends_on(wide, tmp_path, case, end):
+    make, expected = NAMING[case]
+    assert set(columns_scanned(ENDS[end](make(wide), tmp_path / "out").explain())) == {expected}
+
+
+def test_size_reads_one_column_if_a_step_has_arithmetic(wide):
+    rows = wide.with_columns(x=col("f") * 2)
+    assert columns_scanned(rows.size(run=False).explain()) == ["k"]
+    assert rows.size(mr.Inline()) == 3
+
+
+def test_an_unused_expression_still_fails_or_counts(wide, tmp_path):
+    with pytest.raises(mr.MrcoreError, match="overflowed"):
+        wide.with_columns(x=col("big") * 2).sort("k").select("a").collect(mr.Inline())
+    with pytest.raises(mr.MrcoreError, match="overflowed"):
+        wide.group_by("k").agg(x=(col("big") * 2).min(), n=mr.count()).select("n").collect(mr.Inline())
+    counting = wide.with_columns(x=col("s").cast(float)).sort("k").select("a")
+    assert counting.write_csv(tmp_path / "out", executor=mr.Inline()).counters["values_not_converted"] == 2
+
+
+def test_csv_is_checked_in_the_columns_that_a_step_names_but_they_are_not_shuffled(tmp_path):
+    (tmp_path / "rows.csv").write_text("k,a,b\n1,2,3\n2,3,bad\n")
+    rows = mr.read_csv(tmp_path / "rows.csv", types={"b": int})
+    joined = rows.join(rows.select("k"), on="k").rename({"b": "c"}).select("a")
+    assert joined.collect(mr.Local(workers=0, skip_bad=1)) == [{"a": 2}]
+    (join,) = [node for node in walk(prepare(Collect(joined.plan))) if isinstance(node, Join)]
+    assert [column.name for column in join.columns[0]] == ["k", "a"]

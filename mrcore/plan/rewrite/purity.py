@@ -1,0 +1,280 @@
+"""Proves that an expression is *pure*: nobody can tell on which rows it is evaluated, or whether it is at all.
+
+An expression is impure if it can fail, as an int that overflows, or if it counts the values that it cannot convert.
+The pushdown rules move, pass and remove only pure expressions, so that they change no error and no counter.
+
+Types decide most cases. The others are settled by interval arithmetic, which starts from the statistics of Parquet
+files. The bounds of a column ignore all filters, so a proof also holds further down in the plan.
+"""
+
+from __future__ import annotations
+
+import datetime
+import itertools
+from typing import Any
+
+from mrcore.engine.expr.conversions import may_fail_on
+from mrcore.engine.expr.expression_types import type_of_leaf, typed_call
+from mrcore.engine.expr.expressions import INT_MAX, TIME_PARTS, Call, Col, Lit, columns_in, fold, function_of, is_native
+from mrcore.engine.expr.pruning import operation_may_fail
+from mrcore.engine.row_spec import TypesOf
+from mrcore.errors import InputError
+from mrcore.findings import Findings
+from mrcore.formats.row_form import Parquet
+from mrcore.kernels.value import DECIMALS
+from mrcore.plan import nodes
+from mrcore.plan.properties import schema_of
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.formats.row_form import Column
+    from mrcore.plan.nodes import Node
+
+Bounds = tuple[Any, Any] | None
+"""The least and the largest value that is not null; None if they are unknown."""
+
+LOOKUPS_MAX = 50_000  # pairs of a node and a column that one rule traces, so that wide and deep plans take no longer
+COUNT_MAX = 1 << 48  # no input has more rows, and no text more characters
+TIME_PART_MAX = 10**9  # nanoseconds of a second
+
+_TYPE_BOUNDS: dict[str, Bounds] = {
+    "bool": (False, True),
+    "int": (-INT_MAX - 1, INT_MAX),
+    "date": (datetime.date.min, datetime.date.max),
+    "timestamp": (datetime.datetime.min, datetime.datetime.max),
+    **dict.fromkeys(DECIMALS),
+}
+"""The types whose bounds are traced, and what the type alone says of them."""
+
+_ARITHMETIC = ("add", "subtract", "multiply", "floor", "remainder", "absolute", "round", "math.pow")
+"""These never fail on floats."""
+
+_MONOTONE = (
+    "add", "subtract", "multiply", "days_after", "days_between", "to_int", "to_date", "to_timestamp",
+    "math.check_range", "math.in_range", "math.narrow",
+)  # fmt: skip
+"""Operations whose extremes, and so their failures, lie where each argument has one of its extremes."""
+
+_MONOTONE_IN_FIRST = (
+    "floor", "round", "dt.truncate", "dt.round", "dt.offset_by", "dt.month_start", "dt.month_end", "dt.epoch",
+    "dt.from_epoch", "dt.to_local", "dt.to_string",
+)  # fmt: skip
+"""The same, if all other arguments are constant."""
+
+
+class PurityProver:
+    """Tests the expressions of one plan, and remembers the bounds that it has traced."""
+
+    def __init__(self) -> None:
+        self._bounds: dict[tuple[Node, str], Bounds] = {}
+
+    def is_pure(self, expression: Expression, rows: Node) -> bool:
+        """Whether an expression is pure on the rows of a node. May read the footers of the Parquet files below it."""
+        schema = schema_of(rows)
+        if schema is None or not is_native(expression):  # what only Python computes raises on unexpected values
+            return False
+        names = columns_in(expression)
+        # A field inside JSON is checked against its type when it is read. Those of Parquet and Arrow are optional.
+        if any(field.name in names and not field.optional for field in schema.inner):
+            return False
+        types = TypesOf(schema)
+        if _analyze(expression, types, {}).is_pure:
+            return True
+        bounds = {name: self._trace(rows, name) for name in names}
+        return _analyze(expression, types, bounds).is_pure
+
+    def _trace(self, rows: Node, name: str) -> Bounds:
+        """Returns the bounds of a column. It does not recurse, because a plan may be thousands of steps deep."""
+        stack = [(rows, name)]
+        while stack and len(self._bounds) + len(stack) < LOOKUPS_MAX:
+            node, column = stack[-1]
+            if (node, column) in self._bounds:
+                stack.pop()
+                continue
+            definitions = _definitions(node, column)
+            operands = [(source, operand) for value, source in definitions for operand in columns_in(value)]
+            if missing := [operand for operand in operands if operand not in self._bounds]:
+                stack += missing
+            elif isinstance(node, nodes.Table):
+                self._bounds[node, column] = _bounds_in_files(node, column)
+            else:
+                self._bounds[node, column] = _hull([self._evaluate(value, source) for value, source in definitions])
+        return self._bounds.get((rows, name))
+
+    def _evaluate(self, expression: Expression, rows: Node) -> Bounds:
+        """Returns the bounds of an expression whose columns have been traced."""
+        bounds = {name: self._bounds[rows, name] for name in columns_in(expression)}
+        return _analyze(expression, TypesOf(_schema(rows)), bounds).bounds
+
+
+# ---- the bounds of columns
+
+
+def _definitions(node: Node, name: str) -> list[tuple[Expression, Node]]:
+    """Returns expressions on inputs of a node, between whose bounds a column lies; none if there are no such."""
+    if _schema(node)[name].type not in _TYPE_BOUNDS or None in map(schema_of, node.inputs):
+        return []
+    definitions: list[tuple[Expression, Node]] = []
+    if isinstance(node, nodes.Select):
+        definitions = [(dict(node.columns).get(name, Col(name)), node.input)]
+    elif isinstance(node, nodes.Where | nodes.Order | nodes.Best | nodes.Limit | nodes.Checkpoint | nodes.Union):
+        definitions = [(Col(name), source) for source in node.inputs]
+    elif isinstance(node, nodes.RowIndex) and name == node.name:
+        definitions = [(Lit(node.offset), node.input), (Lit(node.offset + COUNT_MAX), node.input)]
+    elif isinstance(node, nodes.RowIndex) or (isinstance(node, nodes.Explode) and name not in node.step.names):
+        definitions = [(Col(name), node.input)]
+    elif isinstance(node, nodes.GroupBy):
+        definitions = [(value, node.input) for value in _group_definitions(node, name)]
+    elif isinstance(node, nodes.Join):
+        definitions = _join_definitions(node, name)
+    # A field of exploded objects is no column of the input, and a field of a union may be missing from a branch.
+    is_defined = all(column in _schema(rows) for value, rows in definitions for column in columns_in(value))
+    return definitions if is_defined else []
+
+
+def _group_definitions(groups: nodes.GroupBy, name: str) -> list[Expression]:
+    aggregate = next((aggregate for aggregate in groups.aggregates if aggregate.name == name), None)
+    if aggregate is None:
+        return [Col(name)]
+    if aggregate.definition.returns == "int":
+        return [Lit(0), Lit(COUNT_MAX)]
+    return [Col(aggregate.column)] if aggregate.definition.returns == "value" else []
+
+
+def _join_definitions(join: nodes.Join, name: str) -> list[tuple[Expression, Node]]:
+    from mrcore.plan.joins import renamed
+
+    left = _schema(join.left)
+    if name in join.left_on and join.how in ("right", "outer"):  # either side may supply it, in a type of its own
+        return []
+    if name in left:
+        return [(Col(name), join.left)]
+    return [(Col(old), join.right) for new, old in renamed(join, left, _schema(join.right)) if new == name]
+
+
+def _bounds_in_files(table: nodes.Table, name: str) -> Bounds:
+    """Returns the bounds of a column by the statistics of all row groups. Cost: about 0.1 ms for each file."""
+    column = _schema(table)[name]
+    if not isinstance(table.form, Parquet) or table.steps or column.in_path or column.type not in _TYPE_BOUNDS:
+        return None
+    from mrcore.formats.column_ranges import Range
+    from mrcore.formats.inputs import find_inputs, sampled
+    from mrcore.formats.parquet_footer import expect_footers, open_footer
+    from mrcore.storage.files import reading
+    from mrcore.storage.mapped import open_input
+
+    ranges: list[Range] = []
+    try:
+        inputs = find_inputs(table.paths)
+        # Planning fetches only a sample of many objects, and must not consume a pipe.
+        if len(sampled(inputs)) < len(inputs) or any(source.is_stream for source in inputs):
+            return None
+        with expect_footers(inputs):
+            for source in inputs:
+                with open_input(source.path) as fd, reading(source.path):
+                    footer = open_footer(fd, source.path, table.form)
+                    ranges += [footer.ranges(group, [column]).get(name, Range()) for group in footer.row_groups]
+    except InputError:  # the job reports it, if it reads that file
+        return None
+    return _hull([None if known.least is None else (known.least, known.most) for known in ranges if known.has_values])
+
+
+def _schema(rows: Node) -> Mapping[str, Column]:
+    """Returns the schema of rows that are known to have one."""
+    schema = schema_of(rows)
+    assert schema is not None
+    return schema
+
+
+def _hull(intervals: Iterable[Bounds]) -> Bounds:
+    """Returns the bounds that enclose all of some others. Those of the literal null have no ends."""
+    ends = []
+    for interval in intervals:
+        if interval is None:
+            return None
+        ends += [end for end in interval if end is not None]
+    return (min(ends), max(ends)) if ends else None
+
+
+# ---- interval arithmetic
+
+
+class _Facts(NamedTuple):
+    """What is known of the values of an expression."""
+
+    type: str
+    bounds: Bounds
+    is_pure: bool
+
+
+def _analyze(expression: Expression, types: Mapping[str, str], bounds: Mapping[str, Bounds]) -> _Facts:
+    """Returns the facts of a typed expression, given the types of its columns and the bounds of some."""
+
+    def of_leaf(leaf: Col | Lit) -> _Facts:
+        kind = type_of_leaf(leaf, types)
+        if isinstance(leaf, Lit):
+            return _Facts(kind, (leaf.object, leaf.object), is_pure=True)
+        return _Facts(kind, bounds.get(leaf.name) or _TYPE_BOUNDS.get(kind), is_pure=True)
+
+    return fold(expression, of_leaf, _of_call)
+
+
+def _of_call(call: Call, arguments: list[_Facts]) -> _Facts:
+    operation = call.operation
+    types = [argument.type for argument in arguments]
+    kind = typed_call(call, list(zip(call.arguments, types, strict=True)))[1]
+    is_pure = all(argument.is_pure for argument in arguments)
+    if bounds := _proven_bounds(call, kind, [argument.bounds for argument in arguments]):
+        return _Facts(kind, bounds, is_pure)
+    may_fail = operation_may_fail(operation) and not (kind == "float" and operation in _ARITHMETIC)
+    counts_conversions = may_fail_on(operation, types[0])
+    return _Facts(kind, _TYPE_BOUNDS.get(kind), is_pure and not may_fail and not counts_conversions)
+
+
+def _proven_bounds(call: Call, kind: str, arguments: Sequence[Bounds]) -> Bounds:
+    """Returns the bounds of a call that neither fails nor counts within those of its arguments; else None."""
+    operation = call.operation
+    has_constant_operands = all(isinstance(argument, Lit) for argument in call.arguments[1:])
+    if operation in _MONOTONE or (operation in _MONOTONE_IN_FIRST and has_constant_operands):
+        return _bounds_at_corners(call, arguments)
+    if operation in ("absolute", "math.pow") and has_constant_operands:  # their magnitude grows with the argument's
+        return _symmetric(_bounds_at_corners(call, arguments))
+    if operation == "remainder" and kind == "int":
+        return _symmetric(arguments[1])
+    if operation == "floor" and kind == "int" and (dividend := _symmetric(arguments[0])):
+        return dividend if dividend[1] <= INT_MAX else None  # only -2**63 // -1 overflows
+    if operation == "choose" and kind in _TYPE_BOUNDS:
+        return _hull(arguments[1:])
+    if operation == "length":
+        return 0, COUNT_MAX
+    is_time_part = operation in TIME_PARTS or (operation.startswith("dt.") and not operation_may_fail(operation))
+    if is_time_part and kind == "int" and arguments[0] is not None:  # text has no bounds, and its conversion counts
+        return 0, TIME_PART_MAX
+    return None
+
+
+def _bounds_at_corners(call: Call, arguments: Sequence[Bounds]) -> Bounds:
+    """Evaluates a call on each combination of its arguments' bounds. Returns None if one fails, or gives null."""
+    intervals = [interval for interval in arguments if interval is not None]
+    if len(intervals) < len(arguments):
+        return None
+    # Literals stay in place, because an operation reads its options from the call.
+    operands = [value if isinstance(value, Lit) else Col(str(index)) for index, value in enumerate(call.arguments)]
+    evaluate = function_of(Call(call.operation, tuple(operands)), lambda corner, name: corner[int(name)])
+    try:
+        with Findings():  # the user is not told of these values
+            results = [evaluate(corner) for corner in itertools.product(*map(set, intervals))]
+    except ArithmeticError:
+        return None
+    return None if None in results else (min(results), max(results))
+
+
+def _symmetric(bounds: Bounds) -> Bounds:
+    if bounds is None or None in bounds:
+        return None
+    magnitude = max(map(abs, bounds))
+    return -magnitude, magnitude

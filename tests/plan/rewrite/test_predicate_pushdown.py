@@ -1,0 +1,282 @@
+"""Filters reach the scans through every operator that allows it, and change no row, error or counter."""
+
+import datetime
+from decimal import Decimal
+
+import duckdb
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+from plan_reference import interpret
+from row_plans import HOWS, RowPlans, write_tables
+
+import mrcore as mr
+from mrcore import col
+from mrcore.engine.expr.predicates import count_calls
+from mrcore.findings import Findings
+from mrcore.plan.nodes import Collect, Join, Table, Where, walk
+from mrcore.plan.partition_wise import partition_wise
+from mrcore.plan.rewrite import broadcast_joins, predicate_pushdown, prepare, projection_pushdown
+
+HERE = mr.Inline()
+EARLY = col("day") < 10  # true in the first of the ten row groups of each file
+SKIPPED = 9
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("tables")
+    days = range(100)
+    a = {
+        "day": days, "k": [day % 3 for day in days], "f": [day / 2 for day in days], "s": ["1", "x"] * 50,
+        "big": [*range(99), 1 << 62], "price": [Decimal("1.50")] * 100, "tags": [[1, 2]] * 100,
+        "ts": [datetime.datetime(2026, 1, 1) + datetime.timedelta(day) for day in days],
+    }  # fmt: skip
+    b = {"day": range(5, 105), "w": [day % 7 for day in days], "late": days}
+    for name, columns in (("a", a), ("b", b)):
+        table = pa.table({column: list(values) for column, values in columns.items()})
+        pq.write_table(table, folder / f"{name}.parquet", row_group_size=10)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def sides(folder):
+    return mr.read_parquet(folder / "a.parquet"), mr.read_parquet(folder / "b.parquet")
+
+
+def skipped_row_groups(rows, tmp_path):
+    return rows.write_jsonl(tmp_path / "out", executor=HERE).counters.get("row_groups_skipped", 0)
+
+
+def without_second_round(monkeypatch):
+    monkeypatch.setattr(predicate_pushdown, "push_predicates", lambda plan: plan)
+    monkeypatch.setattr(projection_pushdown, "prune_columns", lambda plan: plan)
+
+
+# ---- the law of all rules
+
+
+@pytest.fixture(scope="module")
+def tables(tmp_path_factory):
+    return write_tables(tmp_path_factory.mktemp("random"))
+
+
+def outcome_of(plan, tables):
+    """The rows with their columns in order, or the error; and the conversions that were counted."""
+    with Findings() as findings:
+        try:
+            rows = [list(row.items()) for row in interpret(plan, tables)]
+        except OverflowError:
+            return "overflow", None
+    return rows, [(finding.kind, finding.count) for finding in findings.take()]
+
+
+@pytest.mark.sampled(8)
+@pytest.mark.parametrize("first_seed", range(0, 800, 50))
+def test_a_random_plan_keeps_its_rows_errors_and_counters(tables, monkeypatch, first_seed):
+    sources = [mr.read_parquet(path) for path in tables]
+    seeds = range(first_seed, first_seed + 50)
+    plans = {seed: Collect(RowPlans(seed, sources).chain(1 + seed % 6).plan) for seed in seeds}
+    outcomes = {seed: outcome_of(prepare(plan), tables) for seed, plan in plans.items()}
+    without_second_round(monkeypatch)
+    for seed, plan in plans.items():
+        assert outcomes[seed][0] == outcome_of(plan, tables)[0], seed
+        assert outcomes[seed] == outcome_of(prepare(plan), tables), seed  # the first round may change counters
+
+
+# ---- what a filter passes
+
+
+def max_over_day(rows):
+    def add_steps(begin):
+        return type(rows)(begin).with_columns(most=col("k").max().over("day"), last=col("k").shift().over("day")).plan
+
+    return type(rows)(partition_wise(rows.plan, ["day"], "windows", add_steps))
+
+
+PASSED = {
+    "rename": lambda rows: rows.rename({"day": "d", "k": "day"}).rename({"d": "day", "day": "k"}),
+    "drop": lambda rows: rows.drop("s"),
+    "select": lambda rows: rows.select("day", half=col("f") / 2),
+    "float arithmetic": lambda rows: rows.with_columns(x=col("f") * 2 + col("f") ** 2),
+    "int arithmetic": lambda rows: rows.with_columns(x=col("day") * 2).with_columns(y=(col("x") - col("k")).abs()),
+    "decimal arithmetic": lambda rows: rows.with_columns(x=col("price") * (1 - col("price"))),
+    "times": lambda rows: rows.with_columns(x=col("ts").dt.offset_by("1mo"), y=col("ts").dt.year() * 100),
+    "ascending": lambda rows: rows.sort("k"),
+    "descending": lambda rows: rows.sort("k", descending=True),
+    "two sorts": lambda rows: rows.sort("f", nulls_last=True).sort(-col("k")),
+    "explode": lambda rows: rows.explode("tags"),
+    "distinct": lambda rows: rows.select("day", "f").distinct().drop("f"),
+    "group": lambda rows: rows.group_by("day").agg(n=col("k").n_unique()).with_columns(n=col("n") + 1),
+    "top": lambda rows: rows.group_by("day").top(1, "f"),
+    "unique": lambda rows: rows.unique("day"),
+    "concat": lambda rows: mr.concat([rows, rows]),
+    "other filter": lambda rows: rows.filter((col("k") * 2 < 9) & (col("f") < col("day") + 1)),
+    "partitions": lambda rows: max_over_day(rows.drop("tags")),
+}
+
+
+@pytest.mark.parametrize("operator", PASSED)
+def test_a_filter_skips_row_groups_below_an_operator_and_a_join(sides, tmp_path, operator):
+    a, b = sides
+    rows = PASSED[operator](a.join(b.select(k=col("late")), on="k"))
+    expected = [row for row in rows.collect(HERE) if row["day"] < 10]
+    assert rows.filter(EARLY).collect(HERE) == expected
+    assert "predicate pushdown: (day < 10)" in rows.filter(EARLY).explain()
+    assert skipped_row_groups(rows.filter(EARLY), tmp_path) >= SKIPPED
+
+
+STOPPING = {
+    "an overflow": lambda rows: rows.with_columns(x=col("big") * 2),
+    "a conversion": lambda rows: rows.with_columns(x=col("s").cast(float)),
+    "a limit": lambda rows: rows.limit(50),
+    "row numbers": lambda rows: rows.with_row_index(),
+    "a sample": lambda rows: rows.sample(0.5, seed=1),
+    "a function": lambda rows: rows.filter(bool),
+    "a cache": lambda rows: rows.cache(),
+    "other partitions": lambda rows: rows.group_by("k").top(1, "f"),
+    "two lists": lambda rows: rows.with_columns(more=col("tags")).explode("tags", "more"),
+}
+
+
+@pytest.mark.parametrize("operator", STOPPING)
+def test_a_filter_stays_above(sides, operator):
+    rows = STOPPING[operator](sides[0].sort("k")).filter(EARLY)
+    assert "predicate pushdown" not in rows.explain()
+
+
+def test_an_overflow_in_a_row_that_the_filter_drops_still_fails_the_job(sides):
+    with pytest.raises(mr.MrcoreError, match="overflowed"):
+        sides[0].sort("k").with_columns(x=col("big") * 2).filter(EARLY).collect(HERE)
+
+
+def test_a_time_that_leaves_its_range_still_fails_the_job(sides):
+    late = col("ts").dt.offset_by("7973y11mo")  # from February 2026 on, this is after the year 9999
+    with pytest.raises(mr.MrcoreError, match="9999"):
+        sides[0].sort("k").with_columns(x=late).filter(EARLY).collect(HERE)
+
+
+def test_conversions_are_counted_in_the_rows_that_the_filter_drops(sides, tmp_path):
+    rows = sides[0].sort("k").with_columns(x=col("s").cast(float)).filter(EARLY)
+    assert rows.write_jsonl(tmp_path / "out", executor=HERE).counters["values_not_converted"] == 50
+
+
+def test_a_filter_that_sees_the_sign_of_zero_stays_above_its_groups(sides):
+    zeros = sides[0].select(zero=mr.when(EARLY).then(0.0).otherwise(-0.0)).group_by("zero").len()
+    (group,) = zeros.collect(HERE)
+    assert zeros.filter(col("zero").cast(str) == str(group["zero"])).collect(HERE) == [group]
+
+
+def test_a_sample_of_a_filtered_union_has_the_same_rows(sides, monkeypatch):
+    rows = mr.concat([sides[1], sides[1].with_columns(w=0)]).filter(col("day") < 50).sample(0.5, seed=1)
+    sample = rows.collect(HERE)
+    without_second_round(monkeypatch)
+    assert rows.collect(HERE) == sample
+
+
+# ---- joins
+
+
+def sql_rows(folder, query):
+    with duckdb.connect(config={"threads": 1}) as database:
+        for name in "ab":
+            database.read_parquet(str(folder / f"{name}.parquet")).create_view(name)
+        return sorted(database.execute(query).fetchall(), key=repr)
+
+
+JOIN_FILTERS = {  # in both languages, and the row groups that are skipped in the joins of HOWS
+    "key": (EARLY, "day < 10", [18, 18, 18, 18, 18, 18]),
+    "left": (col("f") < 5, "f < 5", [9, 9, 9, 9, 9, 9]),
+    "left or null": ((col("f") < 5) | col("f").is_null(), "f < 5 OR f IS NULL", [9, 9, 0, 0, 9, 9]),
+    "right": (col("late") < 10, "late < 10", [9, 9, 9, 9]),
+    "right or null": (col("late").fill_null(0) < 10, "coalesce(late, 0) < 10", [0, 0, 0, 0]),
+    "or of both": (
+        ((col("f") < 3) & (col("late") < 1)) | ((col("f") < 9) & (col("late") == 12)),
+        "(f < 3 AND late < 1) OR (f < 9 AND late = 12)", [16, 16, 16, 16],
+    ),
+}  # fmt: skip
+JOIN_CASES = [(name, *pair) for name, case in JOIN_FILTERS.items() for pair in zip(HOWS, case[2], strict=False)]
+
+
+@pytest.mark.sampled(3)
+@pytest.mark.parametrize(("name", "how", "skipped"), JOIN_CASES)
+def test_a_filter_above_a_join_agrees_with_duckdb(folder, sides, tmp_path, monkeypatch, name, how, skipped):
+    predicate, sql, _ = JOIN_FILTERS[name]
+    rows = sides[0].join(sides[1], on="day", how=how).with_columns(x=col("k") + 1).filter(predicate).select("day", "x")
+    query = f"SELECT day, k + 1 FROM a {how.replace('outer', 'full')} JOIN b USING (day) WHERE {sql}"
+    assert sorted([tuple(row.values()) for row in rows.collect(HERE)], key=repr) == sql_rows(folder, query)
+    monkeypatch.setattr(broadcast_joins, "WRITTEN_BYTES", 0)  # the keys of a table would skip further row groups
+    monkeypatch.setattr("mrcore.plan.rewrite.build_sides.choose_build_sides", lambda plan: plan)
+    assert skipped_row_groups(rows, tmp_path) == skipped
+
+
+@pytest.mark.parametrize("how", HOWS)
+def test_a_filter_on_the_key_of_one_side_reaches_the_other_if_its_unmatched_rows_are_dropped(sides, how):
+    a, b = sides
+    from_left = a.filter(EARLY).rename({"day": "d"}).join(b, left_on="d", right_on="day", how=how)
+    from_right = a.join(b.filter(EARLY), on="day", how=how)
+    assert from_left.explain().count("predicate pushdown") == (1 if how in ("right", "outer") else 2)
+    assert from_right.explain().count("predicate pushdown") == (2 if how in ("inner", "right", "semi") else 1)
+
+
+def test_pushdown_does_not_make_a_join_before_part_files_a_broadcast(sides, monkeypatch, tmp_path):
+    """Without the filter's column, the right side would have two thirds of its size."""
+    a, b = sides
+    monkeypatch.setattr(broadcast_joins, "WRITTEN_BYTES", b.plan.size - 1)
+    joined = a.select("day").join(b, on="day")
+    for rows, is_broadcast in ((joined, True), (joined.with_columns(x=1), False)):
+        end = rows.filter(col("late") < 9).select("w").write_csv(tmp_path / "out", run=False).end
+        assert [node.held for node in walk(prepare(end)) if isinstance(node, Join)] == [is_broadcast]
+
+
+# ---- scans
+
+
+def test_shared_rows_are_filtered_by_what_any_reader_wants(sides, tmp_path):
+    shared = sides[1].sort("w")
+    rows = mr.concat([shared.filter(EARLY), shared.filter(col("day") > 100)])
+    assert skipped_row_groups(rows, tmp_path) == 8
+    assert sorted([row["day"] for row in rows.collect(HERE)]) == [*range(5, 10), *range(101, 105)]
+
+
+def test_branches_that_read_one_file_do_not_come_to_share_a_stage(sides):
+    rows = mr.concat([sides[1].select("day", value=col(name)) for name in ("w", "late")]).filter(EARLY)
+    assert rows.explain().count("predicate pushdown") == 2
+
+
+def test_a_branch_whose_constant_fails_the_filter_is_not_read(sides, tmp_path):
+    rows = mr.concat([side.select("day", source=mr.lit(name)) for name, side in zip("ab", sides, strict=True)])
+    assert skipped_row_groups(rows.filter(col("source") == "b"), tmp_path) == 10
+
+
+def test_a_result_that_a_filter_empties_before_its_groups_still_has_its_columns(sides, tmp_path):
+    groups = sides[0].group_by("day").len().rename({"len": "n"})
+    groups.filter(col("day") < 0).write_csv(tmp_path / "out", executor=HERE)
+    assert list(mr.read_csv(tmp_path / "out").schema) == ["day", "n"]
+
+
+def test_a_filter_on_many_columns_skips_row_groups(sides, tmp_path):
+    others = (col("k") < 9) & (col("f") < 99) & (col("big") >= 0) & (col("s") != "y")
+    assert skipped_row_groups(sides[0].filter(others & EARLY), tmp_path) == SKIPPED
+
+
+@pytest.mark.parametrize("suffix", ["csv", "jsonl"])
+def test_folders_are_skipped(tmp_path, suffix):
+    for year in (2025, 2026):
+        (tmp_path / f"year={year}").mkdir()
+        text = "n,f\n1,0.5\n" if suffix == "csv" else '{"n": 1, "f": 0.5}\n'
+        (tmp_path / f"year={year}" / f"rows.{suffix}").write_text(text)
+    rows = getattr(mr, f"read_{suffix}")(tmp_path).with_columns(f=col("f") * 2).sort("n", descending=True)
+    rows = rows.rename({"year": "y"}).filter(col("y") == 2026)
+    (tmp_path / "year=2025" / f"rows.{suffix}").write_text("n,f\nnot,read,at all\n")
+    assert rows.collect(HERE) == [{"n": 1, "f": 1.0, "y": 2026}]
+
+
+def test_substitution_does_not_blow_a_predicate_up(sides):
+    rows = sides[0]
+    for _ in range(40):
+        rows = rows.with_columns(f=col("f") + col("f"))
+    plan = prepare(Collect(rows.filter((col("f") < 1) & EARLY).plan))
+    filters = [node for node in walk(plan) if isinstance(node, Where)]
+    assert isinstance(filters[0].input, Table)
+    assert max(count_calls(node.condition) for node in filters) <= predicate_pushdown.SUBSTITUTED_CALLS_MAX
