@@ -6,9 +6,11 @@
 from __future__ import annotations
 
 import functools
+import inspect
 from typing import Any
 
 from mrcore.dataflow.expressions import row_count
+from mrcore.dataflow.guesses import CallError
 from mrcore.dataflow.row_methods import column, null_of, reversed_rows
 from mrcore.dataflow.summary import is_number
 from mrcore.errors import UsageError
@@ -48,8 +50,9 @@ def _item(rows: Rows) -> Any:
     return next(iter(found[0].values()))
 
 
+_AGGREGATES = ("sum", "mean", "median", "std", "var", "min", "max")
 _METHODS: dict[str, Callable[..., Any]] = {
-    **{name: functools.partial(_of_each, name) for name in ("sum", "mean", "median", "std", "var", "min", "max")},
+    **{name: functools.partial(_of_each, name) for name in _AGGREGATES},
     "n_unique": lambda rows, subset=None: rows.unique(subset).size(),
     "is_empty": lambda rows: not rows.take(1),
     "item": _item,
@@ -68,10 +71,25 @@ _ALIASES = {
 }  # fmt: skip
 
 
+def _call(name: str, rows: Rows, /, *arguments: object, **keywords: object) -> Any:
+    """Calls one of the methods. Python's own error for wrong arguments would name the function behind it."""
+    method = functools.partial(_METHODS[name], rows)
+    signature = inspect.signature(method)
+    try:
+        signature.bind(*arguments, **keywords)
+    except TypeError as error:
+        if name in _AGGREGATES:
+            wanted = arguments[0] if arguments and isinstance(arguments[0], str) else "a"
+            remedy = f"for one column, write select(mr.col({wanted!r}).{name}())"
+            raise CallError(f"{name}() applies to each column and takes no arguments: {remedy}") from None
+        raise CallError(f"{name}(): {error}: the call is {name}({', '.join(signature.parameters)})") from None
+    return method(*arguments, **keywords)
+
+
 def shorthand(rows: Rows, name: str) -> Any:
     """Returns an attribute of a dataset; None if it has no such one."""
     if name in _METHODS:
-        return functools.partial(_METHODS[name], rows)
+        return functools.partial(_call, name, rows)
     if name in _ALIASES:
         return getattr(rows, _ALIASES[name])
     return _PROPERTIES[name](rows) if name in _PROPERTIES else None

@@ -166,6 +166,20 @@ def test_a_line_has_the_value_that_it_has_in_polars(path, line):
     assert found == wanted
 
 
+@pytest.mark.parametrize("method", ["sum", "mean", "median", "std", "var", "min", "max"])
+def test_an_aggregate_of_each_column_refuses_a_name_with_a_remedy_that_works(path, method):
+    rows = mr.read_parquet(path)
+    with pytest.raises(mr.UsageError, match=rf"^{method}\(\) applies to each column") as raised:
+        getattr(rows, method)("i")
+    remedy = str(raised.value).partition("write ")[2]
+    assert eval(f"rows.{remedy}").item() == pytest.approx(getattr(polars.read_parquet(path)["i"], method)())
+
+
+def test_a_shorthand_with_wrong_arguments_shows_its_call(path):
+    with pytest.raises(TypeError, match=r"^get_column\(\): missing .*: the call is get_column\(name\)$"):
+        mr.read_parquet(path).get_column()
+
+
 def test_a_sample_of_rows_depends_on_its_seed_alone(path):
     rows = mr.read_parquet(path).select("n")
     runs = (1, mr.Inline()), (1, mr.Local(2)), (2, mr.Inline())
