@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import array
 import contextlib
 from typing import Any
 
@@ -73,7 +74,9 @@ class FixedBatches:
 
     def __init__(self) -> None:
         self._arrow = import_pyarrow()
-        self._indices = self._arrow.array(range(STEP_ROWS), self._arrow.int32())
+        # From a buffer, because pyarrow imports pandas when it converts Python objects, which takes longer than a job.
+        indices = self._arrow.py_buffer(array.array("i", range(STEP_ROWS)))
+        self._indices = self._arrow.Array.from_buffers(self._arrow.int32(), STEP_ROWS, [None, indices])
         self._held: list[Batch] = []  # slices of batches, together fewer than STEP_ROWS rows
         self._rows = 0
 
