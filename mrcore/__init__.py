@@ -271,8 +271,8 @@ def __getattr__(name: str) -> object:
         if name.startswith("_") or PathFinder.find_spec(f"{__name__}.{name}", __path__):  # `from mrcore import` asks
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         raise importlib.import_module("mrcore.dataflow.guesses").unknown_name(__name__, name, __all__)
-    with importlib.import_module("mrcore.gc_pause").PausedGC():
-        home = importlib.import_module(_HOMES[name])
+    importlib.import_module("mrcore.importing").install_finder()
+    home = importlib.import_module(_HOMES[name])
     value = home if name == "testing" else getattr(home, name)
     globals()[name] = value
     return value

@@ -11,7 +11,7 @@ import functools
 import os
 import re
 
-_OF_EXTRA = re.compile(r"""(?P<requirement>.+?) *(?:;| and) *extra *== *["'](?P<extra>[\w.-]+)["']""")
+_OF_EXTRA = r"""(?P<requirement>.+?) *(?:;| and) *extra *== *["'](?P<extra>[\w.-]+)["']"""
 """A line of ``Requires-Dist`` of an extra. The requirement keeps its other markers, for pip to evaluate."""
 
 
@@ -31,7 +31,7 @@ def install_advice(extra: str) -> str:
     source_folder = _source_folder(distribution.read_text("direct_url.json"))
     if source_folder is not None and _is_checkout(source_folder):
         return in_checkout
-    matches = map(_OF_EXTRA.fullmatch, distribution.requires or ())
+    matches = [re.fullmatch(_OF_EXTRA, line) for line in distribution.requires or ()]
     requirements = [match["requirement"] for match in matches if match and match["extra"] == extra]
     return f"pip install {shlex.join(requirements)} (mrcore's extra {extra!r})" if requirements else in_checkout
 

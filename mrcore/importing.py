@@ -14,10 +14,12 @@ import sys
 from importlib.machinery import ExtensionFileLoader, ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import MAGIC_NUMBER
 
+from mrcore.gc_pause import PausedGC
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
-    from types import CodeType
+    from types import CodeType, ModuleType
 
 
 class PackageFinder:
@@ -76,13 +78,17 @@ def _source_spec(name: str, folder: str, stem: str) -> ModuleSpec | None:
 
 
 class _BytecodeLoader(SourceFileLoader):
-    """Python's loader, with a shortcut for bytecode that is up to date."""
+    """Python's loader, with a shortcut for bytecode that is up to date, and without garbage collection."""
 
     def __init__(self, name: str, path: str, source_status: os.stat_result, bytecode_path: str) -> None:
         super().__init__(name, path)
         self._bytecode_path = bytecode_path
         fields = (0, int(source_status.st_mtime), source_status.st_size)  # flags of 0: the time counts, not a hash
         self._header = MAGIC_NUMBER + b"".join([(field & 0xFFFFFFFF).to_bytes(4, "little") for field in fields])
+
+    def exec_module(self, module: ModuleType) -> None:
+        with PausedGC():
+            super().exec_module(module)
 
     def get_code(self, fullname: str) -> CodeType | None:
         try:

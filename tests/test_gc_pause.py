@@ -1,6 +1,7 @@
 """The garbage collector is as it was after mrcore has loaded or planned."""
 
 import gc
+import importlib.util
 import sys
 import types
 import weakref
@@ -8,6 +9,7 @@ import weakref
 import pytest
 
 from mrcore.gc_pause import PausedGC
+from mrcore.importing import PackageFinder
 
 
 @pytest.mark.parametrize("was_enabled", [True, False])
@@ -22,6 +24,15 @@ def test_the_state_is_restored_after_nested_pauses_and_errors(was_enabled):
         assert gc.isenabled() == was_enabled
     finally:
         gc.enable()
+
+
+def test_the_collector_is_paused_while_any_of_our_modules_loads(tmp_path):
+    (tmp_path / "probe.py").write_text("import gc\nwas_enabled = gc.isenabled()\n")
+    spec = PackageFinder().find_spec("mrcore.probe", [str(tmp_path)])
+    module = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    assert not module.was_enabled
+    assert gc.isenabled()
 
 
 def test_garbage_is_still_collected_and_nothing_is_frozen_or_unfrozen(monkeypatch):

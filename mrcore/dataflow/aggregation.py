@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import functools
 from typing import Any
 
@@ -283,6 +282,8 @@ class _Parts:
 
     def _given(self, found: Aggregated) -> Expr:
         """Returns the column of an object such as ``mr.sum("v")``, which may have expressions for its columns."""
+        import copy
+
         made = copy.copy(found.option)
         for attribute, argument in zip(("column", "other"), found.arguments, strict=False):
             setattr(made, attribute, self._column_of(Expr(argument)))

@@ -99,27 +99,23 @@ class Grouped(Generic[DatasetT]):
         for name in results:
             if name in self._by:
                 raise UsageError(f"duplicate column name: {name!r} is a key column: rename the aggregate with alias()")
-        return self._grouped(results) if is_plain else self._of_expressions(results)
+        return self._grouped(self._plan, results) if is_plain else self._of_expressions(results)
 
     def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
-        import copy
-
         from mrcore.dataflow.aggregation import aggregate, before_keys
 
         def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
-            groups = copy.copy(self)
-            groups._plan = rows.plan
-            return groups._grouped(objects)
+            return self._grouped(rows.plan, objects)
 
         rows, keys = self._make(self._unkeyed[0]), self._unkeyed[1]
         copies, results = before_keys(rows, results, self._replaced)
         rows = rows.with_columns(**keys, **copies) if copies else self._make(self._plan)
         return aggregate(rows, self._by, results, group, is_whole=type(self) in (Grouped, OrderedGroups))
 
-    def _grouped(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
-        """Returns the groups with a column for each of some objects such as ``mr.sum("v")``."""
-        tell_of_keys(self._plan, self._by)
-        rows, aggregates = aggregates_of(self._plan, results)
+    def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        """Returns the groups of a plan's rows, with a column for each of some objects such as ``mr.sum("v")``."""
+        tell_of_keys(plan, self._by)
+        rows, aggregates = aggregates_of(plan, results)
         return self._make(GroupBy(rows, self._by, aggregates))
 
     def len(self, name: str = "len") -> Dataset[dict[str, Any]]:
@@ -218,11 +214,11 @@ class OrderedGroups(Grouped[Any]):
 
     __slots__ = ()
 
-    def _grouped(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+    def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
         from mrcore.dataflow.row_methods import column, numbered
 
-        rows, number = numbered(self._make(self._plan))
-        groups = Grouped[Any](rows.plan, self._by, self._make)._grouped({**results, number: Min(number)})
+        rows, number = numbered(self._make(plan))
+        groups = super()._grouped(rows.plan, {**results, number: Min(number)})
         return groups.sort_by(number).drop(column(number))
 
     def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> NoReturn:

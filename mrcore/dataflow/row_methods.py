@@ -10,7 +10,6 @@ from mrcore.dataflow.selection import column_names, existing_names, expressions_
 from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
-from mrcore.plan.json_keys import without_others
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, unused_name
 
@@ -57,6 +56,8 @@ def new_name(rows: Rows, name: str, *taken: str) -> str:
 
 def with_only(method: str, rows: Rows, names: Mapping[str, str]) -> Rows:
     """Returns rows of some columns, by their new names. A note tells of JSON keys that no column has."""
+    from mrcore.plan.json_keys import without_others
+
     if not names:
         raise UsageError(f"{method}() would leave no column: keep at least one")
     known = without_others(rows.plan, columns_of(rows.plan) or ())

@@ -15,7 +15,6 @@ from mrcore.errors import MrcoreError, UsageError, short_tracebacks
 from mrcore.executors.job_modules import COLUMNAR, ROWS
 from mrcore.executors.local.early import start_for_native, start_for_objects
 from mrcore.formats.paths import Paths, table_paths, text_paths
-from mrcore.gc_pause import PausedGC
 from mrcore.notes import rewritten_notes
 
 TYPE_CHECKING = False
@@ -106,9 +105,8 @@ def read_text(
         check_encoding(encoding)
         if (decoding := decoding_of(encoding, errors)) and not is_signed(encoding):
             encoding = "utf-8"  # which tasks make of the text before they find its keys
-    with PausedGC():
-        from mrcore.formats.compressed import is_raw
-        from mrcore.plan.nodes import Scan
+    from mrcore.formats.compressed import is_raw
+    from mrcore.plan.nodes import Scan
 
     if follow:
         from mrcore.plan.nodes import FollowedScan as Scan
@@ -173,10 +171,9 @@ def read_csv(
     """
     found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for_native(found)
-    with PausedGC():
-        from mrcore.formats.compressed import is_raw
-        from mrcore.formats.csv_dialect import CsvOptions
-        from mrcore.plan.tables import csv_table
+    from mrcore.formats.compressed import is_raw
+    from mrcore.formats.csv_dialect import CsvOptions
+    from mrcore.plan.tables import csv_table
 
     if str(header).isdigit():  # the number of its line, as in pandas
         remedy = f"header=True, skip_lines={header}" if header else "header=True"
@@ -230,9 +227,8 @@ def read_jsonl(
     """
     found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for_native(found)
-    with PausedGC():
-        from mrcore.formats.compressed import is_raw
-        from mrcore.plan.tables import json_table
+    from mrcore.formats.compressed import is_raw
+    from mrcore.plan.tables import json_table
 
     stated, raw, nulls = _types(types), is_raw(compression), (nulls,) if isinstance(nulls, str) else tuple(nulls)
     infer = functools.partial(
@@ -353,10 +349,9 @@ def _held(source: Any, reader: Reader, *, follow: bool) -> Paths | None:
 
 def _columnar(paths: Paths, name: str, schema: Schema | None, **options: Any) -> Dataset[Any]:
     """Returns the dataset of a columnar format, with the options of :func:`mrcore.formats.row_form.columnar_form`."""
-    with PausedGC():
-        from mrcore.executors.local.asking import find_columns
-        from mrcore.formats.row_form import columnar_form
-        from mrcore.plan.tables import columnar_table
+    from mrcore.executors.local.asking import find_columns
+    from mrcore.formats.row_form import columnar_form
+    from mrcore.plan.tables import columnar_table
 
     form = columnar_form(name, **options)
     # A stream's state keeps these arguments, and earlier releases kept none.
@@ -410,7 +405,6 @@ def from_items(items: Iterable[T]) -> Dataset[T]:
 
 
 def _dataset(node: Node) -> Dataset[Any]:
-    with PausedGC():
-        from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.dataset import Dataset
 
     return Dataset(node)

@@ -108,11 +108,11 @@ class WindowGroups(Grouped[Any]):
         _check_names(results)
         return super()._of_expressions(results)
 
-    def _grouped(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+    def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
         """Returns a row for each window and group; see :class:`Windowed` and :meth:`Grouped.agg`."""
         windows = self._windows
         _check_names(results)
-        made = super()._grouped(results).plan
+        made = super()._grouped(plan, results).plan
         assert isinstance(made, GroupBy)
         if of_bounds := [one for one in made.aggregates if {*one.columns} & {*BOUNDS}]:
             raise UsageError(f"{of_bounds[0]}: window() adds a column of that name: rename yours first with select()")

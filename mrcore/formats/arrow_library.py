@@ -9,7 +9,6 @@ import sys
 from typing import Any
 
 from mrcore.errors import UsageError
-from mrcore.extras import install_advice
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -53,6 +52,8 @@ def import_pyarrow(needed_by: str = "Parquet", *, with_compute: bool = False) ->
             else:
                 import pyarrow.parquet
     except ImportError as error:
+        from mrcore.extras import install_advice
+
         raise UsageError(f"{needed_by} needs pyarrow: {install_advice('arrow')} ({error})") from error
     NumPy.is_missing |= is_plain
     if pyarrow.MonthDayNano not in copyreg.dispatch_table:  # pickle cannot find this class by its name

@@ -12,14 +12,15 @@ A column says little: all ints are ``int``, and lists and structs are ``json``. 
 
 from __future__ import annotations
 
-import base64
+import binascii
 import contextlib
 import functools
-from typing import Any, NamedTuple
+from typing import Any
 
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.row_form import WIDE_DECIMALS
 from mrcore.kernels.value import DECIMALS
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -179,7 +180,7 @@ def name_of(found: Any, kind: str) -> str:
         # Rows of several dictionaries come together, so their order is lost, and narrow indices may not do.
         index = found.index_type if found.index_type.bit_width >= 32 else arrow.int32()
         made = arrow.dictionary(index, without_views(made))
-    return _IPC + base64.b64encode(arrow.schema([("", made)]).serialize()).decode()
+    return _IPC + binascii.b2a_base64(arrow.schema([("", made)]).serialize(), newline=False).decode()
 
 
 def _checked(leaf: Any) -> Any:
@@ -207,7 +208,7 @@ def _parsed(name: str) -> Any:
         return interval_type()
     if not name.startswith(_IPC):
         return arrow.type_for_alias(name)
-    return arrow.ipc.read_schema(arrow.py_buffer(base64.b64decode(name.removeprefix(_IPC)))).types[0]
+    return arrow.ipc.read_schema(arrow.py_buffer(binascii.a2b_base64(name.removeprefix(_IPC)))).types[0]
 
 
 def changed(

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any
+
+from mrcore.tuples import NamedTuple
 
 
 class Range(NamedTuple):

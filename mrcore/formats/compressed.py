@@ -58,7 +58,7 @@ _ZLIB = (b"\x78\x01", b"\x78\x5e", b"\x78\x9c", b"\x78\xda")
 _CONTROL = rb"[\0-\x08\x0e-\x19]"  # no text has these
 _SKIPPABLE = b"\x2a\x4d\x18"  # skippable frames of zstd and lz4 begin so, after a byte from 0x50 to 0x5F
 _UNMARKED = ("brotli", "tar")  # no mark at their beginning: the name tells
-_TAR = re.compile(rb"\.(tar(\.\w+)?|tgz|tbz2|txz|tzst)$", re.IGNORECASE)
+_TAR = rb"(?i)\.(tar(\.\w+)?|tgz|tbz2|txz|tzst)$"
 _SUFFIXES = {suffix: kind for kind, (suffixes, _) in _KINDS.items() for suffix in suffixes}
 
 
@@ -88,7 +88,7 @@ def has_packed_name(path: bytes) -> bool:
 
 def packing_by_name(path: bytes) -> str:
     """Returns the format that a file's name says, readable or not; empty if it says none."""
-    return "tar" if _TAR.search(path) else _named(path) or ""
+    return "tar" if _has_tar_name(path) else _named(path) or ""
 
 
 def packing_of(path: bytes, head: bytes) -> str:
@@ -100,7 +100,7 @@ def packing_of(path: bytes, head: bytes) -> str:
     Raises:
         InputError: mrcore cannot read the format, or the input is an archive. The error names what unpacks it.
     """
-    if head.startswith(_GZIP) and not _TAR.search(path):  # the usual case, of which there may be very many
+    if head.startswith(_GZIP) and not _has_tar_name(path):  # the usual case, of which there may be very many
         return "gzip"
     if encoding := unicode_of(head):
         return encoding
@@ -110,7 +110,7 @@ def packing_of(path: bytes, head: bytes) -> str:
         if not name or not head or name in READABLE or (name not in _UNMARKED and not _is_binary(head)):
             return ""  # text, which a browser may have unpacked
         kind, how = name, "by its name"
-    if kind not in READABLE or _TAR.search(shown_name(path)):
+    if kind not in READABLE or _has_tar_name(shown_name(path)):
         raise _refused(path, kind, how)
     window = window_of(kind, head)
     return f"{kind}:{-(-window >> 20)}" if window > WINDOWS.get(kind, 0) else kind
@@ -228,6 +228,10 @@ def _marked(head: bytes) -> str:
     return "zstd" if head[1:4] == _SKIPPABLE and 0x50 <= head[0] <= 0x5F else ""
 
 
+def _has_tar_name(path: bytes) -> bool:
+    return b".t" in path.lower() and re.search(_TAR, path) is not None  # most jobs need not compile the pattern
+
+
 def _named(path: bytes) -> str | None:
     at = path.rfind(b".")  # os.path.splitext takes ten times as long, for each file of a folder
     suffix = path[at:] if at > 0 and path[at - 1 : at] != b"/" else b""
@@ -238,7 +242,7 @@ def _refused(path: bytes, kind: str, how: str) -> InputError:
     import shlex
 
     name = shown_name(path)
-    is_archive = _TAR.search(name) is not None  # the other programs would only make a tar file of it
+    is_archive = _has_tar_name(name)  # the other programs would only make a tar file of it
     unpack = _KINDS["tar" if is_archive else kind][1]
     if name == b"-":
         where, remedy = "standard input", f"pipe it through {unpack}"

@@ -26,6 +26,7 @@ READABLE = {one.title: one for one in COLUMNAR.values()}
 """The contents that mrcore reads as rows, and their formats."""
 TABLES = (*READABLE, "ORC", "Avro", "SequenceFile")
 
+_PARQUET = COLUMNAR["parquet"]
 _BLANK = rb"(?:\xef\xbb\xbf)?\s*(?:<!--.*?-->\s*)?"
 _MARKS = {
     "ORC": rb"ORC.{0,64}?[\0-\x08]",
@@ -84,6 +85,8 @@ def content_of(path: bytes, head: bytes, *, is_text: bool = False) -> str:
     """
     if is_text and 0 in head[:2] and (wide := re.match(_WIDE, head)):
         return "UTF-16LE" if wide[1] else "UTF-16BE"
+    if head.startswith(_PARQUET.magic):  # the usual table, which need not wait for the pattern to be compiled
+        return _PARQUET.title
     found = re.match(_PATTERN, head, re.DOTALL) if head and head[0] in _FIRST else None
     if found is None:
         is_zip = head.startswith(b"PK\3\4") and path.lower().endswith(_ZIPS)

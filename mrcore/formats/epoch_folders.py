@@ -23,6 +23,7 @@ from mrcore.errors import InputError, shown
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
 from mrcore.storage.remote_files import is_beside_output, read_at, size_of
+from mrcore.storage.replaced import CURRENT
 from mrcore.tuples import NamedTuple
 from mrcore.urls import is_url
 
@@ -30,9 +31,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-CURRENT = b"_CURRENT"
 _HEAD = b"mrcore-current 1"
-_NAME = re.compile(rb"epoch-([0-9]+)(?:-([0-9]+))?")
+_NAME = rb"epoch-([0-9]+)(?:-([0-9]+))?"
 
 
 def epochs_name(first: int, last: int) -> bytes:
@@ -42,7 +42,7 @@ def epochs_name(first: int, last: int) -> bytes:
 
 def epochs_of(name: bytes) -> tuple[int, int] | None:
     """Returns the first and the last epoch that a folder has; None: it is none of epochs."""
-    found = _NAME.fullmatch(name)
+    found = re.fullmatch(_NAME, name) if name.startswith(b"epoch-") else None
     return None if found is None else (int(found[1]), int(found[2] or found[1]))
 
 

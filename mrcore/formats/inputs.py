@@ -23,7 +23,6 @@ from mrcore.errors import InputError, MrcoreError, shown
 from mrcore.formats.compressed import HEAD_BYTES, UNICODE, compression_of, has_packed_name, packing_of
 from mrcore.formats.compressed import RECODED as RECODED
 from mrcore.formats.content import TABLES, check_content, check_mostly_text, content_of, has_binary_name
-from mrcore.formats.epoch_folders import CURRENT, without_replaced
 from mrcore.formats.paths import Operands, options_of
 from mrcore.formats.skipping import INCLUDE, Skipping, check_unversioned, some_of
 from mrcore.storage import standard_input
@@ -41,13 +40,13 @@ from mrcore.storage.remote_files import (
     read_at,
     remember_object,
 )
-from mrcore.storage.replaced import REPLACED, where_it_is
+from mrcore.storage.replaced import CURRENT, REPLACED, where_it_is
 from mrcore.tuples import NamedTuple
 from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from mrcore.formats.object_listing import ObjectListing
     from mrcore.formats.paths import Paths
@@ -157,13 +156,13 @@ def _add_each(found: _Found, paths: Iterable[bytes]) -> None:
         elif (remote := host_and_place(path)) is not None:
             found.add_remote(*remote)
         elif os.path.isdir(path):
-            found.add_all(without_replaced(functools.partial(walk_folder, path, found.skipping)))
+            found.add_all(_without_replaced(functools.partial(walk_folder, path, found.skipping)))
         elif os.path.lexists(path) or not any(byte in path for byte in b"*?["):
             check_whole(path)
             found.add(path)
         else:
             before = found.skipping.count
-            matches = without_replaced(functools.partial(expand_pattern, path, found.skipping))
+            matches = _without_replaced(functools.partial(expand_pattern, path, found.skipping))
             if not matches:
                 but = f" except those skipped as not data: add {INCLUDE}" * (found.skipping.count > before)
                 raise InputError(f"no input: {shown(path)}: no file matches{but}")
@@ -309,7 +308,7 @@ class _Found:
         assert listing is not None
         named = listing.named(text)
         by_url = {one.url.encode(): one for one in ([named] if named else listing.listed(text, self.skipping))}
-        kept = by_url if named else without_replaced(by_url.keys)
+        kept = by_url if named else _without_replaced(by_url.keys)
         objects = [by_url[path] for path in kept if path not in self._urls]
         inputs = [
             Input(remember_object(one), one.size, self._raw, state_of_object(one), copy=one.reference())
@@ -561,6 +560,13 @@ def _size_lies(path: bytes, size: int) -> bool:
     """Whether the reported size is wrong, because the system makes the content up, as in /proc (0) and /sys (4096)."""
     with open_input(path) as fd:
         return len(os.pread(fd, size + 1, 0)) != size
+
+
+def _without_replaced(look: Callable[[], Iterable[bytes]]) -> list[bytes]:
+    """Imports what a listing needs: a job on files that are named one by one has no use for it."""
+    from mrcore.formats.epoch_folders import without_replaced
+
+    return without_replaced(look)
 
 
 def walk_folder(folder: bytes, skipping: Skipping) -> Iterator[bytes]:

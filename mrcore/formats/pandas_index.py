@@ -8,10 +8,10 @@ copy its metadata unchanged, and pandas then ignores it as well.
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
 
 from mrcore.errors import shown
 from mrcore.findings import Kind, report
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ chunk is decoded when somebody asks for it, so a wide table costs little more th
 from __future__ import annotations
 
 import functools
-from typing import Any, NamedTuple
+from typing import Any
 
 from mrcore.errors import InputError, shown
 from mrcore.formats import pandas_index
@@ -25,6 +25,7 @@ from mrcore.formats.spark_calendar import Calendar, first_unchanged_day, legacy_
 from mrcore.kernels.thrift import BINARY, INT, INT_SET, STRUCTS, read_struct
 from mrcore.storage.byte_ranges import ranges_of
 from mrcore.storage.remote_files import expect_samples
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

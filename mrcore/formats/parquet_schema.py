@@ -10,13 +10,14 @@ from __future__ import annotations
 import binascii
 import functools
 import struct
-from typing import Any, NamedTuple
+from typing import Any
 
 from mrcore.formats import flatbuffers
 from mrcore.formats.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, FieldType
 from mrcore.formats.row_form import WIDE_DECIMALS
 from mrcore.kernels.thrift import BINARY, BOOL, INT, read_struct
 from mrcore.kernels.value import DECIMALS
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,11 +9,12 @@ from __future__ import annotations
 import math
 import struct
 from decimal import Decimal
-from typing import Any, NamedTuple
+from typing import Any
 
 from mrcore.formats.column_ranges import Range
 from mrcore.formats.parquet_schema import BOOLEAN, BYTE_ARRAY, DOUBLE, FIXED_LEN_BYTE_ARRAY, FLOAT, INT32, INT64
 from mrcore.kernels.value import DECIMALS, value_of
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,9 +13,9 @@ from __future__ import annotations
 
 import enum
 import re
-from typing import NamedTuple
 
 from mrcore.formats.parquet_schema import INT96
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple, Protocol
+from typing import Protocol
 
 from msgspec.structs import replace
 
@@ -14,6 +14,7 @@ from mrcore.formats.parquet_schema import plain_name
 from mrcore.formats.row_form import WIDE_DECIMALS, Column
 from mrcore.kernels.value import DECIMALS
 from mrcore.storage.mapped import open_input
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

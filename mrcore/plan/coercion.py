@@ -15,7 +15,7 @@ notes appear beside the call that causes them. Each subject has a module of its 
 
 from __future__ import annotations
 
-from mrcore.engine.expr.expressions import IS_IN, Col, compact
+from mrcore.engine.expr.expressions import IS_IN, Col, columns_in, compact
 from mrcore.errors import UsageError
 from mrcore.plan.lists import fit_lists
 from mrcore.plan.logical_types import apply, evaluate, value_of
@@ -23,7 +23,6 @@ from mrcore.plan.nodes import Select
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
 from mrcore.plan.text_numbers import fit_columns, fit_numbers, tell_of_keys
-from mrcore.plan.text_times import fit_times
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -59,8 +58,13 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
         return fitted or apply(operation, *arguments)
 
     expression = fit_lists(rows, expression)
-    expression = compact(evaluate(schema_of(rows) or NO_COLUMNS, expression, fit_call).expression)
-    return fit_numbers(rows, fit_times(rows, expression))
+    schema = schema_of(rows) or NO_COLUMNS
+    expression = compact(evaluate(schema, expression, fit_call).expression)
+    if strings := {name for name in columns_in(expression) if name in schema and schema[name].type == "string"}:
+        from mrcore.plan.text_times import fit_times
+
+        expression = fit_times(rows, expression, strings)
+    return fit_numbers(rows, expression)
 
 
 def fit_join_keys(sides: Sequence[Node], keys: Sequence[Sequence[str]]) -> list[Node]:

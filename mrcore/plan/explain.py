@@ -94,9 +94,6 @@ def _show_io(verb: str, name: str, arguments: str) -> str:
 
 def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     """Returns the call that built a node, with at most ``most`` characters of each expression."""
-    from mrcore.engine.functions import row_functions
-    from mrcore.engine.functions.row_makers import RowMaker
-
     if isinstance(node, nodes.Scan) and node.form is not None and node.column is not None:
         return f"{_show_io('read', file_format(node.form).name, _show_paths(node.paths))}.field({node.column.name!r})"
     if isinstance(node, nodes.Scan) and (decoding := getattr(node.paths, "decoding", "")):
@@ -135,12 +132,8 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return f"union({len(node.branches)})"
     if isinstance(node, nodes.Tokens):
         return Tokenize(node.keys).describe()
-    if isinstance(node, nodes.Apply) and isinstance(node.code, row_functions.ColumnOf):
-        return f"field({node.code.name!r})"
-    if isinstance(node, nodes.Apply) and isinstance(node.code, RowMaker):
-        return repr(node.code)
     if isinstance(node, nodes.Apply):
-        return f"{node.kind.replace('map_record', 'map')}({show_code(node.code)})"
+        return _show_function(node)
     if isinstance(node, nodes.Batches | nodes.RowBatches):
         return f"map_batches({show_code(node.code)})"
     if isinstance(node, nodes.Group):
@@ -159,6 +152,17 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     if isinstance(node, nodes.Distinct):
         return f"distinct({'approx=True' if node.approx else ''})"
     return _show_sink(node)
+
+
+def _show_function(node: nodes.Apply) -> str:
+    from mrcore.engine.functions.row_functions import ColumnOf
+    from mrcore.engine.functions.row_makers import RowMaker
+
+    if isinstance(node.code, ColumnOf):
+        return f"field({node.code.name!r})"
+    if isinstance(node.code, RowMaker):
+        return repr(node.code)
+    return f"{node.kind.replace('map_record', 'map')}({show_code(node.code)})"
 
 
 def _skip_hidden(node: Node) -> Node:

@@ -43,7 +43,7 @@ def find_folder_columns(
     A column has the type with which mrcore wrote it, or that the files state for it; else one by the rules of CSV,
     unless that loses digits. Text is ``guessed`` unless the user states that type, so steps take it for truth values or
     times where they would take such a column of CSV. A column is ``optional`` if it gives way to one of the same name
-    in the files: see :func:`beside_folders`.
+    in the files.
 
     Args:
         types: by column, those that the user states.
@@ -88,17 +88,6 @@ def find_folder_columns(
             msgspec.structs.replace(column, guessed=is_guessed, optional=name not in firm, unseen=False, in_path=True)
         )
     return tuple(columns)
-
-
-def beside_folders(folders: Mapping[str, Column], columns: Sequence[Column]) -> tuple[Column, ...]:
-    """Returns the columns of files, and behind them those that folders stand for.
-
-    If both have a column, that of the folders counts, unless it only comes from a pattern and has no stated type.
-    """
-    own = {column.name for column in columns}
-    kept = [column for column in folders.values() if not (column.optional and column.name in own)]
-    added = {column.name: msgspec.structs.replace(column, optional=False) for column in kept}
-    return (*[column for column in columns if column.name not in added], *added.values())
 
 
 def may_have_folder_columns(paths: Iterable[str | bytes]) -> bool:

@@ -6,8 +6,6 @@ result. A new kind of node needs a function here, and a line in :func:`infer_sch
 
 from __future__ import annotations
 
-import copy
-
 from msgspec.structs import replace
 
 from mrcore.engine import row_spec
@@ -83,7 +81,7 @@ def _of_table(table: nodes.Table) -> Schema:
     if table.steps:
         return Schema(map(computed_field, columns_after((*table.columns, *table.inner), table.steps)))
     # The node holds its schema. If the schema held the node, temporary files would wait for the garbage collector.
-    source = copy.copy(table)
+    source = replace(table)
     fields = [_read_field(column, source) for column in table.columns]
     return Schema(fields, [_read_field(column, source) for column in table.inner])
 

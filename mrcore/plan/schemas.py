@@ -21,7 +21,7 @@ from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
     from mrcore.plan.nodes import Items, Table
 
@@ -218,7 +218,7 @@ NO_COLUMNS = Schema(())
 """Stands in for the schema of rows whose columns are not known."""
 
 
-def unused_name(name: str, names: tuple[str, ...]) -> str:
+def unused_name(name: str, names: Container[str]) -> str:
     """Returns a name for one more column."""
     while name in names:
         name += "_"

@@ -13,9 +13,7 @@ from mrcore.formats.growing import without_incomplete_lines
 from mrcore.formats.inputs import EXPANSION, find_inputs, sampled
 from mrcore.formats.paths import options_of
 from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, Parquet, file_format, open_columnar
-from mrcore.formats.time_formats import TIMES, split_types
 from mrcore.notes import note
-from mrcore.plan.folder_columns import beside_folders, find_folder_columns, may_have_folder_columns
 from mrcore.plan.nodes import Table
 from mrcore.storage.mapped import STDIN, open_input
 from mrcore.storage.remote_files import host_and_place
@@ -50,6 +48,7 @@ def csv_table(
     """
     from mrcore.formats.csv_dialect import stated_form
     from mrcore.formats.csv_schema import find_columns, find_dialect
+    from mrcore.formats.time_formats import split_types
 
     types, formats = split_types(types)
     stated = _without_paths(given := _stated(schema, types))
@@ -74,7 +73,7 @@ def csv_table(
     found = stated or find_columns(inputs, form, own, may_grow=may_grow)
     if not stated and len(sampled(inputs)) < len(inputs):
         _have_checked(paths, [[column.name for column in found]])
-    columns = beside_folders(folders, found)
+    columns = _beside_folders(folders, found)
     if encoding and (binary := [column.name for column in columns if column.type == "binary"]):
         raise UsageError(f"binary column {binary[0]!r} in {encoding} text, which is decoded: state it as string")
     return _with_formats(Table(paths, form, columns, raw, size=_text_bytes(inputs)), formats, given)
@@ -102,6 +101,8 @@ def _names_in(inputs: Sequence[Input], form: ColumnarForm) -> Iterator[Iterable[
 
 
 def _with_formats(table: Table, formats: Mapping[str, str], stated: Sequence[Column] = ()) -> Table:
+    from mrcore.formats.time_formats import TIMES
+
     if not any(column.type in TIMES for column in (*table.columns, *table.inner)):
         return table
     from mrcore.plan.text_times import with_formats
@@ -117,16 +118,36 @@ def _find(paths: tuple[str | bytes, ...], *, raw: bool, may_grow: bool) -> list[
 
 
 def _folders(
-    paths: tuple[str | bytes, ...], inputs: Sequence[Input], types: Mapping[str, str], stated: Sequence[Column]
-) -> dict[str, Column]:
-    """Returns the columns that folders stand for. With a schema, only those that it states, if the folders exist."""
+    paths: tuple[str | bytes, ...], inputs: Sequence[Input], types: Mapping[str, str], stated: Sequence[Column],
+    inside: Iterable[Column] = (),
+) -> dict[str, Column]:  # fmt: skip
+    """Returns the columns that folders stand for. With a schema, only those that it states, if the folders exist.
+
+    Args:
+        inside: the columns of Parquet or Arrow files.
+    """
+    if not stated and not any(b"=" in source.path for source in inputs):
+        return {}
+    from mrcore.plan.folder_columns import find_folder_columns, may_have_folder_columns
+
     if not stated:
-        return {column.name: column for column in find_folder_columns(paths, inputs, types)}
+        return {column.name: column for column in find_folder_columns(paths, inputs, types, inside)}
     kinds = {column.name: column.type for column in stated}
     if not may_have_folder_columns(paths):
         return {}
     found = find_folder_columns(paths, find_inputs(paths), kinds)
     return {column.name: column for column in found if column.name in kinds}
+
+
+def _beside_folders(folders: Mapping[str, Column], columns: Sequence[Column]) -> tuple[Column, ...]:
+    """Returns the columns of files, and behind them those that folders stand for.
+
+    If both have a column, that of the folders counts, unless it only comes from a pattern and has no stated type.
+    """
+    own = {column.name for column in columns}
+    kept = [column for column in folders.values() if not (column.optional and column.name in own)]
+    added = {column.name: msgspec.structs.replace(column, optional=False) for column in kept}
+    return (*[column for column in columns if column.name not in added], *added.values())
 
 
 def _stated(
@@ -152,6 +173,7 @@ def json_table(
 ) -> Table:  # fmt: skip
     """Returns the rows of JSON; see :func:`mrcore.read_jsonl`."""
     from mrcore.formats.json_schema import find_json_columns, names_documents, stated_json_columns
+    from mrcore.formats.time_formats import split_types
 
     if duplicates not in DUPLICATES:
         raise UsageError(f"duplicates={duplicates!r}: write {' or '.join(DUPLICATES)}")
@@ -160,7 +182,7 @@ def json_table(
     if stated := _stated(schema, types, is_json=True):
         found = stated_json_columns(stated)
         form = JsonLines(True, keeps_last, tuple(nulls), not may_grow and names_documents(paths, raw=raw))
-        columns = beside_folders(_folders(paths, [], types, found.columns), found.columns)
+        columns = _beside_folders(_folders(paths, [], types, found.columns), found.columns)
         return _with_formats(Table(paths, form, columns, raw, found.inner), formats, stated)
     inputs = _find(paths, raw=raw, may_grow=may_grow)
     folders = _folders(paths, inputs, types, ())
@@ -168,7 +190,7 @@ def json_table(
     for text in found.notes:
         note(text)
     form = JsonLines(False, keeps_last, tuple(nulls), found.has_documents)
-    columns = beside_folders(folders, found.columns)
+    columns = _beside_folders(folders, found.columns)
     return _with_formats(Table(paths, form, columns, raw, found.inner, size=_text_bytes(inputs)), formats)
 
 
@@ -199,7 +221,7 @@ def columnar_table(
         columns, inner = columns_and_inner(stated, found)
         if is_sample:
             columns = tuple([msgspec.structs.replace(column, optional=True) for column in columns])
-        return Table(paths, form, beside_folders(_folders(paths, [], {}, columns), columns), inner=inner)
+        return Table(paths, form, _beside_folders(_folders(paths, [], {}, columns), columns), inner=inner)
     inputs = find_inputs(paths)
     if may_grow:
         inputs = [source._replace(state=None) for source in inputs if _is_complete(source, form)]
@@ -208,13 +230,13 @@ def columnar_table(
     (columns, inner), size = columns_and_inner((), find(some := sampled(inputs), form, ())), _text_bytes(inputs)
     if len(some) < len(inputs):
         _have_checked(paths, _names_in(some, form))
-    folders = {column.name: column for column in find_folder_columns(paths, inputs, types or {}, columns)}
+    folders = _folders(paths, inputs, types or {}, (), columns)
     if other := next((name for name in types or () if name not in folders), None):
         raise UsageError(f"--type is for CSV, JSON and partition columns: state the type of {other!r} in --schema")
     if may_grow:
         columns, inner = tuple(map(as_growing, columns)), tuple(map(as_growing, inner))
     size = size * EXPANSION if size and kind.is_compressed else size
-    return Table(paths, form, beside_folders(folders, columns), inner=inner, size=size)
+    return Table(paths, form, _beside_folders(folders, columns), inner=inner, size=size)
 
 
 def _is_complete(source: Input, form: ColumnarForm) -> bool:

@@ -8,7 +8,6 @@ column of ``true`` and ``false`` is text, and is parsed where an expression need
 from __future__ import annotations
 
 import re
-import shlex
 
 import msgspec
 
@@ -34,10 +33,7 @@ from mrcore.kernels.value import DECIMALS
 from mrcore.notes import note
 from mrcore.plan.nodes import Select, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
-from mrcore.plan.rewrite.json_columns import plain_operands
-from mrcore.plan.schemas import NO_COLUMNS as NO_COLUMNS
-from mrcore.plan.schemas import TIMEDELTA
-from mrcore.plan.text_times import as_time, first_text
+from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA, unused_name
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -65,7 +61,7 @@ def as_number(rows: Node, column: Column) -> Expression:
         others = f" (and {', '.join(map(repr, column.markers[1:4]))})" * (len(column.markers) > 1)
         note_once(
             rows, f"column {column.name!r} is used as numbers, and {marker!r}{others} as a missing value: "
-            f"--null={shlex.quote(marker)} (nulls=[{marker!r}]) makes that null in all steps",
+            f"--null={_shell_word(marker)} (nulls=[{marker!r}]) makes that null in all steps",
         )  # fmt: skip
     value: Expression = Col(column.name)
     if column.separators:
@@ -74,6 +70,22 @@ def as_number(rows: Node, column: Column) -> Expression:
         for old, new in replacements(column.separators):
             value = Call("replace", (value, Lit(old), Lit(new)))
     return Call(f"parse_{column.numbers or 'float'}", (value,))
+
+
+def _as_time(rows: Node, column: Column) -> Call | None:
+    """Returns the times that a column stands for, if it is such text."""
+    if column.type != "string":
+        return None
+    from mrcore.plan.text_times import as_time
+
+    return as_time(rows, column.name)
+
+
+def _shell_word(text: str) -> str:
+    """Quotes a part of an option in a note. Most jobs print none, so they need not load ``shlex``."""
+    import shlex
+
+    return shlex.quote(text)
 
 
 def _may_be_numbers(column: Column) -> bool:
@@ -93,12 +105,12 @@ def why_text(column: Column) -> str:
         other = ", or --decimal ',' if that is a fraction" * bool(re.fullmatch(r"[-+]?\d+,\d{3}", value.strip()))
         return f"it has the value {value!r}: write {option} to read such numbers{other * ('thousands' in option)}"
     if is_missing(value.encode()):
-        options = f"--null={shlex.quote(value)} --type {shlex.quote(f'{column.name}=float')}"
+        options = f"--null={_shell_word(value)} --type {_shell_word(f'{column.name}=float')}"
         return f"it has only markers such as {value!r} in the sample: write {options} if the others are numbers"
     if not any(character.isdigit() for character in value):
-        return f"it has the value {value!r}: write --null={shlex.quote(value)} if that marks a missing value"
+        return f"it has the value {value!r}: write --null={_shell_word(value)} if that marks a missing value"
     if value.lstrip("+-").replace(".", "", 1).isdigit():
-        return f"it has the value {value!r}: write --type {shlex.quote(f'{column.name}=float')} to read numbers"
+        return f"it has the value {value!r}: write --type {_shell_word(f'{column.name}=float')} to read numbers"
     return f"it has the value {value!r}: convert it with replace() and cast()"
 
 
@@ -113,21 +125,25 @@ def why_text_in(rows: Node, name: str) -> str:
 
 def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
     """Says so if a column that is ordered is text, or may be, although its file has numbers in it."""
+    if column is not None and column.type != "string":
+        return
+    from mrcore.plan.text_times import first_text
+
     if column is not None and (why := why_text(column)):
         note_once(rows, f"column {name!r} is compared as text, because {why}")
     elif column is not None and re.fullmatch(_QUOTED, first := first_text(rows, name, JsonLines)):
         note_once(
             rows,
             f"column {name!r} has numbers in quotes, such as {first!r}, which are compared as text: "
-            f"--type {shlex.quote(f'{name}=float')} reads them, with --null for texts such as NA",
+            f"--type {_shell_word(f'{name}=float')} reads them, with --null for texts such as NA",
         )
-    elif column is None or (column.type == "string" and not column.guessed):
+    elif column is None or not column.guessed:
         read = (schema_of(first_source(rows)) or NO_COLUMNS).get(name)
         if read is not None and read.numbers and read.markers:
             note_once(
                 rows,
                 f"column {name!r} has {read.markers[0]!r} among its numbers, and is compared as text after a "
-                f"conversion to text: --null={shlex.quote(read.markers[0])} (nulls={[read.markers[0]]}) reads numbers",
+                f"conversion to text: --null={_shell_word(read.markers[0])} (nulls={[read.markers[0]]}) reads numbers",
             )
 
 
@@ -141,7 +157,7 @@ def tell_of_keys(rows: Node, names: Sequence[str], *, meets_others: bool = False
                 note_once(
                     rows,
                     f"keys of column {column.name!r} are numbers, so {column.markers[0]} equals its other spellings: "
-                    f"--type {shlex.quote(f'{column.name}=string')} keeps them apart",
+                    f"--type {_shell_word(f'{column.name}=string')} keeps them apart",
                 )
                 break
 
@@ -175,6 +191,9 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
     has_numbers = any(_may_be_numbers(one) or one.is_empty or why_text(one) for one in used)
     if schema is None or not (has_numbers or any(one.guessed and one.type == "string" for one in used)):
         return expression
+    from mrcore.plan.rewrite.json_columns import plain_operands
+    from mrcore.plan.text_times import first_text
+
     types, truths = TypesOf(schema), set[str]()
 
     def of_call(call: Call, arguments: list[_Typed]) -> _Typed:
@@ -278,7 +297,7 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
             if compares:
                 _tell_of_text(rows, name, None)
             return name
-        if compares and not column.numbers and (times := as_time(rows, name)) is not None:
+        if compares and not column.numbers and (times := _as_time(rows, column)) is not None:
             made[new := f"{PARSED}time{HIDDEN}{name}"] = times
             return new
         needs_numbers = definition.takes == "numbers" and _may_be_numbers(column)
@@ -305,21 +324,17 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
     return Select(rows, tuple(made.items()), True) if made else rows, tuple(fitted)
 
 
-def _unused(name: str, schema: Mapping[str, Column]) -> str:
-    return _unused(f"{name}_", schema) if name in schema else name
-
-
 def fit_order(rows: Node, order: Order, make: Callable[[Node, Order], Node]) -> Node:
     """Returns the node that ``make`` builds on rows and an order, by the values that texts and timedeltas stand for."""
     schema, made, fitted = schema_of(rows) or NO_COLUMNS, dict[str, "Expression"](), []
     for name, descends in order:
         if (column := schema.get(name)) is not None and column.numbers:
-            made[name := _unused(f"{name} as number", schema)] = as_number(rows, column)
+            made[name := unused_name(f"{name} as number", schema)] = as_number(rows, column)
         elif schema.logical_type(name).unit == TIMEDELTA:
             microseconds = Call("dt.to_microseconds", (Col(name),))
-            made[name := _unused(f"{name} as number", schema)] = microseconds
-        elif column is not None and (times := as_time(rows, name)) is not None:
-            made[name := _unused(f"{name} as time", schema)] = times
+            made[name := unused_name(f"{name} as number", schema)] = microseconds
+        elif column is not None and (times := _as_time(rows, column)) is not None:
+            made[name := unused_name(f"{name} as time", schema)] = times
         else:
             _tell_of_text(rows, name, column)
         fitted.append((name, descends))

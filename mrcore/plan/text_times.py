@@ -12,7 +12,7 @@ import re
 
 import msgspec
 
-from mrcore.engine.expr.expressions import TIME_PARTS, Call, Col, Lit, columns_in, compact, fold, literal_of
+from mrcore.engine.expr.expressions import TIME_PARTS, Call, Col, Lit, compact, fold, literal_of
 from mrcore.errors import InputError, UsageError
 from mrcore.formats.growing import without_incomplete_lines
 from mrcore.formats.inputs import find_inputs, sampled
@@ -21,13 +21,12 @@ from mrcore.formats.time_formats import ORDERS, TIMES, TimeSample, type_option
 from mrcore.kernels.csv import is_missing
 from mrcore.kernels.value import read_time
 from mrcore.notes import note
-from mrcore.plan.folder_columns import folder_texts
 from mrcore.plan.nodes import Table, cached_in_nodes
 from mrcore.plan.properties import schema_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.inputs import Input
@@ -120,16 +119,16 @@ def first_text(rows: Node, name: str, form: type = object) -> str:
     return first_text_in(table, column) or ""
 
 
-def fit_times(rows: Node, expression: Expression) -> Expression:
+def fit_times(rows: Node, expression: Expression, strings: Container[str]) -> Expression:
     """Returns an expression in which text columns are read by their formats, where it converts or compares times.
+
+    Args:
+        strings: the names of its text columns.
 
     Raises:
         UsageError: as of :func:`detected_format`.
     """
-    schema, changed = schema_of(rows), list[Call]()
-    strings = {name for name in columns_in(expression) if schema and name in schema and schema[name].type == "string"}
-    if not strings:
-        return expression
+    changed: list[Call] = []
 
     def is_text(one: Expression) -> bool:
         return isinstance(one, Col) and one.name in strings
@@ -308,6 +307,8 @@ def _files_of(table: Table) -> list[tuple[Input, Csv | JsonLines]]:
 
 def _folder_texts(table: Table, name: str) -> list[str]:
     """Returns all different texts of a partition column."""
+    from mrcore.plan.folder_columns import folder_texts
+
     known = _folder_texts_of(table)
     if name not in known:
         try:

@@ -19,14 +19,15 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 REPLACED = b"_replaced"
-_IN_EPOCH = re.compile(rb"(epoch-[0-9]+(?:-[0-9]+)?(?:/[^/]*)?)/?\Z")
+CURRENT = b"_CURRENT"  # the list of the larger folders; see mrcore.formats.epoch_folders
+_IN_EPOCH = rb"(epoch-[0-9]+(?:-[0-9]+)?(?:/[^/]*)?)/?\Z"
 
 T = TypeVar("T")
 
 
 def replaced_path(path: bytes) -> bytes | None:
     """Returns where the folder of an epoch, or a file in it, would be; None: the path names something else."""
-    found = _IN_EPOCH.search(path)
+    found = re.search(_IN_EPOCH, path)
     if found is None or (found.start() and path[found.start() - 1 : found.start()] != b"/"):
         return None
     return path[: found.start()] + REPLACED + b"/" + found[1]

@@ -41,7 +41,6 @@ import contextlib
 import os
 import struct
 from bisect import bisect_left
-from typing import NamedTuple
 
 import lz4.block
 from xxhash import xxh3_64, xxh3_64_intdigest
@@ -52,6 +51,7 @@ from mrcore.kernels.process import start_writeback
 from mrcore.storage.files import WRITEBACK_BYTES, is_sync_due, open_apart, reading, sync_output, write_error, writing
 from mrcore.storage.ownership import open_own_file
 from mrcore.storage.run_footer import CHECK, PLACES, SEGMENT, SEGMENT_SIZE, Segment, encode_footer
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Container
 
 PREFIX = b"mrcore-"
-OURS = re.compile(rb"mrcore-[0-9]+-[0-9a-f]{8}")  # the names that temporary() gives; nothing else is swept
+OURS = rb"mrcore-[0-9]+-[0-9a-f]{8}"  # the names that temporary() gives; nothing else is swept
 LOCK = b"lock"
 MEMORY = b"/dev/shm"
 MEMORY_BYTES_MAX = 64 << 20  # of intermediate files there, because containers give it as much
@@ -214,7 +214,8 @@ def _remove_named(path: bytes) -> None:
 
 def _sweep(tmp: bytes) -> None:
     with os.scandir(tmp) as entries:
-        found = [e.path for e in entries if OURS.fullmatch(e.name) and e.is_dir(follow_symlinks=False)]
+        named = [entry for entry in entries if entry.name.startswith(b"mrcore-") and re.fullmatch(OURS, entry.name)]
+        found = [entry.path for entry in named if entry.is_dir(follow_symlinks=False)]
     for path in found:
         with contextlib.suppress(OSError):  # it is another user's, its job lives, or it is made or removed just now
             folder = open_own_folder(path)

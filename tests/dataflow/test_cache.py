@@ -2,6 +2,7 @@
 
 import gc
 import os
+import re
 import sys
 from pathlib import Path
 
@@ -42,7 +43,7 @@ def noting(path, function):
 
 
 def kept(tmp):
-    return [name for name in os.listdir(os.fsencode(tmp)) if OURS.fullmatch(name)]
+    return [name for name in os.listdir(os.fsencode(tmp)) if re.fullmatch(OURS, name)]
 
 
 @BOTH

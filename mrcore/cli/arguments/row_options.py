@@ -55,7 +55,6 @@ def add_folders(parser: Parser) -> None:
 def rows_of(arguments: argparse.Namespace) -> Table:
     """Returns the plan node that reads the rows, as the arguments of :func:`add_rows` say."""
     from mrcore.formats.arrow_library import NumPy
-    from mrcore.formats.csv_dialect import CsvOptions
     from mrcore.formats.table_formats import format_of
     from mrcore.plan.tables import columnar_table, csv_table, json_table
 
@@ -83,6 +82,8 @@ def rows_of(arguments: argparse.Namespace) -> Table:
         has_workers = getattr(arguments, "workers", 0) != 0 and arguments.executor == "local"
         find = functools.partial(find_columns, has_workers=has_workers)
         return columnar_table(paths, columnar_form_of(arguments, form), find, arguments.schema, types=types)
+    from mrcore.formats.csv_dialect import CsvOptions
+
     options = CsvOptions(
         _header_of(arguments), _DELIMITERS.get(arguments.delimiter, arguments.delimiter), arguments.quote,
         arguments.escape, arguments.comment, arguments.decimal, arguments.thousands, arguments.lazy_quotes,

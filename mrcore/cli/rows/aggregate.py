@@ -151,7 +151,8 @@ def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
 
     from mrcore.engine.aggregates.registry import AGGREGATES, identify
     from mrcore.plan.properties import schema_of
-    from mrcore.plan.text_numbers import NO_COLUMNS, why_text
+    from mrcore.plan.schemas import NO_COLUMNS
+    from mrcore.plan.text_numbers import why_text
 
     schema = schema_of(rows) or NO_COLUMNS
     for aggregate in results.values():

@@ -12,10 +12,11 @@ import os
 
 from mrcore.connectors.files.identity import FileStatus, status_of
 from mrcore.errors import InputError, shown
-from mrcore.formats.epoch_folders import CURRENT, outputs_of
+from mrcore.formats.epoch_folders import outputs_of
 from mrcore.formats.inputs import expand_pattern, find_inputs, walk_folder
 from mrcore.formats.paths import followed_paths
 from mrcore.formats.skipping import Skipping
+from mrcore.storage.replaced import CURRENT
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -141,7 +141,7 @@ def find_source(
 def splits_of(inputs: list[Input], files: Text | Rows, *, is_index: bool, where: tuple[Expression, ...]) -> Splits:
     """Does what :func:`find_source` does, for inputs that are known."""
     found: tuple[Input, ...] = ()
-    if isinstance(files, Rows) and where:
+    if isinstance(files, Rows) and where and any(column.in_path for column in files.columns):
         from mrcore.plan.folder_columns import wanted_inputs
 
         if len(wanted := wanted_inputs(inputs, files.columns, where)) < len(inputs):

@@ -25,7 +25,7 @@ from mrcore.engine.parts import open_part
 from mrcore.engine.spec import PartWrite
 from mrcore.errors import CorruptionError, shown
 from mrcore.formats.csv_header import head_of
-from mrcore.formats.epoch_folders import CURRENT, Current, epochs_name, epochs_of, read_current
+from mrcore.formats.epoch_folders import Current, epochs_name, epochs_of, read_current
 from mrcore.formats.inputs import OUTPUT_MERGED
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.text_encoder import TextEncoder
@@ -33,7 +33,7 @@ from mrcore.net.thread_pool import ThreadPool
 from mrcore.storage.files import sync_file, writing
 from mrcore.storage.partfile import pieces_of_part
 from mrcore.storage.removal import list_names, remove_empty, remove_tree
-from mrcore.storage.replaced import REPLACED
+from mrcore.storage.replaced import CURRENT, REPLACED
 from mrcore.storage.small_files import replace_file
 
 TYPE_CHECKING = False
