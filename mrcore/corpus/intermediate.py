@@ -12,7 +12,6 @@ import msgspec
 
 from mrcore import config
 from mrcore.corpus import names
-from mrcore.corpus.report import Report
 from mrcore.corpus.task import Summary
 from mrcore.engine.spec import NO_DOCUMENT, Span
 from mrcore.formats.row_form import Columnar
@@ -24,10 +23,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.corpus.job import CorpusJob
+    from mrcore.corpus.report import Report
     from mrcore.engine.spec import TaskResult
     from mrcore.kernels.documents import Places
     from mrcore.runtime.stages.stage_steps import StageSteps
-
 
 
 class IntermediateOutput:
@@ -40,13 +39,13 @@ class IntermediateOutput:
 
     is_single = False
 
-    def __init__(self, job: CorpusJob, steps: StageSteps, index: int) -> None:
+    def __init__(self, job: CorpusJob, report: Report, steps: StageSteps, index: int) -> None:
         splits = steps.sizing.splits[index, 0]
         inputs = splits.inputs
         self._job = job
         self._steps = steps
         self._index = index
-        self.report = Report(job)
+        self._report = report
         self.parts = config.reducers(splits.text_bytes)
         if job.shuffle is None:
             self._names = [names.stored_name(number, source, job.form) for number, source in enumerate(inputs)]
@@ -60,7 +59,7 @@ class IntermediateOutput:
         """Takes what a task has written. No removal is listed, so the places of documents are not needed."""
         summary = msgspec.msgpack.decode(result.summary, type=Summary)
         if summary.totals:
-            self.report.add(summary.totals)
+            self._report.add(summary.totals)
         start = 0
         for number, size in summary.pieces:
             piece = Span(os.path.basename(result.output), start, start + size, result.bytes_out, NO_DOCUMENT, raw=True)
@@ -68,10 +67,6 @@ class IntermediateOutput:
             start += size
             if are_pieces and isinstance(self._job.form, Columnar):
                 self._unjoined.add(number)
-
-    def add_examples(self, count: int, found: TaskResult, unchecked: TaskResult) -> None:
-        """Takes the lists of a decontamination. Intermediate files have no reports, so only their totals count."""
-        self.report.add_examples(count, found.records_out, unchecked.records_out)
 
     def finish(self, join_tables: Callable[[dict[int, list[bytes]]], Sequence[TaskResult]]) -> list[LeftPart]:
         """Returns the files, with their names.
@@ -93,6 +88,4 @@ class IntermediateOutput:
                 to_copy[number] = pieces
         copies = concatenate(self._steps, self._index, list(to_copy.values()))
         files |= {number: (copy.output, copy.bytes_out) for number, copy in zip(to_copy, copies, strict=True)}
-        self.report.warn()
-        self._steps.counters.add_own(self.report.counters())
         return [LeftPart(path, size, size, name=self._names[number]) for number, (path, size) in sorted(files.items())]

@@ -10,10 +10,10 @@ from typing import Any
 from mrcore import config
 from mrcore.corpus import names
 from mrcore.corpus.lines import LineWriter
-from mrcore.corpus.report import Report
 from mrcore.corpus.steps import Write
 from mrcore.corpus.task import REMOVED, SUMMARY
-from mrcore.engine.spec import TaskResult
+from mrcore.engine.parts import open_part
+from mrcore.engine.spec import PartWrite, TaskResult
 from mrcore.errors import UsageError, shown
 from mrcore.formats.compressed import kind_of
 from mrcore.formats.compression import Compressor
@@ -21,10 +21,10 @@ from mrcore.formats.folders import columns_in
 from mrcore.formats.row_form import Columnar
 from mrcore.notes import note
 from mrcore.runtime.sinks.directory import DirectorySink
+from mrcore.runtime.stages.delivery import listed_parts
 from mrcore.runtime.stages.left_parts import remove_file
 from mrcore.storage.manifest import REPORTS
-from mrcore.storage.part_list import beside, read_list
-from mrcore.storage.partfile import PartWriter, pieces_of_part
+from mrcore.storage.partfile import pieces_of_part
 from mrcore.storage.remote_files import local_copy
 
 TYPE_CHECKING = False
@@ -32,21 +32,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from mrcore.corpus.job import CorpusJob
+    from mrcore.corpus.report import Report
     from mrcore.corpus.tables import Layout
+    from mrcore.engine.parts import Part
     from mrcore.kernels.documents import Places
     from mrcore.runtime.stages.stage_steps import StageSteps
-    from mrcore.storage.part_list import FolderPart
 
 _REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED = REPORTS
-
-
-def listed_parts(result: TaskResult) -> list[tuple[bytes, FolderPart]]:
-    """Returns the files that a task has listed, each with its path or URL."""
-    if result.uploaded is None:
-        return [(beside(result.output, part), part) for part in read_list(result.output)]
-    from mrcore.engine.store_tasks import read_receipt
-
-    return [(part.name, part) for part in read_receipt(result.output)]
 
 
 class Output:
@@ -63,7 +55,7 @@ class Output:
     """
 
     def __init__(
-        self, job: CorpusJob, steps: StageSteps, index: int, relative: Sequence[str],
+        self, job: CorpusJob, report: Report, steps: StageSteps, index: int, relative: Sequence[str],
         layout_of: Callable[[int], Layout], stack: contextlib.ExitStack,
     ) -> None:  # fmt: skip
         splits = steps.sizing.splits[index, 0]
@@ -72,7 +64,8 @@ class Output:
         self._layout_of = layout_of
         self._sink: Any = self._delivery.sink
         end = job.end if isinstance(job.end, Write) else Write(single=True)
-        self.report, self.is_single = Report(job), end.single
+        self._report = report
+        self.is_single = end.single
         self._report_sink: Any = steps.report_sink or self._sink
         self._has_reports = end.writes_reports and bool(job.filters or end.by or not job.shuffle)
         self.parts = end.reducers or config.reducers(splits.text_bytes)
@@ -82,7 +75,7 @@ class Output:
             stack.enter_context(contextlib.ExitStack()),
             stack.enter_context(contextlib.ExitStack()),
         )
-        self._lists: dict[str, PartWriter] = {}
+        self._lists: dict[str, Part] = {}
         self._records: dict[str, int] = {}  # of each file that has been begun
         self._writer: Any = None
         self._numbers = itertools.count()
@@ -128,7 +121,7 @@ class Output:
         for path, part in listed_parts(result):
             if part.folder == SUMMARY:
                 with local_copy(path, must_exist=True) as copy:
-                    self.report.add(b"".join(pieces_of_part(copy)))
+                    self._report.add(b"".join(pieces_of_part(copy)))
             elif part.folder == REMOVED:
                 if part.size and places is not None:
                     self._add_removed(path, places)
@@ -149,9 +142,8 @@ class Output:
                 lines, rest = places.complete(rest + piece)
                 self._list(_REMOVED, lines)
 
-    def add_examples(self, count: int, found: TaskResult, unchecked: TaskResult) -> None:
-        """Takes the lists of a decontamination with so many examples."""
-        self.report.add_examples(count, found.records_out, unchecked.records_out)
+    def list_examples(self, found: TaskResult, unchecked: TaskResult) -> None:
+        """Takes the lists of a decontamination."""
         for name, result in (_CONTAMINATED, found), (_UNCHECKED, unchecked):
             for piece in itertools.chain([b""], pieces_of_part(result.output)):
                 self._list(name, piece)
@@ -188,11 +180,9 @@ class Output:
         self._joined.close()
 
     @contextlib.contextmanager
-    def _file(self, name: str) -> Iterator[PartWriter]:
-        path = self._steps.execution.work.file(f"merged-{next(self._numbers)}")
-        with contextlib.suppress(FileNotFoundError):  # left by the run that this one resumes
-            os.unlink(path)
-        with PartWriter(path) as file:
+    def _file(self, name: str) -> Iterator[Part]:
+        path = self._steps.fresh_file(f"merged-{next(self._numbers)}")
+        with open_part(path, PartWrite(is_result=True), sync=True, disk=None) as file:
             yield file
         self._publish(name, path, file.size, file.check)
 
@@ -209,8 +199,6 @@ class Output:
         self._delivery.records = sum(self._records[name] for name in self._names)
         if not self._job.mark:
             self._list(_REMOVED, b"")
-        self._list(_REPORT, self.report.encode())
+        self._list(_REPORT, self._report.encode())
         self._files.close()
-        self.report.warn()
-        self._steps.counters.add_own(self.report.counters())
         return len(self._names)

@@ -16,7 +16,8 @@ from mrcore import config, resources
 from mrcore.corpus.intermediate import IntermediateOutput
 from mrcore.corpus.job import TASKS_MAX, CorpusJob
 from mrcore.corpus.names import relative_names
-from mrcore.corpus.output import Output, listed_parts
+from mrcore.corpus.output import Output
+from mrcore.corpus.report import Report
 from mrcore.corpus.scan import check_groups
 from mrcore.corpus.sources import note_text_files
 from mrcore.corpus.steps import SELECTED_FIELDS_MAX, Decontaminate, Dedup, Stats, Write
@@ -29,6 +30,7 @@ from mrcore.formats.row_form import Columnar, TextLines
 from mrcore.kernels.documents import POSITION_BITS, Places
 from mrcore.notes import note
 from mrcore.plan.physical.describe import describe_inputs
+from mrcore.runtime.stages.delivery import listed_parts
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.storage.mapped import open_input
 from mrcore.storage.partfile import read_part
@@ -96,6 +98,7 @@ class Passes(StageTasks):
         self._verdicts: dict[int, Callable[[int], list[Read]]] = {}  # of a task, by filter
         self._scanned: list[TaskResult] = []  # of all passes
         self._unread: list[bytes] = []  # outputs that only this stage reads
+        self._report = Report(self._job)
         self._output: Output | IntermediateOutput
 
     def tasks_most(self) -> int:
@@ -110,9 +113,9 @@ class Passes(StageTasks):
                 note_text_files(source.paths, splits.inputs)
         with contextlib.ExitStack() as stack:
             if self.delivery is None:
-                self._output = IntermediateOutput(job, self.steps, self.index)
+                self._output = IntermediateOutput(job, self._report, self.steps, self.index)
             else:
-                self._output = Output(job, self.steps, self.index, self._names[0], self._layout_of, stack)
+                self._output = Output(job, self._report, self.steps, self.index, self._names[0], self._layout_of, stack)
             for self._step, step in enumerate(job.filters):
                 if isinstance(step, Dedup):
                     self._deduplicate(step)
@@ -127,7 +130,10 @@ class Passes(StageTasks):
                 self._step += 1
             if job.shuffle is None or job.filters or job.end.by:
                 self._write()
-            return self._output.finish() if isinstance(self._output, Output) else self._leave(self._output)
+            files = self._output.finish() if isinstance(self._output, Output) else self._leave(self._output)
+        self._report.warn()
+        self.steps.counters.add_own(self._report.counters())
+        return files
 
     def _check(self) -> None:
         """Refuses what is known not to work."""
@@ -333,7 +339,7 @@ class Passes(StageTasks):
             members = self._reduce("gather", reads, self._runs(self._partitions), is_interim=True)
             verdicts = self._reduce("check", self._each(members), to_tasks)
             counts, largest = zip(*[one.sizes for one in verdicts], strict=True)
-            self._output.report.add_components(sum(counts), max(largest), is_checked=bool(step.least))
+            self._report.add_components(sum(counts), max(largest), is_checked=bool(step.least))
         else:
             verdicts = self._reduce("compare", keys, to_tasks)
         repeats = [[_read(f"repeats {self._step}", [one], OWN)] * step.rewrites for one in own]
@@ -374,8 +380,10 @@ class Passes(StageTasks):
             [_read("runs", some, FIRST), self._places] for some in ([one for each in passes for one in each], examples)
         ]
         found, unchecked = self._reduce("list", lists, PartWrite())
-        self.steps.executor.fetch([found.output, unchecked.output])
-        self._output.add_examples(sum(one.records_in for one in examples), found, unchecked)
+        self._report.add_examples(sum(one.records_in for one in examples), found.records_out, unchecked.records_out)
+        if isinstance(self._output, Output):  # intermediate files have no reports
+            self.steps.executor.fetch([found.output, unchecked.output])
+            self._output.list_examples(found, unchecked)
 
     # ---- ends
 

@@ -68,10 +68,10 @@ def _decontaminate(task: Task, step: Decontaminate) -> None:
     elif task.function == "index":
         (size,), number = task.arguments.numbers, task.spec.task
         contamination.write_index(
-            task.records("runs"), task.allocate, number * size, (number + 1) * size, task.file().write
+            task.records("runs"), task.allocate, number * size, (number + 1) * size, task.output.write
         )
     else:
-        places, file, count = task.places(), task.file(), 0
+        places, file, count = task.places(), task.output, 0
         for key, group in itertools.groupby(task.records("runs"), lambda record: record[0]):
             values = [value for _, value in group]
             documents, name = sum(int.from_bytes(value[:8]) for value in values), values[0][8:]

@@ -353,7 +353,7 @@ def join_table(task: Task) -> None:
     """Runs a task that writes an intermediate table, of which each of several tasks has written some rows."""
     from mrcore.corpus.tables import Layout, TableWriter
 
-    writer = TableWriter(task.file().write, msgspec.msgpack.decode(task.arguments.layout, type=Layout), task.job)
+    writer = TableWriter(task.output.write, msgspec.msgpack.decode(task.arguments.layout, type=Layout), task.job)
     try:
         for name in task.reads["pieces"][0]:
             writer.append(task.env.file(name))

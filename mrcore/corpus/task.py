@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import mmap
-import os
 import weakref
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 
 from mrcore import resources
 from mrcore.corpus.job import CorpusJob
+from mrcore.engine.parts import open_part
 from mrcore.engine.shuffle.merging import Limits, Merging
 from mrcore.engine.shuffle.reduce_input import DESCRIPTORS_KEPT
-from mrcore.engine.spec import CorpusTask, ShuffleWrite, TaskResult
+from mrcore.engine.spec import CorpusTask, PartWrite, ShuffleWrite, TaskResult
 from mrcore.errors import CorruptionError, shown
 from mrcore.kernels.buckets import BucketWriter
 from mrcore.kernels.documents import Places, Records
@@ -23,8 +24,6 @@ from mrcore.storage.files import reading
 from mrcore.storage.mapped import FileState
 from mrcore.storage.mapping import map_read_only
 from mrcore.storage.ownership import own_opener
-from mrcore.storage.part_list import FolderPart, encode_list, part_name
-from mrcore.storage.partfile import PartWriter
 from mrcore.storage.runfile import RunWriter
 from mrcore.storage.sealed import read_sealed
 
@@ -33,6 +32,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.parts import Part
+    from mrcore.engine.parts.list_part import ListPart
     from mrcore.engine.shuffle.merging import RunSegment
     from mrcore.engine.spec import TaskSpec
 
@@ -97,7 +98,6 @@ class Task:
     Attributes:
         memory: for buffers, merges and the writer.
         found: further fields of its result.
-        parts: the files that it lists, each with its kind or the number of its input as the folder.
         is_stored: it writes intermediate files, as pieces of its one output.
     """
 
@@ -109,11 +109,10 @@ class Task:
         self.job, self.memory = self.arguments.job, spec.memory
         self.step: Any = self.job.steps[self.arguments.step]
         self.found: dict[str, Any] = {}
-        self.parts: list[FolderPart] = []
         self.is_stored = getattr(self.job.end, "is_stored", False)
         self._pieces: list[tuple[int, int]] = []
         self._totals = b""
-        self._file: RunWriter | PartWriter | None = None
+        self._run: RunWriter
         self._writer: BucketWriter | None = None
         self._held = self._peak = 0
         self._numbers = itertools.count()
@@ -175,39 +174,46 @@ class Task:
         if self._writer is None:
             spec, target = self.spec, self.spec.target
             assert isinstance(target, ShuffleWrite)
-            self._file = run = self.stack.enter_context(RunWriter(
+            self._run = self.stack.enter_context(RunWriter(
                 self.env.output, target.partitions, kind="buckets", sync=spec.sync, disk=self.env.disk,
                 compress=target.compress,
             ))  # fmt: skip
             memory = min(self.memory // _WRITER_SHARE, self.arguments.run_bytes)
             self._writer = self.env.take(BucketWriter, (target.partitions, memory))
-            self._writer.begin(run)
+            self._writer.begin(self._run)
         return self._writer
 
-    def file(self) -> PartWriter:
-        """Opens the output, if that is one plain file."""
-        self._file = self.stack.enter_context(PartWriter(self.env.output, sync=self.spec.sync, disk=self.env.disk))
-        return self._file
+    @functools.cached_property
+    def output(self) -> Part:
+        """Writes the output, if that is one plain file or a list of files."""
+        spec = self.spec
+        assert isinstance(spec.target, PartWrite)
+        return self.stack.enter_context(open_part(self.env.output, spec.target, sync=spec.sync, disk=self.env.disk))
 
     @contextlib.contextmanager
-    def part(self, kind: str, count: Callable[[], int] = int) -> Iterator[PartWriter]:
-        """Opens one of the files that the output lists. ``count`` returns the number of its records."""
+    def part(self, kind: str, count: Callable[[], int] = int) -> Iterator[Part]:
+        """Opens one of the files that the output lists.
+
+        Args:
+            kind: ``REMOVED``, ``SUMMARY``, or the number of the stage's file.
+            count: returns the number of its records.
+        """
+        files = cast("ListPart", self.output)
         disk = self.env.disk if getattr(self.job.end, "single", False) else None
-        with PartWriter(part_name(self.env.output, next(self._numbers)), sync=self.spec.sync, disk=disk) as file:
+        with files.open_file(PartWrite(), disk) as file:
             yield file
-        self.parts.append(FolderPart(os.path.basename(file.path), kind, count(), file.size, file.check))
+        files.list_file(file, kind, count())
 
     @contextlib.contextmanager
-    def records_file(self, number: int, count: Callable[[], int]) -> Iterator[PartWriter]:
+    def records_file(self, number: int, count: Callable[[], int]) -> Iterator[Part]:
         """Opens one of the stage's files, or a piece of it. ``count`` returns the number of its records."""
         if not self.is_stored:
             with self.part(str(number), count) as file:
                 yield file
             return
-        output = self._file if isinstance(self._file, PartWriter) else self.file()
-        start = output.size
-        yield output
-        self._pieces.append((number, output.size - start))
+        start = self.output.size
+        yield self.output
+        self._pieces.append((number, self.output.size - start))
 
     def report(self, totals: bytes) -> None:
         """Gives the driver the totals of the documents that were kept and removed, or their statistics."""
@@ -226,11 +232,8 @@ class Task:
             self.env.give(writer)
         elif self.is_stored:
             self.found["summary"] = msgspec.msgpack.encode(Summary(self._pieces, self._totals))
-            self._file = self._file or self.file()
-        elif self._file is None:
-            self.file().write(encode_list(self.parts))
+        file = self.output if isinstance(self.spec.target, PartWrite) else self._run
         self.stack.close()
-        assert self._file is not None
-        result = TaskResult(self.spec.task, self.env.output, 0, self._file.size, 0, 0, self._file.check)
+        result = TaskResult(self.spec.task, self.env.output, 0, file.size, 0, 0, file.check)
         self._writer = None
         return msgspec.structs.replace(result, memory=self._peak, **self.found)

@@ -458,6 +458,8 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
         """The kind of file: a key of :data:`mrcore.engine.parts.WRITERS`."""
         if self.folders:
             return "folders"
+        if self.form == "files":
+            return "list"
         if self.form in ("elements", "keyed lines"):  # lines become columns or a table only when they are merged
             return "run"
         if self.columns is not None:
@@ -467,7 +469,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
     @property
     def is_list(self) -> bool:
         """Whether the task's output only lists its files (:mod:`mrcore.storage.part_list`)."""
-        return bool(self.folders) or self.form == "files"
+        return self.kind in ("list", "folders")
 
     @property
     def piece(self) -> PartWrite:

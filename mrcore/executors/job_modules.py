@@ -95,7 +95,7 @@ def modules_of(
     for packing in sorted(_DECOMPRESSORS.keys() & packings):
         names += ["engine.scan.pieces", _DECOMPRESSORS[packing]]
     if any(isinstance(stage.reducer, MultiPass) for stage in graph.stages):
-        names += ["corpus.runner", "storage.run_index"]
+        names += ["corpus.runner", "storage.run_index", "engine.parts.list_part"]
         names += [PYARROW, "corpus.tables"] if needs_pyarrow else []
         if len(graph.stages) == 1:
             return tuple(names)

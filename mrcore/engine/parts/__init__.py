@@ -38,6 +38,7 @@ WRITERS = {
     "table": "mrcore.engine.parts.table_part.TablePart",
     "columns": "mrcore.engine.parts.column_part.ColumnPart",
     "run": "mrcore.engine.parts.run_part.RunPart",
+    "list": "mrcore.engine.parts.list_part.ListPart",
     "folders": "mrcore.engine.parts.folder_parts.FolderParts",
 }
 """The writer of each :attr:`PartWrite.kind <mrcore.engine.spec.PartWrite.kind>`. It is imported on first use."""

@@ -3,28 +3,25 @@
 from __future__ import annotations
 
 import contextlib
-import os
 
 import msgspec
 
-from mrcore.engine.parts import Part, open_part
+from mrcore.engine.parts.list_part import ListPart
 from mrcore.errors import UsageError
 from mrcore.formats.folders import FOLDERS_MAX
-from mrcore.storage.part_list import FolderPart, beside, encode_list, part_name
-from mrcore.storage.partfile import PartWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.engine.parts import Part
     from mrcore.kernels.columns import Columns
 
 
-class FolderParts(Part):
-    """Files of text or tables. The part's own file is their list (:mod:`mrcore.storage.part_list`)."""
+class FolderParts(ListPart):
+    """Files of text or tables."""
 
     def _open(self) -> None:
-        self._listed: list[FolderPart] = []
+        super()._open()
         self._current: Part | None = None
-        self._opened.push(self._remove_on_error)
         self._current_opened = self._opened.enter_context(contextlib.ExitStack())
 
     def write(self, data: bytes | memoryview) -> None:
@@ -44,27 +41,19 @@ class FolderParts(Part):
         part = self._current_part()
         self._current_opened.close()
         self._current = None
-        self._listed.append(FolderPart(os.path.basename(part.path), folder, records, part.size, part.check))
+        self.list_file(part, folder, records)
         check_folder_count(len(self._listed))
 
     def _current_part(self) -> Part:
         if self._current is None:
-            path = part_name(self.path, len(self._listed))
             target = msgspec.structs.replace(self.target, folders=())
-            self._current = self._current_opened.enter_context(open_part(path, target, sync=self._sync, disk=None))
+            self._current = self._current_opened.enter_context(self.open_file(target))
             self._current.line_format = self.line_format
         return self._current
 
     def _finish(self) -> None:
         assert self._current is None
-        self._file = file = self._opened.enter_context(PartWriter(self.path, sync=self._sync))
-        file.write(encode_list(self._listed))
-
-    def _remove_on_error(self, kind: type[BaseException] | None, *error: object) -> None:
-        if kind is not None:
-            for part in self._listed:
-                with contextlib.suppress(FileNotFoundError):
-                    os.unlink(beside(self.path, part))
+        super()._finish()
 
 
 def check_folder_count(count: int) -> None:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.stages.single_file import SingleFile
     from mrcore.runtime.stages.stage_steps import StageSteps
+    from mrcore.storage.part_list import FolderPart
 
 LINES_A_BLOCK = 10_000  # of text that this process makes itself
 
@@ -130,16 +131,9 @@ class Delivery:
     def _take_listed(self, part: TaskResult) -> None:
         """Delivers the parts that a task has listed: files for several folders, or objects that it has uploaded."""
         from mrcore.engine.parts.folder_parts import check_folder_count
-        from mrcore.storage.part_list import beside, read_list
 
         assert self.sink is not None
-        if part.uploaded is None:
-            listed = [(beside(part.output, one), one) for one in read_list(part.output)]
-        else:
-            from mrcore.engine.store_tasks import read_receipt
-
-            listed = [(one.name, one) for one in read_receipt(part.output)]
-        for path, one in listed:
+        for path, one in listed_parts(part):
             self.types.append(() if one.folder else part.types)
             self.sink.take(replace(
                 part, output=path, bytes_out=one.size, records_out=one.records, check=one.check, folder=one.folder,
@@ -204,6 +198,17 @@ class Delivery:
         wanted = None if limit is None else limit - len(self.elements)
         assert self._stage.parser is not None
         self.elements += read_lines(self._stage.parser.parser(), itertools.islice(lines, wanted))
+
+
+def listed_parts(result: TaskResult) -> list[tuple[bytes, FolderPart]]:
+    """Returns the files that a task has listed, each with its path or URL."""
+    from mrcore.storage.part_list import beside, read_list
+
+    if result.uploaded is None:
+        return [(beside(result.output, part), part) for part in read_list(result.output)]
+    from mrcore.engine.store_tasks import read_receipt
+
+    return [(part.name, part) for part in read_receipt(result.output)]
 
 
 def _single_head(lines: Lines) -> bytes:

@@ -1,0 +1,43 @@
+"""Writes a part that consists of several files. Its own file is their list (:mod:`mrcore.storage.part_list`)."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+
+from mrcore.engine.parts import Part, open_part
+from mrcore.storage.part_list import FolderPart, beside, encode_list, part_name
+from mrcore.storage.partfile import PartWriter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.spec import PartWrite
+    from mrcore.storage.budget import DiskBudget
+
+
+class ListPart(Part):
+    """The caller opens each file, and lists it when it is complete. Several may be open at a time."""
+
+    def _open(self) -> None:
+        self._listed: list[FolderPart] = []
+        self._numbers = itertools.count()
+        self._opened.push(self._remove_on_error)
+
+    def open_file(self, target: PartWrite, disk: DiskBudget | None = None) -> Part:
+        """Returns the writer of a further file, as :func:`mrcore.engine.parts.open_part` does."""
+        return open_part(part_name(self.path, next(self._numbers)), target, sync=self._sync, disk=disk)
+
+    def list_file(self, file: Part, folder: str, records: int) -> None:
+        """Adds a complete file to the list. ``folder`` tells the driver where it belongs."""
+        self._listed.append(FolderPart(os.path.basename(file.path), folder, records, file.size, file.check))
+
+    def _finish(self) -> None:
+        self._file = file = self._opened.enter_context(PartWriter(self.path, sync=self._sync))
+        file.write(encode_list(self._listed))
+
+    def _remove_on_error(self, kind: type[BaseException] | None, *error: object) -> None:
+        if kind is not None:
+            for part in self._listed:
+                with contextlib.suppress(FileNotFoundError):
+                    os.unlink(beside(self.path, part))
