@@ -5,9 +5,11 @@ from __future__ import annotations
 import os
 from typing import Any
 
+import msgspec
 from xxhash import xxh3_64_hexdigest, xxh3_128_hexdigest
 
 from mrcore.engine.skipped_rows import SkipLog
+from mrcore.engine.spec import NO_DOCUMENT
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -15,7 +17,7 @@ if TYPE_CHECKING:
     from typing import Protocol, TypeVar
 
     from mrcore.engine.python.record_page import Record, RecordPage
-    from mrcore.engine.spec import Code
+    from mrcore.engine.spec import Code, Span
     from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
     from mrcore.ids import AttemptId, Trace
     from mrcore.storage.budget import DiskBudget
@@ -106,6 +108,10 @@ class TaskEnv:
     def file(self, name: bytes) -> bytes:
         """Returns the path of a file that a spec names: one in the job's folder, or one that an earlier job left."""
         return os.path.join(self.folder, name_apart(name) if self.is_apart else name)
+
+    def located(self, span: Span) -> Span:
+        """Returns a span with the path of its file here, if an earlier stage wrote that; else the span itself."""
+        return msgspec.structs.replace(span, path=self.file(span.path)) if span.document == NO_DOCUMENT else span
 
     def run_file(self, name: bytes, partition: int) -> bytes:
         """Returns the path of a run file that has a partition: the file, or a slice if only that is here."""

@@ -86,10 +86,6 @@ class Counters:
         self._add("records_skipped", sum(result.skipped for result in maps))
         self._add_all(maps, native=True)
 
-    def add_broadcast_join(self) -> None:
-        """Counts a join that became a broadcast hash join at run time."""
-        self._add("adaptive_broadcasts", 1)
-
     def add_own(self, counters: Mapping[str, int]) -> None:
         """Adds what the driver has counted."""
         for name, value in counters.items():

@@ -155,9 +155,8 @@ def _run_ends(
     about = _about(graph, sizing)
     with JobScope(about, options, group, sizing.inputs, snapshots, identity, control, graph) as execution:
         steps = StageSteps(graph, options, sizing, sinks, execution, clock)
-        driver = _Driver(steps)
         try:
-            _run_checked(driver)
+            part_counts = _run_checked(steps)
         except IncompleteLineError as error:
             if may_rerun and _can_rerun(steps, sinks):
                 raise Rerun("an input with an incomplete last line grew: the job reruns without that line") from error
@@ -175,7 +174,7 @@ def _run_ends(
             if found.kind.is_told:
                 note(found.text())
         jobs = [
-            describe(graph) | {"reducers": driver.parts[end]} | describe_folders(graph.stages[end])
+            describe(graph) | {"reducers": part_counts[end]} | describe_folders(graph.stages[end])
             for end in graph.ends
         ]
         skipped = skipped_of(steps.counters.left_out, counters[0].get("records_skipped", 0))
@@ -212,11 +211,17 @@ def _word_inputs(graph: StageGraph, sizing: Sizing) -> list[Input]:
     return inputs
 
 
-def _run_checked(driver: _Driver) -> None:
-    """Runs all stages, and checks the inputs. If one has changed, that is the error, whatever tasks made of it."""
-    steps = driver.steps
+def _run_checked(steps: StageSteps) -> list[int]:
+    """Runs all stages, and checks the inputs. If one has changed, that is the error, whatever tasks made of it.
+
+    Returns:
+        The number of parts that each stage has made.
+    """
     try:
-        driver.run()
+        if steps.options.cluster is not None:
+            _enter_cluster(steps)
+        with contextlib.closing(StageRunner(steps)) as runner:
+            part_counts = _run_stages(steps, runner)
     except (InputError, UserCodeError, CorruptionError) as error:
         if not isinstance(error, IncompleteLineError):
             steps.execution.check_inputs()
@@ -224,6 +229,55 @@ def _run_checked(driver: _Driver) -> None:
             raise _located(error, steps.graph, steps.sizing) or error from error
         raise
     steps.execution.check_inputs()
+    return part_counts
+
+
+def _run_stages(steps: StageSteps, runner: StageRunner) -> list[int]:
+    graph = steps.graph
+    if steps.options.cluster is None:
+        sizing = steps.sizing
+        places = None if runner.plan_files is None else runner.plan_files.places
+        # Later stages have as many tasks as the output of earlier ones calls for.
+        tasks_most = runner.tasks(0).tasks_most() if len(graph.stages) == 1 else 1 << 20
+        steps.enter(steps.execution.executor(
+            sizing.workers, tasks_most, streams=sizing.has_streams, places=places, graph=graph,
+            needs_pyarrow=sizing.needs_pyarrow,
+        ))  # fmt: skip
+    steps.clock.lap("plan")
+    if steps.execution.is_resumed:
+        steps.read = _read_later(steps)
+    part_counts = []
+    for index in range(len(graph.stages)):
+        # Like the reports of corpus steps, the counters begin where the last intermediate files are read.
+        counting = steps.counters.only_faults() if index < graph.writers else contextlib.nullcontext()
+        with steps.running(index), counting:
+            part_counts.append(runner.run(index))
+        steps.left.let_go(index)
+    for delivery in steps.deliveries.values():
+        delivery.finish()
+    return part_counts
+
+
+def _enter_cluster(steps: StageSteps) -> None:
+    """Opens the job on its cluster, and plans the tasks for the slots there, unless an earlier run has done so."""
+    scope = steps.execution
+    executor = scope.cluster_executor(streams=steps.sizing.has_streams)
+    if not scope.has_earlier_plan:
+        steps.sizing = size_for_cluster(steps.graph, steps.options, steps.sizing, executor.slots)
+        scope.record_slots(steps.sizing.slots)
+    steps.enter(executor)
+
+
+def _read_later(steps: StageSteps) -> set[int]:
+    """Returns the stages whose output this run needs: the ends, and what unfinished stages read."""
+    stages = steps.graph.stages
+    read = set(steps.graph.ends)
+    # This process samples the intermediate files of corpus steps, also for a stage that is done.
+    read.update([index for index, stage in enumerate(stages) if isinstance(stage.emit, Records)])
+    for index in range(len(stages) - 1, -1, -1):
+        if index in read and not steps.numbers.is_stage_done(index):
+            read.update(stages[index].reads)
+    return read
 
 
 def _can_rerun(steps: StageSteps, sinks: Sequence[Sink | None]) -> bool:
@@ -313,69 +367,6 @@ def _located(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRec
         if found is not None:
             return BadRecordError(f"not {text.encoding}: {shown(found[0])}, byte {found[1]}: {OTHER_ENCODING}")
     return None
-
-
-class _Driver:
-    """One run of a graph. The tasks of a stage are a step of the executor, or several.
-
-    Attributes:
-        steps: what the stages share.
-        parts: the number of parts that each stage made.
-    """
-
-    def __init__(self, steps: StageSteps) -> None:
-        self.steps, self.parts = steps, list[int]()
-        self._graph, self._execution = steps.graph, steps.execution
-
-    def run(self) -> None:
-        """Runs all stages."""
-        if self.steps.options.cluster is not None:
-            self._enter_cluster()
-        with contextlib.closing(StageRunner(self.steps)) as runner:
-            self._run_stages(runner)
-
-    def _run_stages(self, runner: StageRunner) -> None:
-        stages = self._graph.stages
-        if self.steps.options.cluster is None:
-            sizing = self.steps.sizing
-            places = None if runner.plan_files is None else runner.plan_files.places
-            # Later stages have as many tasks as the output of earlier ones calls for.
-            tasks_most = runner.tasks(0).tasks_most() if len(stages) == 1 else 1 << 20
-            self.steps.enter(self._execution.executor(
-                sizing.workers, tasks_most, streams=sizing.has_streams, places=places, graph=self._graph,
-                needs_pyarrow=sizing.needs_pyarrow,
-            ))  # fmt: skip
-        self.steps.clock.lap("plan")
-        if self._execution.is_resumed:
-            self.steps.read = self._read_later()
-        for index in range(len(stages)):
-            # Like the reports of corpus steps, the counters begin where the last intermediate files are read.
-            counting = self.steps.counters.only_faults() if index < self._graph.writers else contextlib.nullcontext()
-            with self.steps.running(index), counting:
-                self.parts.append(runner.run(index))
-            self.steps.left.let_go(index)
-        for delivery in self.steps.deliveries.values():
-            delivery.finish()
-
-    def _enter_cluster(self) -> None:
-        """Opens the job on its cluster, and plans the tasks for the slots there, unless an earlier run has done so."""
-        steps, scope = self.steps, self._execution
-        executor = scope.cluster_executor(streams=steps.sizing.has_streams)
-        if not scope.has_earlier_plan:
-            steps.sizing = size_for_cluster(self._graph, steps.options, steps.sizing, executor.slots)
-            scope.record_slots(steps.sizing.slots)
-        steps.enter(executor)
-
-    def _read_later(self) -> set[int]:
-        """Returns the stages whose output this run needs: the ends, and what unfinished stages read."""
-        stages = self._graph.stages
-        read = set(self._graph.ends)
-        # This process samples the intermediate files of corpus steps, also for a stage that is done.
-        read.update([index for index, stage in enumerate(stages) if isinstance(stage.emit, Records)])
-        for index in range(len(stages) - 1, -1, -1):
-            if index in read and not self.steps.numbers.is_stage_done(index):
-                read.update(stages[index].reads)
-        return read
 
 
 def _halves(stage: Stage) -> int:

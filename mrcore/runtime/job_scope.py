@@ -11,6 +11,8 @@ import functools
 import os
 import sys
 
+import msgspec
+
 from mrcore.config import SMALL_INPUT
 from mrcore.engine.interruption import uninterrupted
 from mrcore.errors import InputError, JobCancelledError, MrcoreError, UsageError, shown
@@ -19,7 +21,6 @@ from mrcore.notes import note
 from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
 from mrcore.runtime.consumed_input import consume_standard_input
-from mrcore.runtime.finished import cannot_resume
 from mrcore.runtime.sinks.group import resumable
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.runtime.stages.step_numbers import KeptSteps
@@ -188,6 +189,7 @@ class JobScope:
 
     def _resume(self, overwrite: str) -> int:
         """Resumes what an earlier run left, if that was the same job; returns the bytes of its intermediate files."""
+        from mrcore.runtime.finished import cannot_resume
         from mrcore.runtime.identity import difference, kept_stages, read_identity, upgrade_note, upgraded_from
 
         assert self._identity is not None
@@ -331,14 +333,10 @@ class JobScope:
     def record_slots(self, slots: int) -> None:
         """Records for later runs that the job was planned again, for so many slots. Call it before the first step."""
         if self._identity is not None and self._identity.slots != slots:
-            import msgspec
-
             self._identity = msgspec.structs.replace(self._identity, slots=slots)
             self._write_identity()
 
     def _write_identity(self) -> None:
-        import msgspec
-
         from mrcore.runtime.identity import write_identity
 
         assert self._identity is not None
@@ -402,24 +400,19 @@ class JobScope:
         Raises:
             MrcoreError: a place cannot be written; nothing is published.
         """
-        outputs = self._publish(jobs, counters, skipped)
+        outputs = self._sinks.commit(jobs, [self._sealed_identity(each) for each in counters], skipped)
         if self._proofs:
             from mrcore.distributed.pbft.receipts import write_receipts
 
             write_receipts(self._sinks.folders, self._proofs)
         return outputs
 
-    def _publish(
-        self, jobs: Sequence[Mapping[str, object]], counters: Sequence[Mapping[str, int]], skipped: Skipped
-    ) -> list[tuple[bytes, ...]]:
+    def _sealed_identity(self, counters: Mapping[str, int]) -> bytes | None:
         if self._identity is None:
-            return self._sinks.commit(jobs, [None] * len(jobs), skipped)
-        import msgspec
-
+            return None
         from mrcore.runtime.identity import seal_identity
 
-        known = [msgspec.structs.replace(self._identity, counters=dict(each), slots=0) for each in counters]
-        return self._sinks.commit(jobs, [seal_identity(each) for each in known], skipped)
+        return seal_identity(msgspec.structs.replace(self._identity, counters=dict(counters), slots=0))
 
     def done(self, counters: Mapping[str, int]) -> None:
         """Writes into the history that the job has succeeded, and leaves standard input consumed if it has read it."""

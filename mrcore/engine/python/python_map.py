@@ -313,10 +313,8 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
     if is_filtered and taker is not None:
         taker.push_down(reader)
     try:
-        for span in source.spans:
+        for span in map(task.env.located, source.spans):
             is_left = span.document == NO_DOCUMENT
-            if is_left:
-                span = msgspec.structs.replace(span, path=task.env.file(span.path))
             task.ctx.open(None if is_left else span.path, lambda: feed.offset, continues=span.continues)
             task.page.open(span.path)
             feed.skip, skipped = offsets_of(span.path, task.env.skip), feed.skipped

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import msgspec
-
 from mrcore.engine.python.program import BatchFunction
 from mrcore.engine.python.record_page import offsets_of
 from mrcore.engine.python.user_code import raised_by_us
@@ -39,9 +37,7 @@ def run_text(task: MapTask, source: TextSource, chain: Chain) -> tuple[int, int]
     keys = SteppedKeyFeed(source.keys, sink, task.progress, is_whole=not isinstance(feed, RecordFeed))
     bytes_in = 0
     try:
-        for span in source.spans:
-            if span.document == NO_DOCUMENT:
-                span = msgspec.structs.replace(span, path=task.env.file(span.path))
+        for span in map(task.env.located, source.spans):
             sink.open(span.path)
             bytes_in += _run_span(task, feed, keys, span, source)
     finally:

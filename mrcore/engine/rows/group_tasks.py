@@ -72,10 +72,8 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     with open_runs(spec, env, grouper.scheme) as run:
         grouper.begin(run, spec.task)
         try:
-            for span in source.spans:
+            for span in map(env.located, source.spans):
                 now_reading(None if span.document == NO_DOCUMENT else span.path)
-                if span.document == NO_DOCUMENT:
-                    span = msgspec.structs.replace(span, path=env.file(span.path))
                 pipeline.begin(span.path, continues=span.continues)
                 with plain(span, source, env) as text:
                     bytes_in += text.stop - text.start

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import msgspec
-
 from mrcore.engine.expr.failing_rows import SoundRows
 from mrcore.engine.parts import open_part
 from mrcore.engine.row_spec import Lookup
@@ -38,11 +36,9 @@ def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         pipeline.push_down(reader, None if source.skips else [column.name for column in target.columns])
     sound, bytes_in = SoundRows(source, env.left_out), 0
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
-        for span in source.spans:
+        for span in map(env.located, source.spans):
             is_input = span.document != NO_DOCUMENT
             now_reading(span.path if is_input else None)
-            if not is_input:
-                span = msgspec.structs.replace(span, path=env.file(span.path))
             try:
                 with plain(span, source, env) as text:
                     bytes_in += text.stop - text.start

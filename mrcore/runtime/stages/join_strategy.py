@@ -78,7 +78,7 @@ class JoinStrategy:
         if joined is None:
             self._prepare_shuffle(join, inputs)
             return None
-        self._steps.counters.add_broadcast_join()
+        self._steps.counters.add_own({"adaptive_broadcasts": 1})
         if may_defer(self._graph, self._index) and not self._ends_chain(joined):
             left.defer(self._index, joined)
             return 0

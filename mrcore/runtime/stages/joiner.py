@@ -20,7 +20,6 @@ from __future__ import annotations
 
 import itertools
 
-from mrcore.engine.parts import open_part
 from mrcore.engine.spec import PartWrite, ShuffleWrite
 from mrcore.plan.physical.outputs import Elements, Number, Top
 from mrcore.runtime.stages.left_parts import LeftPart, left_part, remove_file, run_parts
@@ -212,7 +211,7 @@ class PartJoiner:
         return left_part(part)._replace(payload=payload)
 
     def _open_part(self, target: PartWrite) -> Part:
-        return open_part(self._new_path(), target, sync=False, disk=self._steps.execution.disk)
+        return self._steps.open_part(f"merged-{self._index}", target)
 
     def _new_path(self) -> bytes:
         """Returns the path of the only file that the driver writes for the stage."""

@@ -13,13 +13,13 @@ from typing import Any
 from msgspec.structs import replace
 
 from mrcore import config
-from mrcore.engine.parts import open_part
 from mrcore.engine.python.value_pickles import loads
 from mrcore.engine.spec import MergeLines, PartWrite, RunSource, TaskSpec
 from mrcore.executors.base import Step
 from mrcore.kernels.output import elements_of, first_elements, lines_of, put_typed
 from mrcore.runtime.stages.left_parts import LeftPart, remove_file
 from mrcore.runtime.stages.reduce_ranges import ALL_COLUMNS, choose_ranges, samples_for
+from mrcore.storage.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -148,20 +148,16 @@ class PartMerger:
         from mrcore.engine.python.python_output import PythonOutput
         from mrcore.formats.typed_text import parse_line
 
-        path = self._work.file(f"typed-{part.task}")
-        remove_file(path, self._disk)  # left by the run that this one resumes
-        with open_part(path, PartWrite("keyed lines"), sync=False, disk=self._disk) as run:
+        with self._steps.open_part(f"typed-{part.task}", PartWrite("keyed lines")) as run:
             output = PythonOutput(run, len(types), types)
             for block in _blocks_of(part):
                 put_typed(block, functools.partial(parse_line, types=part.types), output.sink)
             output.finish()
         remove_file(part.output, self._disk)
-        return replace(part, output=path, types=types)
+        return replace(part, output=run.path, types=types)
 
     def _write(self, path: bytes, slices: int, blocks: Iterable[tuple[Buffer, int, int]]) -> LeftPart:
         """Writes blocks, each with the numbers of records, and bytes of elements, that there are up to its end."""
-        from mrcore.storage.runfile import RunWriter
-
         number = size = told = records = written = 0
         with RunWriter(path, slices, kind="values", sync=False, disk=self._disk) as file:
             file.begin()
@@ -178,8 +174,6 @@ class PartMerger:
 
 
 def _blocks_of(part: TaskResult) -> Iterator[Buffer]:
-    from mrcore.storage.runfile import RunReader
-
     with RunReader(part.output) as reader:
         for segment in reader.segments(0):
             yield from reader.blocks(segment)

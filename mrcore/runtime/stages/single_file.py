@@ -18,11 +18,11 @@ from typing import Protocol
 
 import msgspec
 
-from mrcore.engine.parts import open_part
 from mrcore.engine.parts.text_part import read_range
 from mrcore.engine.spec import CopyText, PartWrite, TaskResult, TaskSpec, TextSource
 from mrcore.executors.base import Step
 from mrcore.formats.compression import compressed
+from mrcore.formats.registry import FORMATS
 from mrcore.formats.text_options import TextOptions
 from mrcore.runtime.stages.joined_parts import compressed_range_bytes, compression_specs, spans_of_pieces
 from mrcore.runtime.stages.left_parts import ranges_of, remove_file
@@ -191,7 +191,7 @@ class _TableFile:
         from mrcore.formats.arrow_library import import_pyarrow
         from mrcore.formats.table_writer import FixedBatches
 
-        self._arrow = import_pyarrow()
+        import_pyarrow()
         self._steps = steps
         self._stage = stage
         self._output = output
@@ -219,8 +219,6 @@ class _TableFile:
 
     @contextlib.contextmanager
     def _writing(self) -> Iterator[TableWriter]:
-        from mrcore.formats.registry import FORMATS
-
         self._is_writing = True
         try:
             self._writer = self._writer or FORMATS[self._table.form].create(self._pass_on, self._table.columns)
@@ -235,10 +233,7 @@ class _TableFile:
 
 def _write_piece(steps: StageSteps, name: str, target: PartWrite, blocks: Iterable[bytes]) -> TaskResult:
     """Writes lines into a file of the job's folder, as a task would have."""
-    scope = steps.execution
-    path = scope.work.file(name)
-    remove_file(path, scope.disk)  # left by the run that this one resumes
-    with open_part(path, target, sync=False, disk=scope.disk) as piece:
+    with steps.open_part(name, target) as piece:
         for block in blocks:
             piece.write(block)
-    return TaskResult(0, path, 0, piece.size, 0, 0, piece.check)
+    return TaskResult(0, piece.path, 0, piece.size, 0, 0, piece.check)

@@ -7,11 +7,12 @@ import os
 
 from msgspec.structs import replace
 
+from mrcore.engine.parts import open_part
 from mrcore.engine.spec import CopyText, PartWrite
 from mrcore.errors import BadRecordError
 from mrcore.runtime.counters import Counters
 from mrcore.runtime.stages.delivery import Delivery
-from mrcore.runtime.stages.left_parts import LeftParts
+from mrcore.runtime.stages.left_parts import LeftParts, remove_file
 from mrcore.runtime.stages.step_numbers import StepNumbers
 from mrcore.tuples import NamedTuple
 
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
     from contextlib import AbstractContextManager
 
+    from mrcore.engine.parts import Part
     from mrcore.engine.spec import TaskResult, TaskSpec
     from mrcore.executors.base import Executor, Step
     from mrcore.formats.inputs import Input
@@ -220,6 +222,12 @@ class StageSteps:
         with contextlib.suppress(FileNotFoundError):
             os.unlink(path)
         return path
+
+    def open_part(self, name: str, target: PartWrite) -> Part:
+        """Returns the writer of an intermediate file that this process writes, in place of one from an earlier run."""
+        path = self.execution.work.file(name)
+        remove_file(path, self.execution.disk)
+        return open_part(path, target, sync=False, disk=self.execution.disk)
 
     def _unpacker(self, step: Step) -> AbstractContextManager[Unpacker | None]:
         """Returns what unpacks large compressed input while the step runs, if there is any."""
