@@ -72,7 +72,7 @@ cdef class CountTable:
     others. At most two thirds of the slots are filled.
     """
 
-    def __init__(self, str tokenizer="whitespace", bint lower=False, size_t bytes_max=<size_t>1 << 62, *,
+    def __init__(self, str tokenizer="whitespace", bint lower=False, size_t bytes_max=1 << 62, *,
                  bint small=False):
         if tokenizer not in TOKENIZERS:
             raise ValueError(f"unknown tokenizer {tokenizer!r}: one of {', '.join(TOKENIZERS)}")

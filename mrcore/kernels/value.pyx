@@ -129,7 +129,7 @@ def read_time(str kind not None, bytes text not None, bytes form not None):
     A ``date`` has no time of day in a common spelling, but a ``day`` is the date of any timestamp.
     """
     cdef int64_t value = 0
-    cdef _c.mr_time_kind wanted = <_c.mr_time_kind>("timestamp", "date", "day").index(kind)
+    cdef _c.mr_time_kind wanted = <_c.mr_time_kind><int>("timestamp", "date", "day").index(kind)
     cdef const uint8_t *at = <const uint8_t *><const char *>text
     if form:
         if _c.mr_time_parse(at, len(text), form, wanted, &value):
