@@ -14,7 +14,7 @@ import re
 from mrcore.config import MIB, show_size
 from mrcore.errors import BudgetError, MrcoreError, shown
 from mrcore.storage import standard_input
-from mrcore.storage.files import reading, writing
+from mrcore.storage.files import reading, write_fully, writing
 from mrcore.storage.mapped import STDIN, open_input
 from mrcore.storage.streams import memory_file
 
@@ -156,7 +156,5 @@ def _transfer(source: int, target: int) -> int:
 
             select.select([source], [], [])
             continue
-        done = 0
-        while done < len(data):
-            done += os.write(target, data[done:])
-        return done
+        write_fully(target, data)
+        return len(data)

@@ -16,7 +16,7 @@ import sys
 import threading
 
 from mrcore.errors import BudgetError, CorruptionError, MrcoreError, shown
-from mrcore.storage.files import publish, reading, sync_directory, writing
+from mrcore.storage.files import closing_fd, publish, reading, sync_directory, writing
 from mrcore.storage.mapping import map_read_only
 from mrcore.storage.ownership import open_own_file, open_plain_file, own_opener
 from mrcore.storage.partfile import CHECK_BYTES
@@ -56,11 +56,8 @@ def name_of_file(path: bytes, size: int = sys.maxsize) -> str:
 
 def read_piece(path: bytes, offset: int, size: int) -> bytes:
     """Returns up to so many bytes of a file, from an offset on."""
-    fd = open_plain_file(path)
-    try:
+    with closing_fd(open_plain_file(path)) as fd:
         return os.pread(fd, size, offset)
-    finally:
-        os.close(fd)
 
 
 def write_blob(folder: bytes, data: bytes) -> tuple[str, bytes]:

@@ -24,7 +24,7 @@ from typing import TypeVar
 
 from mrcore.errors import BudgetError, DiskFullError, shown
 from mrcore.kernels.process import atomic_add, atomic_add_below, atomic_max
-from mrcore.storage.files import reading, writing
+from mrcore.storage.files import closing_fd, reading, writing
 from mrcore.storage.locks import lock_file, unlock_file
 from mrcore.storage.mapping import map_shared
 from mrcore.storage.ownership import open_own_file
@@ -76,13 +76,9 @@ class DiskBudget:
     ) -> None:
         assert 0 <= slot < SLOTS_MAX, slot
         self.path, self.limit, self.slot, self._remedy, self._is_machines = path, limit, slot, remedy, is_machines
-        with reading(path):
-            fd = open_own_file(path, os.O_RDWR)
-            try:
-                shared = map_shared(fd, _BYTES)
-                self._counter = _LockedCounter(fd) if shared is None else _MappedCounter(shared)
-            finally:
-                os.close(fd)
+        with reading(path), closing_fd(open_own_file(path, os.O_RDWR)) as fd:
+            shared = map_shared(fd, _BYTES)
+            self._counter = _LockedCounter(fd) if shared is None else _MappedCounter(shared)
 
     @classmethod
     def create(
@@ -152,7 +148,10 @@ class DiskBudget:
 
         Returns how many these are.
         """
-        return self._empty(slot)
+        assert 0 <= slot < SLOTS_MAX, slot
+        size = self._counter.apply(atomic_add, _SLOTS + slot, 0)
+        self._counter.apply(atomic_add, _SLOTS + slot, -size)
+        return size
 
     def reclaim(self, slot: int) -> int:
         """Gives back what the attempt of a dead worker has taken, once its files are gone, and returns how many bytes.
@@ -160,14 +159,8 @@ class DiskBudget:
         If the output of an attempt is kept, :meth:`settle` has to come before its worker dies or begins another
         attempt.
         """
-        size = max(0, self._empty(slot))
+        size = max(0, self.settle(slot))
         self._counter.apply(atomic_add, _HELD, -size)
-        return size
-
-    def _empty(self, slot: int) -> int:
-        assert 0 <= slot < SLOTS_MAX, slot
-        size = self._counter.apply(atomic_add, _SLOTS + slot, 0)
-        self._counter.apply(atomic_add, _SLOTS + slot, -size)
         return size
 
     @property

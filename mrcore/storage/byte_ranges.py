@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from typing import Protocol
 
+from mrcore.storage.files import read_fully
 from mrcore.storage.mapped import state_of
 from mrcore.storage.remote_files import object_of, read_at, read_into
 
@@ -43,10 +44,7 @@ class FileRanges:
 
     def read(self, offset: int, size: int) -> bytes:
         """See :meth:`ByteRanges.read`."""
-        found = os.pread(self._fd, size, offset)
-        while len(found) < size and (more := os.pread(self._fd, size - len(found), offset + len(found))):
-            found += more
-        return found
+        return read_fully(self._fd, size, offset)
 
     def read_into(self, buffer: memoryview, offset: int) -> int:
         """See :meth:`ByteRanges.read_into`."""

@@ -23,7 +23,7 @@ from xxhash import xxh3_64_intdigest
 from mrcore.errors import CorruptionError, shown
 from mrcore.kernels.chunks import BatchDecoder, BatchEncoder
 from mrcore.kernels.columns import BATCH
-from mrcore.storage.files import reading
+from mrcore.storage.files import read_fully, reading
 from mrcore.storage.mapped import open_input
 from mrcore.storage.mapping import NoMappingError, map_read_only
 from mrcore.storage.partfile import PartWriter
@@ -240,11 +240,9 @@ def _read_footer(fd: int, path: bytes) -> tuple[memoryview, list[tuple[str, str]
 
 
 def _read(fd: int, path: bytes, at: int, size: int) -> bytes:
-    data = b""
-    while len(data) < size:
-        if not (more := os.pread(fd, size - len(data), at + len(data))):
-            raise _corrupt(path, at + len(data), "the file was truncated while it was read")
-        data += more
+    data = read_fully(fd, size, at)
+    if len(data) < size:
+        raise _corrupt(path, at + len(data), "the file was truncated while it was read")
     return data
 
 

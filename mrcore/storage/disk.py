@@ -31,7 +31,7 @@ import os
 import time
 from typing import Protocol
 
-from mrcore.storage.files import sync_descriptor
+from mrcore.storage.files import read_fully, sync_descriptor, write_fully
 from mrcore.storage.locks import lock_file
 from mrcore.storage.ownership import open_own_file, open_own_folder
 
@@ -106,22 +106,11 @@ class RealFile:
 
     def read(self, offset: int, size: int) -> bytes:
         """Returns ``size`` bytes from ``offset`` on; fewer only at the end of the file."""
-        data = os.pread(self._fd, size, offset)
-        if len(data) == size:
-            return data
-        pieces = [data]  # the system reads 2 GiB at once at most
-        while data and (size := size - len(data)):
-            offset += len(data)
-            data = os.pread(self._fd, size, offset)
-            pieces.append(data)
-        return b"".join(pieces)
+        return read_fully(self._fd, size, offset)
 
     def write(self, offset: int, data: bytes | bytearray) -> None:
         """Writes all of ``data`` at ``offset``."""
-        with memoryview(data) as view:
-            at = 0
-            while at < len(view):
-                at += os.pwrite(self._fd, view[at:], offset + at)
+        write_fully(self._fd, data, offset)
 
     def truncate(self, size: int) -> None:
         """Cuts the file off after ``size`` bytes."""

@@ -113,6 +113,37 @@ def _too_many(path: bytes) -> MrcoreError:
     return MrcoreError(f"too many open files: {shown(path)}: raise the limit (ulimit -n), or lower -j")
 
 
+@contextlib.contextmanager
+def closing_fd(fd: int) -> Iterator[int]:
+    """Closes a descriptor at the end of a block, as :func:`contextlib.closing` does with an object."""
+    try:
+        yield fd
+    finally:
+        os.close(fd)
+
+
+def read_fully(fd: int, size: int, offset: int) -> bytes:
+    """Does what ``os.pread`` does, but returns fewer bytes only at the end of the file.
+
+    One system call reads 2 GiB at most, and on some file systems less.
+    """
+    content = os.pread(fd, size, offset)
+    while len(content) < size and (more := os.pread(fd, size - len(content), offset + len(content))):
+        content += more
+    return content
+
+
+def write_fully(fd: int, content: bytes | bytearray | memoryview, offset: int | None = None) -> None:
+    """Writes all bytes, at an offset or else at the descriptor's position. One system call may write only some."""
+    with memoryview(content) as view:
+        written = 0
+        while written < len(view):
+            if offset is None:
+                written += os.write(fd, view[written:])
+            else:
+                written += os.pwrite(fd, view[written:], offset + written)
+
+
 def sync_directory(path: bytes) -> None:
     """Makes renames inside the directory durable."""
     sync_file(path)
@@ -120,11 +151,8 @@ def sync_directory(path: bytes) -> None:
 
 def sync_file(path: str | bytes) -> None:
     """Makes the bytes of a file durable, or the names in a directory."""
-    fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    try:
+    with closing_fd(os.open(path, os.O_RDONLY | os.O_CLOEXEC)) as fd:
         sync_descriptor(fd)
-    finally:
-        os.close(fd)
 
 
 def sync_descriptor(fd: int) -> bool:
@@ -238,10 +266,8 @@ def is_file_locked(path: bytes) -> bool:
         if error.errno in TOO_MANY:
             raise
         return False
-    try:
+    with closing_fd(fd):
         return is_held(fd)
-    finally:
-        os.close(fd)
 
 
 def open_standard() -> None:
@@ -269,10 +295,8 @@ def open_directory() -> int:
 
 def return_to(directory: int) -> None:
     """Makes a directory the current one again, and closes its descriptor."""
-    try:
+    with closing_fd(directory):
         os.fchdir(directory)
-    finally:
-        os.close(directory)
 
 
 def absolute_place(place: str) -> str:

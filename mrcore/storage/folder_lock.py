@@ -10,7 +10,7 @@ import time
 from mrcore.errors import OutputExistsError, shown
 from mrcore.resources import is_network_file_system
 from mrcore.storage.files import writing
-from mrcore.storage.locks import try_lock, unlock_file
+from mrcore.storage.locks import release_lock, try_lock
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -51,10 +51,7 @@ def taking_turn(folder: bytes) -> Iterator[None]:
     try:
         yield
     finally:
-        try:
-            unlock_file(fd)
-        finally:
-            os.close(fd)
+        release_lock(fd)
 
 
 def _take_turn(folder: bytes) -> int:

@@ -15,7 +15,7 @@ import msgspec
 
 from mrcore.errors import plain_text, reason
 from mrcore.ids import parse_attempt, parse_step
-from mrcore.storage.files import PRIVATE, write_atomically
+from mrcore.storage.files import PRIVATE, write_atomically, write_fully
 from mrcore.storage.history_files import (
     CANCEL,
     EVENTS,
@@ -27,9 +27,9 @@ from mrcore.storage.history_files import (
     make_folders,
     new_id,
     prune_often,
-    release_lock,
     take_lock,
 )
+from mrcore.storage.locks import release_lock
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -232,7 +232,7 @@ class JobRecord:
     def _flush(self) -> None:
         lines, self._waiting, self._waiting_bytes = self._waiting, [], 0
         if lines and self._events >= 0:
-            _write_all(self._events, b"".join(lines))
+            write_fully(self._events, b"".join(lines))
 
     def _write_status(self, more: dict[str, object]) -> None:
         wrong = {"history_error": self._wrong} if self._wrong else {}
@@ -277,12 +277,6 @@ def _plain(value: object) -> object:
     if value is None or isinstance(value, bool | int | float):
         return value
     return plain_text(str(value))
-
-
-def _write_all(fd: int, data: bytes) -> None:
-    view = memoryview(data)
-    while view:
-        view = view[os.write(fd, view) :]
 
 
 def _now() -> str:

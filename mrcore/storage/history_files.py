@@ -17,7 +17,7 @@ import time
 
 from mrcore.errors import plain_text
 from mrcore.storage.files import is_file_locked
-from mrcore.storage.locks import lock_file, unlock_file
+from mrcore.storage.locks import lock_file
 from mrcore.storage.ownership import why_not_own
 from mrcore.storage.removal import remove_tree
 
@@ -115,14 +115,6 @@ def take_lock(folder: bytes) -> int:
         os.close(fd)
         raise
     return fd
-
-
-def release_lock(fd: int) -> None:
-    """Releases a lock, also for the children that this process forked while it held the lock."""
-    try:
-        unlock_file(fd)
-    finally:
-        os.close(fd)
 
 
 def is_locked(folder: bytes) -> bool:

@@ -32,6 +32,7 @@ from mrcore.storage.history_files import (
     record_ids,
     served_folder,
 )
+from mrcore.storage.ownership import open_plain_file
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -126,7 +127,7 @@ class StoredJob:
         Raises:
             OSError: it is not there, or something else is.
         """
-        return _open_regular(os.path.join(self.folder, name))
+        return open_plain_file(os.path.join(self.folder, name))
 
     def request_cancel(self) -> None:
         """Asks the job to end, by a file for which the job looks four times a second.
@@ -187,7 +188,7 @@ class StoredJob:
     def read_log(self, worker: str, start: int, stop: int) -> Iterator[bytes]:
         """Yields a part of what a worker printed, in pieces, as far as it is there and can be read."""
         try:
-            fd = _open_regular(self._log(worker))
+            fd = open_plain_file(self._log(worker))
         except FileNotFoundError:
             return
         except OSError as error:
@@ -210,7 +211,7 @@ class StoredJob:
     def _json(self, name: str) -> dict[str, Any]:
         path = os.path.join(self.folder, name.encode())
         try:
-            fd = _open_regular(path)
+            fd = open_plain_file(path)
         except FileNotFoundError:
             return {}
         except OSError as error:
@@ -232,7 +233,7 @@ class StoredJob:
     def _lines(self) -> Iterator[bytes]:
         path = os.path.join(self.folder, EVENTS.encode())
         try:
-            fd = _open_regular(path)
+            fd = open_plain_file(path)
         except OSError as error:
             self._note(f"{EVENTS}: {error.strerror}")
             return
@@ -322,15 +323,6 @@ def _records() -> list[tuple[str, bytes]]:
         with reading(root):
             found += [(identity, os.path.join(root, identity.encode())) for identity in record_ids(root)]
     return sorted(found)
-
-
-def _open_regular(path: bytes) -> int:
-    """Opens a regular file. It follows no link and waits for no pipe."""
-    fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK)
-    if not stat.S_ISREG(os.fstat(fd).st_mode):
-        os.close(fd)
-        raise OSError(22, "not a regular file")
-    return fd
 
 
 def _decode_event(line: bytes) -> Event | None:

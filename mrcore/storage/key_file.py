@@ -30,7 +30,7 @@ from xxhash import xxh3_64_intdigest
 from mrcore.errors import CorruptionError, shown
 from mrcore.kernels.key_index import COMMON_MAX, HEAD_SIZE, KeyIndex, index_blocks, whole_records
 from mrcore.kernels.totals import seek
-from mrcore.storage.files import read_error
+from mrcore.storage.files import closing_fd, read_error
 from mrcore.storage.mapping import map_read_only
 from mrcore.storage.ownership import open_plain_file
 from mrcore.storage.partfile import PartWriter, pieces_of_part
@@ -137,16 +137,13 @@ class KeyFile:
     def __init__(self, path: bytes, *, is_sum: bool, remedy: str) -> None:
         self._kind, damage = "sum" if is_sum else "states", f"corrupt key file: {shown(path)}: {remedy}"
         try:
-            fd = open_plain_file(path)
-            try:
+            with closing_fd(open_plain_file(path)) as fd:
                 self.size = os.fstat(fd).st_size
                 head = os.pread(fd, _HEAD.size, 0)
                 trailer = os.pread(fd, _TRAILER.size, max(_HEAD.size, self.size - _TRAILER.size))
                 if len(trailer) < _TRAILER.size or len(head) < _HEAD.size or not head.startswith(b"mrckey"):
                     raise CorruptionError(damage)
                 data = map_read_only(fd, self.size)
-            finally:
-                os.close(fd)
         except FileNotFoundError:
             raise
         except OSError as error:

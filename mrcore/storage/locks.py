@@ -46,6 +46,14 @@ def unlock_file(fd: int) -> None:
     _apply(fd, fcntl.LOCK_UN, wait=True)
 
 
+def release_lock(fd: int) -> None:
+    """Releases a lock, also for the children that this process forked while it held the lock."""
+    try:
+        unlock_file(fd)
+    finally:
+        os.close(fd)
+
+
 def is_held(fd: int) -> bool:
     """Whether somebody holds the lock of a file that is open for reading. Nobody does where there are no locks."""
     try:

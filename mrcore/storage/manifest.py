@@ -6,11 +6,10 @@ programs have files called ``part-00000`` too.
 
 from __future__ import annotations
 
-import os
 import re
-import stat
 from typing import Any, TypeVar
 
+from mrcore.storage.ownership import open_plain_file
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -72,16 +71,10 @@ def read_verb(path: bytes) -> str | None:
 
 def _read(path: bytes, take: Callable[[Any], T | None]) -> T | None:
     try:
-        fd = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
+        with open(open_plain_file(path), "rb") as file:
+            return _parse(file.read(BYTES_MAX), take)
     except OSError:
         return None
-    with open(fd, "rb") as file:
-        if not stat.S_ISREG(os.fstat(fd).st_mode):
-            return None
-        try:
-            return _parse(file.read(BYTES_MAX), take)
-        except OSError:
-            return None
 
 
 def _parse(data: bytes, take: Callable[[Any], T | None]) -> T | None:

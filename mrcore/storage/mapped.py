@@ -17,7 +17,7 @@ from xxhash import xxh3_64
 
 from mrcore.errors import InputError, shown
 from mrcore.storage import standard_input
-from mrcore.storage.files import open_apart, read_error, reading
+from mrcore.storage.files import open_apart, read_error, read_fully, reading
 from mrcore.storage.mapping import NoMappingError, map_read_only
 from mrcore.storage.remote_files import close_remote, find_object, find_remote, is_remote, open_remote, read_at
 from mrcore.storage.replaced import replaced_path, where_it_is
@@ -180,7 +180,7 @@ def open_bytes(
         try:
             if state is None and os.fstat(fd).st_size < size:
                 raise changed(path, state)
-            data = _read_exactly(fd, size) if size < MAP_MIN else map_read_only(fd, size)
+            data = read_fully(fd, size, 0) if size < MAP_MIN else map_read_only(fd, size)
             # Python must not read from a map, because its pages may be gone.
             head = data[:HEAD_BYTES] if isinstance(data, bytes) else os.pread(fd, HEAD_BYTES, 0)
         except ValueError:  # the file became shorter just now
@@ -222,16 +222,6 @@ def read_unchanged(path: bytes, size: int, state: FileState | None) -> bytes | N
             os.close(fd)
     except OSError:
         return None
-
-
-def _read_exactly(fd: int, size: int) -> bytes:
-    data = os.pread(fd, size, 0) if size else b""
-    while len(data) < size:
-        more = os.pread(fd, size - len(data), len(data))
-        if not more:
-            break
-        data += more
-    return data
 
 
 def sample(path: bytes, start: int, size: int) -> bytes:

@@ -11,7 +11,7 @@ import os
 import stat
 
 from mrcore.errors import MrcoreError
-from mrcore.storage.files import open_apart, writing
+from mrcore.storage.files import closing_fd, open_apart, writing
 from mrcore.storage.ownership import open_own_file
 from mrcore.storage.part_list import beside, read_list
 from mrcore.storage.partfile import copy_part
@@ -49,13 +49,9 @@ def mark_folder(path: bytes) -> MarkedFolder:
 
 def find_mark(folder: MarkedFolder) -> os.stat_result | None:
     """Returns what the system says of the mark of a folder; None if this machine does not see it."""
-    with contextlib.suppress(OSError):
-        fd = open_own_file(os.path.join(folder.path, folder.mark))
-        try:
-            if os.read(fd, _MARK_BYTES + 1) == folder.content:
-                return os.fstat(fd)
-        finally:
-            os.close(fd)
+    with contextlib.suppress(OSError), closing_fd(open_own_file(os.path.join(folder.path, folder.mark))) as fd:
+        if os.read(fd, _MARK_BYTES + 1) == folder.content:
+            return os.fstat(fd)
     return None
 
 

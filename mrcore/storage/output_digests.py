@@ -22,7 +22,7 @@ import os
 import struct
 
 from mrcore.errors import CorruptionError, shown
-from mrcore.storage.files import reading
+from mrcore.storage.files import closing_fd, reading
 from mrcore.storage.ownership import open_own_file
 from mrcore.storage.partfile import CHECK_BYTES
 from mrcore.storage.run_slices import slice_of
@@ -46,12 +46,8 @@ def output_digest(path: bytes) -> bytes:
     leaves = leaves_of(path)
     if leaves:
         return _top(len(leaves), _levels(leaves)[-1][0])
-    with reading(path):
-        fd = open_own_file(path)
-        try:
-            return _digest_of(_FILE, fd, [(0, os.fstat(fd).st_size)])
-        finally:
-            os.close(fd)
+    with reading(path), closing_fd(open_own_file(path)) as fd:
+        return _digest_of(_FILE, fd, [(0, os.fstat(fd).st_size)])
 
 
 def file_digest(path: bytes) -> bytes:
@@ -60,12 +56,8 @@ def file_digest(path: bytes) -> bytes:
     Raises:
         InputError: it cannot be read.
     """
-    with reading(path):
-        fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-        try:
-            return _digest_of(_FILE, fd, [(0, os.fstat(fd).st_size)])
-        finally:
-            os.close(fd)
+    with reading(path), closing_fd(os.open(path, os.O_RDONLY | os.O_CLOEXEC)) as fd:
+        return _digest_of(_FILE, fd, [(0, os.fstat(fd).st_size)])
 
 
 def tree_root(leaves: Sequence[bytes]) -> bytes:

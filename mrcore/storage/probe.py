@@ -7,7 +7,7 @@ import os
 import stat
 import tempfile
 
-from mrcore.storage.files import sync_descriptor, writing
+from mrcore.storage.files import closing_fd, sync_descriptor, writing
 from mrcore.storage.locks import lock_file, try_lock
 from mrcore.storage.mapping import NoMappingError, map_read_only, map_shared
 from mrcore.storage.removal import is_leftover, remove_tree
@@ -70,11 +70,8 @@ def has_hard_links(folder: bytes) -> bool:
 
 def syncs_directories(folder: bytes) -> bool:
     """Whether ``fsync`` works on a folder."""
-    fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
+    with closing_fd(os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)) as fd:
         return sync_descriptor(fd)
-    finally:
-        os.close(fd)
 
 
 def deletes_open_files(folder: bytes) -> bool:
@@ -92,8 +89,6 @@ def has_private_folders(folder: bytes) -> bool:
 @contextlib.contextmanager
 def _new_file(folder: bytes) -> Iterator[tuple[int, bytes]]:
     fd, path = tempfile.mkstemp(dir=folder)
-    try:
+    with closing_fd(fd):
         os.write(fd, _CONTENT)
         yield fd, path
-    finally:
-        os.close(fd)

@@ -15,6 +15,7 @@ import threading
 import time
 from typing import AnyStr
 
+from mrcore.storage.files import closing_fd
 from mrcore.storage.ownership import open_own_folder
 
 TYPE_CHECKING = False
@@ -90,8 +91,7 @@ def _remove_all(path: bytes, *, ignore_errors: bool = False) -> None:
 
 def _empty(path: str | bytes, parent: int | None, levels: int) -> None:
     """Empties a folder that has at most so many levels of folders in it. It follows no link."""
-    fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=parent)
-    try:
+    with closing_fd(os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=parent)) as fd:
         for name in os.listdir(fd):
             try:
                 os.unlink(name, dir_fd=fd)
@@ -100,8 +100,6 @@ def _empty(path: str | bytes, parent: int | None, levels: int) -> None:
                     raise
                 _empty(name, fd, levels - 1)
                 os.rmdir(name, dir_fd=fd)
-    finally:
-        os.close(fd)
 
 
 def _trash_in(folder: bytes) -> bytes:
@@ -122,11 +120,8 @@ def _remove_in_use(path: bytes) -> None:
     trash = _trash_in(os.path.dirname(path))
     with contextlib.suppress(FileExistsError):
         os.mkdir(trash, 0o700)
-    fd = open_own_folder(trash)
-    try:
+    with closing_fd(open_own_folder(trash)) as fd:
         os.rename(path, os.urandom(8).hex(), dst_dir_fd=fd)
-    finally:
-        os.close(fd)
 
 
 def remove_files(paths: Iterable[bytes]) -> int:

@@ -48,7 +48,16 @@ from xxhash import xxh3_64, xxh3_64_intdigest
 from mrcore.errors import CorruptionError, shown
 from mrcore.kernels.merge import decode
 from mrcore.kernels.process import start_writeback
-from mrcore.storage.files import WRITEBACK_BYTES, is_sync_due, open_apart, reading, sync_output, write_error, writing
+from mrcore.storage.files import (
+    WRITEBACK_BYTES,
+    is_sync_due,
+    open_apart,
+    read_fully,
+    reading,
+    sync_output,
+    write_error,
+    writing,
+)
 from mrcore.storage.ownership import open_own_file
 from mrcore.storage.run_footer import CHECK, PLACES, SEGMENT, SEGMENT_SIZE, Segment, encode_footer
 from mrcore.tuples import NamedTuple
@@ -447,13 +456,7 @@ class RunReader:
 
     def _read(self, at: int, size: int) -> bytes:
         with reading(self.path):
-            data = os.pread(self._fd, size, at)
-            while len(data) < size:  # more than the system reads at once, or the file became shorter
-                more = os.pread(self._fd, size - len(data), at + len(data))
-                if not more:
-                    break
-                data += more
-        return data
+            return read_fully(self._fd, size, at)
 
     def _check_sizes(self, head: bytes, at: int, end: int, block_max: int) -> tuple[int, int]:
         raw_size, stored_size = _SIZES.unpack_from(head)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 
 from mrcore.errors import InputError
-from mrcore.storage.files import read_error, reading, write_atomically, writing
+from mrcore.storage.files import closing_fd, read_error, reading, write_atomically, writing
 from mrcore.storage.ownership import open_plain_file, own_opener
 
 
@@ -45,11 +45,8 @@ def read_beginning(path: bytes, size: int) -> bytes | None:
         InputError: it cannot be read, or is no regular file.
     """
     try:
-        fd = open_plain_file(path)
-        try:
+        with closing_fd(open_plain_file(path)) as fd:
             return os.pread(fd, min(size, os.fstat(fd).st_size), 0)
-        finally:
-            os.close(fd)
     except (FileNotFoundError, NotADirectoryError):
         return None
     except OSError as error:

@@ -14,6 +14,7 @@ import stat
 
 from mrcore.errors import OutputExistsError, reason, shown
 from mrcore.ids import FileKind, kind_of_file, parse_step
+from mrcore.storage.files import closing_fd
 from mrcore.storage.ownership import open_own_folder, others_may_write, why_not_own
 from mrcore.storage.removal import is_leftover, remove_empty
 from mrcore.tuples import NamedTuple
@@ -78,7 +79,7 @@ def _check_journal(fd: int, name: bytes, path: bytes, remedies: Remedies, *, alo
         folder = open_own_folder(name, dir_fd=fd)
     except OSError as error:
         raise foreign(path, reason(error), f"move it away, or {remedies.elsewhere}") from error
-    try:
+    with closing_fd(folder):
         _check_alone(os.fstat(folder), folder, path, remedies, alone=alone)
         for each in _names(folder):
             where = os.path.join(path, each)
@@ -86,8 +87,6 @@ def _check_journal(fd: int, name: bytes, path: bytes, remedies: Remedies, *, alo
                 raise foreign(where, "no mrcore job created it", f"move it away, or {remedies.elsewhere}")
             status = os.stat(each, dir_fd=folder, follow_symlinks=False)
             _check_file(status, folder, where, remedies, alone=alone)
-    finally:
-        os.close(folder)
 
 
 def _check_file(status: os.stat_result, fd: int, path: bytes, remedies: Remedies, *, alone: bool) -> None:
@@ -158,12 +157,10 @@ def _remove_journal(fd: int, path: bytes, name: bytes) -> None:
         folder = open_own_folder(name, dir_fd=fd)
     except OSError:  # a link, or another user's folder: it stays
         return
-    try:
+    with closing_fd(folder):
         for each in _names(folder):
             if re.fullmatch(_JOURNAL_FILES, each):
                 os.unlink(each, dir_fd=folder)
-    finally:
-        os.close(folder)
     with contextlib.suppress(OSError):  # it holds something else, and stays
         remove_empty(os.path.join(path, name))
 

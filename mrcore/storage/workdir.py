@@ -18,7 +18,7 @@ import time
 
 from mrcore.errors import OutputExistsError, reason, shown
 from mrcore.ids import FileKind, kind_of_file
-from mrcore.storage.files import writing
+from mrcore.storage.files import closing_fd, writing
 from mrcore.storage.locks import lock_file, unlock_file
 from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write
 from mrcore.storage.removal import remove_empty, remove_tree
@@ -131,21 +131,13 @@ class WorkDir:
 
     def clear(self) -> None:
         """Removes what jobs have written into the directory, except the lock."""
-        with writing(self.path):
-            fd = open_own_folder(self.path)
-            try:
-                remove_known(fd, self.path, but=LOCK)
-            finally:
-                os.close(fd)
+        with writing(self.path), closing_fd(open_own_folder(self.path)) as fd:
+            remove_known(fd, self.path, but=LOCK)
 
     def keep_steps(self, numbers: Container[int]) -> None:
         """Removes the journals and outputs of all steps but these."""
-        with writing(self.path):
-            fd = open_own_folder(self.path)
-            try:
-                remove_steps(fd, self.path, numbers)
-            finally:
-                os.close(fd)
+        with writing(self.path), closing_fd(open_own_folder(self.path)) as fd:
+            remove_steps(fd, self.path, numbers)
 
     def size(self) -> int:
         """Returns the bytes of the intermediate files in it. Final outputs of tasks and subdirectories do not count."""
@@ -205,11 +197,8 @@ def temporary(tmp: bytes) -> WorkDir:
 
 
 def _remove_named(path: bytes) -> None:
-    fd = open_own_folder(path)
-    try:
+    with closing_fd(open_own_folder(path)) as fd:
         remove_known(fd, path)
-    finally:
-        os.close(fd)
 
 
 def _sweep(tmp: bytes) -> None:
@@ -217,22 +206,16 @@ def _sweep(tmp: bytes) -> None:
         named = [entry for entry in entries if entry.name.startswith(b"mrcore-") and re.fullmatch(OURS, entry.name)]
         found = [entry.path for entry in named if entry.is_dir(follow_symlinks=False)]
     for path in found:
-        with contextlib.suppress(OSError):  # it is another user's, its job lives, or it is made or removed just now
-            folder = open_own_folder(path)
-            try:
-                if not others_may_write(os.fstat(folder), folder):
-                    _sweep_one(path, folder)
-            finally:
-                os.close(folder)
+        # An error means that it is another user's, that its job lives, or that it is made or removed just now.
+        with contextlib.suppress(OSError), closing_fd(open_own_folder(path)) as folder:
+            if not others_may_write(os.fstat(folder), folder):
+                _sweep_one(path, folder)
 
 
 def _sweep_one(path: bytes, folder: int) -> None:
-    lock = open_own_file(LOCK, os.O_RDWR, dir_fd=folder)
-    try:
+    with closing_fd(open_own_file(LOCK, os.O_RDWR, dir_fd=folder)) as lock:
         if time.time() - os.fstat(lock).st_mtime <= YOUNG_S:
             return
         lock_file(lock)
-    finally:
-        os.close(lock)
     if os.path.samestat(os.fstat(folder), os.lstat(path)):
         remove_tree(path, ignore_errors=True)

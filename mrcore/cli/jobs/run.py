@@ -13,6 +13,7 @@ from mrcore.cli.arguments.options import add_common, add_verb, check_streams, op
 from mrcore.cli.parser import Commands
 from mrcore.cli.printing.output import check_open
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
+from mrcore.storage.files import closing_fd
 from mrcore.tuples import NamedTuple
 from mrcore.urls import is_url
 
@@ -128,16 +129,13 @@ def _end_workers() -> None:
 @contextlib.contextmanager
 def prints_are_notes() -> Iterator[int]:
     """Sends what users' functions and their programs print to standard error. Yields a descriptor for the result."""
-    stdout = os.dup(1)
-    try:
+    with closing_fd(os.dup(1)) as stdout:
         os.dup2(2, 1)
         try:
             with contextlib.redirect_stdout(sys.stderr):
                 yield stdout
         finally:
             os.dup2(stdout, 1)
-    finally:
-        os.close(stdout)
 
 
 def _job_and_name(arguments: argparse.Namespace) -> tuple[str, str]:

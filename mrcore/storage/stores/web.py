@@ -14,6 +14,7 @@ import obstore
 from obstore.store import HTTPStore
 
 from mrcore.errors import InputError, UsageError, shown
+from mrcore.storage.files import write_fully
 from mrcore.storage.stores.base import UNVERSIONED, ObjectInfo
 from mrcore.storage.stores.obstore_client import NoRangesError, ObstoreClient, version_of
 from mrcore.storage.stores.settings import QUERY
@@ -129,9 +130,8 @@ class _Download:
             if pieces is None:
                 pieces, self._size = iter(_get(self._store, self._path, self._version).stream(_PIECE_BYTES)), 0
             while self._size < stop and (piece := memoryview(next(pieces, b""))):
-                while piece:
-                    count = os.pwrite(self._file.fileno(), piece, self._size)
-                    piece, self._size = piece[count:], self._size + count
+                write_fully(self._file.fileno(), piece, self._size)
+                self._size += len(piece)
             self._pieces = pieces
             return os.pread(self._file.fileno(), min(stop, self._size) - start, start) if start < self._size else b""
 
