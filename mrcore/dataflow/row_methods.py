@@ -87,8 +87,6 @@ def renamed(rows: Rows, mapping: Mapping[str, str] | Callable[[str], str], *, st
 
 def sorted_rows(rows: Rows, keys: Sequence[Any], descending: Any, nulls_last: Any) -> Rows:
     """Implements :meth:`mrcore.Dataset.sort` for rows."""
-    if not rows.plan.is_bounded:
-        raise UsageError("a dataset that follows files is unbounded, so it cannot be sorted: remove follow=True")
     names, found = column_names("sort", rows.plan), expressions_of("sort", rows.plan, keys)
     if not found:
         raise UsageError(f"sort() of rows needs columns, as in sort({''.join(names[:1])!r})")

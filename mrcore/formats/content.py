@@ -9,11 +9,11 @@ from __future__ import annotations
 import os
 import re
 
-from mrcore.errors import InputError, shown
+from mrcore.errors import InputError
 from mrcore.formats.compressed import AS_BYTES, has_packed_name, lacks_mark, packing_of
 from mrcore.formats.registry import COLUMNAR, SUFFIXES
 from mrcore.formats.skipping import is_beside_tables, some_of
-from mrcore.storage.mapped import STDIN, shown_name
+from mrcore.storage.mapped import STDIN, show_input, shown_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -116,7 +116,7 @@ def not_text(path: bytes, content: str) -> InputError:
         remedy = f"name the column that holds the text with --field, in Python use mr.read_{reader}()"
         remedy = f"save it as a file, and {remedy}" if shown_name(path) == STDIN else remedy
     what += "" if content.startswith("UTF") else ", not text"
-    return InputError(f"{what}: {_place(path)}: {remedy}; or read its raw bytes: {AS_BYTES}")
+    return InputError(f"{what}: {show_input(path)}: {remedy}; or read its raw bytes: {AS_BYTES}")
 
 
 def not_rows(path: bytes, content: str) -> InputError:
@@ -125,7 +125,7 @@ def not_rows(path: bytes, content: str) -> InputError:
     if content in ("HTML", "XML"):
         remedy += f"; if it is CSV after all, add --format csv and {AS_BYTES}"
     wanted = "CSV or JSON" if content in READABLE else "a supported row format"
-    return InputError(f"{what}, not {wanted}: {_place(path)}: {remedy}")
+    return InputError(f"{what}, not {wanted}: {show_input(path)}: {remedy}")
 
 
 def check_content(path: bytes, content: str, reader: Reader, *, is_named: bool) -> None:
@@ -171,11 +171,7 @@ def packing_of_rows(path: bytes, head: bytes) -> str:
         InputError: its content is neither CSV nor JSON.
     """
     if (content := content_of(path, head)) in READABLE:
-        raise InputError(f"{content} through a pipe: {_place(path)}: save it as a file")
+        raise InputError(f"{content} through a pipe: {show_input(path)}: save it as a file")
     if content:
         raise not_rows(path, content)
     return packing_of(path, head)
-
-
-def _place(path: bytes) -> str:
-    return "standard input" if shown_name(path) == STDIN else shown(path)

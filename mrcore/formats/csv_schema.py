@@ -35,7 +35,7 @@ from mrcore.formats.inputs import OUTPUT_MANIFEST, sampled
 from mrcore.formats.row_form import BOM, Column
 from mrcore.notes import note
 from mrcore.storage.files import reading
-from mrcore.storage.mapped import STDIN, open_input, shown_name
+from mrcore.storage.mapped import open_input, show_input
 from mrcore.storage.remote_files import is_beside_output, read_at
 
 TYPE_CHECKING = False
@@ -106,7 +106,7 @@ def _find_dialect(
         separators = find_separators(form, texts, types, has_thousands=options.thousands is None)
     else:
         separators = find_addresses(form, texts, types)
-    place = _name_of(detection.text.path) + " and others" * (len(inputs) > 1)
+    place = show_input(detection.text.path) + " and others" * (len(inputs) > 1)
     for remark in (*_decisions(detection, options, separators), *_doubts(detection, options)):
         note(f"{place}: {remark}")
     return with_detected(form, separators=tuple((separators.of_numbers | separators.of_others).items()))
@@ -188,11 +188,7 @@ def _check_is_csv(text: Text) -> None:
     else:
         return
     found = line.splitlines()[0][:60].decode(errors="replace")
-    raise InputError(f"{what}, not CSV: {_name_of(text.path)}: {found!r}: {remedy}; if it is CSV, add --no-detect")
-
-
-def _name_of(path: bytes) -> str:
-    return "standard input" if shown_name(path) == STDIN else shown(path)
+    raise InputError(f"{what}, not CSV: {show_input(text.path)}: {found!r}: {remedy}; if it is CSV, add --no-detect")
 
 
 def _ends_lines_in_cr(source: Input, form: Csv) -> bool:
@@ -287,14 +283,14 @@ def _find_columns(
     columns = found.columns(may_grow=may_grow)
     has_commas = any(pair.startswith(",") for _, pair in form.separators)
     if (has_commas or (form.delimiter == ";" and "delimiter" in form.detected)) and (odd := found.may_have_thousands()):
-        place = f"{show_names(list(odd))} of {_name_of(first)}"
+        place = f"{show_names(list(odd))} of {show_input(first)}"
         example = next(iter(odd.values()))
         note(f"{place}: {example} is read as a fraction: if the point separates thousands, write --thousands '.'")
     if found.kept_as_text:
         name, why = next(iter(found.kept_as_text.items()))
         others = ", ".join(list(found.kept_as_text)[1:6])
         note(
-            f"column {name!r} of {_name_of(first)} is read as text, because {why}"
+            f"column {name!r} of {show_input(first)} is read as text, because {why}"
             f"{f' (likewise {others})' * bool(others)}: --type {shlex.quote(f'{name}=float')} reads it as numbers"
         )
     return columns

@@ -33,7 +33,7 @@ from mrcore.formats.compressed import (
 from mrcore.formats.content import TABLES, content_of, packing_of_rows
 from mrcore.storage import streams
 from mrcore.storage.files import reading
-from mrcore.storage.mapped import GROWS, STDIN, open_input, read_unchanged, sample, shown_name
+from mrcore.storage.mapped import GROWS, open_input, read_unchanged, sample, show_input, shown_name
 from mrcore.storage.remote_files import expect_samples, reader_from
 from mrcore.tuples import NamedTuple
 
@@ -91,11 +91,7 @@ def memory_of(packing: str) -> int:
 def window_error(path: bytes, packing: str, remedy: str) -> BudgetError:
     """Returns the error for sound data whose window does not fit into the memory."""
     window = show_size(large_window(packing))
-    return BudgetError(f"{kind_of(packing)} data with a window of {window}: {_name_of(path)}: {remedy}")
-
-
-def _name_of(path: bytes) -> str:
-    return "standard input" if shown_name(path) == STDIN else shown(path)
+    return BudgetError(f"{kind_of(packing)} data with a window of {window}: {show_input(path)}: {remedy}")
 
 
 class Reading(Protocol):
@@ -186,7 +182,7 @@ class Decompressor:
             self._recoder = _Recoder(self._read, encoding, self._path, may_grow=self._may_grow, is_marked=True)
         elif (inner := content_of(b"", self._head)) in TABLES or self._head.startswith(b"\x1f\x8b\x08"):
             what = f"{inner or 'gzip'} data inside {self._kind} data"
-            raise InputError(f"{what}: {_name_of(self._path)}: decompress it first")
+            raise InputError(f"{what}: {show_input(self._path)}: decompress it first")
 
     def _read(self, view: memoryview) -> int:
         if not self._head:
@@ -221,7 +217,7 @@ class Decompressor:
 
     def damaged(self, error: Exception) -> InputError:
         """Returns what to say of an error of the library; an EOFError: the data ends too early."""
-        place = f"{_name_of(self._path)}, in the {self._source.total:,} bytes read so far"
+        place = f"{show_input(self._path)}, in the {self._source.total:,} bytes read so far"
         if isinstance(error, EOFError) and self._source.lacks_end_block():
             remedy = "copy the file again; if it is known to be complete, pipe it through zcat"
             return InputError(f"truncated BGZF data, without its end-of-file block: {place}: {remedy}")

@@ -6,10 +6,10 @@ are, and the number of a line is that of its row. The first bytes of each file d
 
 from __future__ import annotations
 
-from mrcore.errors import BadRecordError, shown
+from mrcore.errors import BadRecordError
 from mrcore.formats.row_form import BOM
 from mrcore.kernels.json import JsonPass
-from mrcore.storage.mapped import STDIN, shown_name
+from mrcore.storage.mapped import show_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -34,11 +34,6 @@ def is_document(head: bytes) -> bool:
         after = [line.strip() for line in (*ended, last + b"}" * last.startswith(b"{")) if line.strip()][:2]
         return not all(line.startswith(b"{") and line.endswith(b"}") for line in after)
     return rows.partition(b"\n")[2].lstrip().startswith(b"{") or first.rstrip().endswith(b"},")
-
-
-def name_of(path: bytes) -> str:
-    """Returns what messages call an input."""
-    return "standard input" if shown_name(path) == STDIN else shown(path)
 
 
 def read_up_to(read: Reading, size: int) -> bytes:
@@ -83,7 +78,7 @@ class LinesOfDocuments:
         self._at += len(piece)
         if not piece and self._walk.is_open and self._is_whole:
             raise BadRecordError(
-                f"JSON that ends inside an array, an object or a string: {name_of(self._path)}, byte {self._at}: copy "
-                "the file again if it was truncated, or add the missing bracket or quote"
+                f"JSON that ends inside an array, an object or a string: {show_input(self._path)}, byte {self._at}: "
+                "copy the file again if it was truncated, or add the missing bracket or quote"
             )
         return mark + self._walk.lines(piece[len(mark) :]) if self.is_document else piece

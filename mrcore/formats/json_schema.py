@@ -22,12 +22,12 @@ from mrcore.formats.csv_header import utf_16
 from mrcore.formats.csv_schema import FILES_MAX, SAMPLE_BYTES
 from mrcore.formats.decompression import expect_heads, open_head, open_start
 from mrcore.formats.inputs import find_inputs, sampled
-from mrcore.formats.json_documents import LOOK_BYTES, LinesOfDocuments, is_document, name_of, read_up_to
+from mrcore.formats.json_documents import LOOK_BYTES, LinesOfDocuments, is_document, read_up_to
 from mrcore.formats.row_form import BOM, Column, check_type
 from mrcore.kernels.csv import is_missing
 from mrcore.kernels.json import JsonPass, shapes_of
 from mrcore.storage import streams
-from mrcore.storage.mapped import STDIN
+from mrcore.storage.mapped import STDIN, show_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -100,7 +100,7 @@ def _find_json_columns(
         has_documents |= is_changed
         may_grow = source.state is None and not source.is_stream
         sample.is_whole &= is_all and not may_grow and len(inputs) <= count
-        sample.add(text, f"{name_of(source.path)}, {'row' if is_changed else 'line'}")
+        sample.add(text, f"{show_input(source.path)}, {'row' if is_changed else 'line'}")
         if not sample.rows and source.packing and not source.is_stream and not cut:
             with open_head(source, 1) as head:
                 cut = head.cut
@@ -320,7 +320,7 @@ def first_lines(source: Input) -> tuple[bytes, bool, bool]:
             if has_ended or is_whole:
                 return text, lines.is_document, False
     raise InputError(
-        f"a first row of more than {PIPE_BYTES >> 20} MiB in a pipe: {name_of(source.path)}: save it as a "
+        f"a first row of more than {PIPE_BYTES >> 20} MiB in a pipe: {show_input(source.path)}: save it as a "
         "file, or state the columns with --schema or schema="
     )
 

@@ -118,12 +118,9 @@ def check_options(options: Options) -> None:
     retries, task = options.retries, options.task
     if options.workers is not None:
         check_number("workers", options.workers, 0, WORKERS_MAX)
-    if isinstance(retries.attempts_max, bool) or not isinstance(retries.attempts_max, int):
-        raise UsageError(f"attempts must be an integer, got {retries.attempts_max!r}")
+    check_number("attempts", retries.attempts_max, 1, ATTEMPTS_MAX)
     if isinstance(retries.timeout_s, bool) or not isinstance(retries.timeout_s, int | float):
         raise UsageError(f"timeout must be a number of seconds, got {retries.timeout_s!r}")
-    if not 1 <= retries.attempts_max <= ATTEMPTS_MAX:
-        raise UsageError(f"attempts out of range: {retries.attempts_max}: write 1 to {ATTEMPTS_MAX}")
     if not 0 <= retries.timeout_s <= TIMEOUT_MAX_S:
         raise UsageError(f"timeout out of range: {retries.timeout_s}: write 0 (never) to {TIMEOUT_MAX_S} seconds")
     if isinstance(options.cluster, ClusterPlace):

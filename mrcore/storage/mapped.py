@@ -45,6 +45,11 @@ def shown_name(path: bytes) -> bytes:
     return STDIN if path == standard_input.name_for_all() else path
 
 
+def show_input(path: bytes) -> str:
+    """Returns what a message calls an input."""
+    return "standard input" if shown_name(path) == STDIN else shown(path)
+
+
 GROWS = -1
 """The time of the last write in the state of a file to which others may add: only its first bytes are read."""
 

@@ -7,6 +7,7 @@ import os
 import signal
 import time
 
+from mrcore.cli.arguments.options import place_of
 from mrcore.cli.daemon import serve, write_line
 from mrcore.cli.parser import Commands, add_command, add_verbose
 
@@ -68,9 +69,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.net.tokens import TokenSource
     from mrcore.plan.options import WORKERS_MAX, check_number
 
-    coordinator = arguments.coordinator or os.environ.get("MRCORE_COORDINATOR", "")
-    if not coordinator:
-        raise UsageError("no coordinator address: add --coordinator HOST, or set MRCORE_COORDINATOR")
+    place = place_of(arguments)
     slots = resources.cores() if arguments.workers is None else arguments.workers
     check_number("workers", slots, 1, WORKERS_MAX)
     check_number("patience", arguments.patience, 0, _PATIENCE_S_MAX)
@@ -82,8 +81,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
     plan = WorkerPlan(
         os.fsencode(arguments.dir or os.path.join(state, "mrcore", "worker")),
-        parse_addresses(coordinator, COORDINATOR_PORT),
-        TokenSource(None if arguments.token_file is None else os.fsencode(arguments.token_file)),
+        parse_addresses(place.coordinator, COORDINATOR_PORT),
+        TokenSource(place.token_file),
         slots,
         memory,
         None if arguments.disk is None else parse_size(arguments.disk),

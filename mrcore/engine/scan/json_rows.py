@@ -10,13 +10,13 @@ from mrcore.errors import BadRecordError, BudgetError, shown
 from mrcore.findings import Kind, report
 from mrcore.formats.decompression import reader_of, text_reader
 from mrcore.formats.inputs import STREAM
-from mrcore.formats.json_documents import LinesOfDocuments, is_document, name_of, read_up_to
+from mrcore.formats.json_documents import LinesOfDocuments, is_document, read_up_to
 from mrcore.formats.json_text import json_decoder
 from mrcore.formats.row_form import BOM, NUMBERS, Column, JsonLines
 from mrcore.formats.time_formats import TIMES, formats_of, remedy_for_time
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.json import JsonReader
-from mrcore.storage.mapped import open_input
+from mrcore.storage.mapped import open_input, show_input
 from mrcore.storage.remote_files import count_byte, read_at
 from mrcore.urls import is_url
 
@@ -131,7 +131,7 @@ class JsonRows:
 
     def _too_long(self, size: int) -> BudgetError:
         return BudgetError(
-            f"a row of {size:,} bytes or more, with more values than fit into memory: {name_of(self._path)}: "
+            f"a row of {size:,} bytes or more, with more values than fit into memory: {show_input(self._path)}: "
             f"a task has {self._memory:,} bytes of memory: raise --memory (memory=), or lower -j (workers=)"
         )
 
@@ -144,7 +144,7 @@ def line_at(fd: int, span: Span, at: int, has_documents: bool) -> str:
 
     The text before a piece of compressed input is read again, which is not possible of a pipe.
     """
-    name, is_changed = name_of(span.path), False
+    name, is_changed = show_input(span.path), False
     lines = count_byte(fd, LF, span.start if span.packing else 0, at)
     if span.packing == STREAM:
         return name if span.start else f"{name}, {'row' if has_documents else 'line'} {1 + lines}"

@@ -22,12 +22,6 @@ from mrcore.plan.nodes import (
 )
 from mrcore.plan.properties import columns_of, fields_of, has_all_columns, schema_of
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from mrcore.engine.expr.expressions import Expression
-
 _KEEPERS = Cache | Checkpoint | Collect | RowIndex  # whose rows may be left in column files
 
 
@@ -73,10 +67,5 @@ def _typed_step(node: Node) -> Node:
     types = TypesOf(known)
     if isinstance(node, Where):
         return msgspec.structs.replace(node, condition=typed(node.condition, types))
-    return msgspec.structs.replace(node, columns=_typed(node.columns, types))
-
-
-def _typed(columns: tuple[tuple[str, Expression], ...], types: Mapping[str, str]) -> tuple[tuple[str, Expression], ...]:
-    from mrcore.engine.expr.expression_types import typed
-
-    return tuple([(name, typed(one, types)) for name, one in columns])
+    columns = tuple([(name, typed(expression, types)) for name, expression in node.columns])
+    return msgspec.structs.replace(node, columns=columns)
