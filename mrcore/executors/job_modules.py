@@ -27,13 +27,13 @@ EVERY_JOB = (
 )  # fmt: skip
 ROWS = (
     "engine.rows.group_tasks", "engine.scan.boundary_task", "engine.aggregates.registry", "storage.run_index",
-    "engine.parts.column_part",
+    "engine.parts.column_part", "engine.aggregates.value_aggregates",
 )  # fmt: skip
 COLUMNAR = (*ROWS, "engine.scan.parquet_rows", "engine.scan.pushdown", "engine.expr.expression_types")
 BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet")
 FUNCTIONS = (
     "engine.python.python_map", "engine.python.python_reduce", "engine.shuffle.line_merge", "storage.run_index",
-    "engine.parts.run_part", "engine.python.text_records", "engine.shuffle.collector",
+    "engine.parts.run_part", "engine.python.text_records", "engine.shuffle.collector", "engine.python.literals",
 )  # fmt: skip
 ROW_STAGES = (
     *FUNCTIONS, "engine.functions.operator_functions", "engine.scan.column_rows", "engine.rows.grouped_merge",

@@ -259,9 +259,8 @@ def _tables(task: MapTask, doing: RowPairing | RowWriting) -> Sequence[LookupTab
 def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
     """Runs everything that the task reads through its functions; returns the bytes and the records that it read."""
     source, ctx = task.spec.source, task.ctx
-    if isinstance(source, RowSource) and task.rows is not None and task.plan.row_batches is None:
+    if isinstance(source, RowSource) and (feed := _native_feed(task, source, sink)) is not None:
         with contextlib.closing(task.page):
-            feed = SteppedElementFeed(_fallback(task, sink), task.progress, cell=task.page.cell)
             return _run_rows(task, source, feed)
     program = task.program
     with UserCode(task.where):
@@ -284,6 +283,19 @@ def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
             if made is not None:
                 Chain((), sink, ctx).push_all(made, "teardown")  # its elements go to the sink, not through map()
     return read
+
+
+def _native_feed(task: MapTask, source: RowSource, sink: Sink) -> ElementFeed | RowFeed | None:
+    """Returns what takes the rows of a task whose operators are all native; None if it needs their functions."""
+    plan = task.plan
+    if task.rows is not None and plan.row_batches is None:
+        return SteppedElementFeed(_fallback(task, sink), task.progress, cell=task.page.cell)
+    if plan.feeding is None or len(plan.feeding.steps) < len(plan.operators) or plan.reducer is not None:
+        return None
+    from mrcore.engine.python.row_feed import RowFeed
+
+    rest = Chain((), sink, task.ctx)
+    return RowFeed(plan.feeding, source, _fallback(task, sink), rest, task.page.cell, task.progress)
 
 
 def _fallback(task: MapTask, sink: Sink) -> Chain:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 
-from mrcore.engine.python.literals import literal
 from mrcore.engine.python.user_code import Enough, leave_if_forked
 from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.kernels.codec import ValueCodec
@@ -33,8 +32,15 @@ class PythonOutput:
         self._pid = os.getpid()
         self._rows = 0  # that came in batches
         self._records_in_folders = 0  # whose folders have ended
+        literal = None
+        if part.target.form == "elements":
+            columns = 0
+        else:
+            from mrcore.engine.python import literals
+
+            literal = literals.literal
         self.sink = Output(
-            self._write, ValueCodec(dumps, loads), columns=0 if part.target.form == "elements" else columns,
+            self._write, ValueCodec(dumps, loads), columns=columns,
             keyed=part.target.kind == "run", literal=literal, limit=self._limit, enough=Enough, types=types,
         )  # fmt: skip
 

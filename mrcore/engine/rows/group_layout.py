@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from mrcore.engine.aggregates.value_aggregates import fraction_of
 from mrcore.engine.column_names import BOUNDS, NUMBER, WITHIN
 from mrcore.engine.row_spec import Windows
 from mrcore.tuples import NamedTuple
@@ -126,6 +125,8 @@ class _Planner:
         if aggregate.definition.takes_two_columns:
             return self._of_pairs(native.result, column, self._grouping.index_of(argument))
         if native.result in ("at", "between"):
+            from mrcore.engine.aggregates.value_aggregates import fraction_of
+
             at = fraction_of(argument or "0.5")
             found = self._from_series(native.result, native.series, column, at.numerator, at.denominator)
             return found._replace(more=(1,)) if "nearest" in aggregate.definition.options else found

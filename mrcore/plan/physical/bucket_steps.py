@@ -6,7 +6,6 @@ value occurs. See :func:`mrcore.engine.aggregates.value_aggregates.bucket_of`, w
 
 from __future__ import annotations
 
-from mrcore.engine.aggregates.value_aggregates import BUCKET_FACTOR, BUCKETS_END
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.row_spec import Select, Sessions, Windows, columns_after, columns_used
 
@@ -37,6 +36,8 @@ def with_buckets(
 
 
 def _bucket_of(name: str) -> Expression:
+    from mrcore.engine.aggregates.value_aggregates import BUCKET_FACTOR, BUCKETS_END
+
     number = Call("to_float", (Col(name),))
     larger = Call("multiply", (number, Lit(BUCKET_FACTOR)))
     bucket = Call("subtract", (larger, Call("subtract", (larger, number))))

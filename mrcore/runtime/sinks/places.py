@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 
 from mrcore.errors import UsageError
-from mrcore.runtime.sinks.dataset import dataset_sink
 from mrcore.runtime.sinks.names import parts_sink, single_sink
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.storage.remote_files import dataset_of
@@ -42,6 +41,8 @@ def sink_at(
     """
     target = output_path(path)
     if (dataset := dataset_of(target)) is not None:
+        from mrcore.runtime.sinks.dataset import dataset_sink
+
         return dataset_sink(dataset, single=single, overwrite=overwrite, resume=resume, spelling=spelling)
     if not single:
         return parts_sink(target, overwrite=overwrite, resume=resume, spelling=spelling)

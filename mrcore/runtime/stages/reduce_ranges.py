@@ -13,7 +13,6 @@ the ranges in its work directory, as ``ranges-STAGE``, before a reduce task begi
 
 from __future__ import annotations
 
-import heapq
 import itertools
 import math
 
@@ -290,6 +289,8 @@ def choose_ranges(samples: Sequence[KeySample], partitions: int, tasks: int, col
     Args:
         columns: keys that share so many leading columns stay in one range; ``ALL_COLUMNS``: equal keys do.
     """
+    import heapq
+
     from mrcore.kernels.merge import first_columns
 
     weights: list[dict[bytes, int]] = [{} for _ in range(partitions)]

@@ -71,7 +71,7 @@ def test_an_object_stands_by_the_name_of_its_class():
 
 def test_bytes_of_a_class_are_the_same_in_another_process(tmp_path):
     program = (
-        "import sys; sys.path.insert(0, sys.argv[1]); from mrcore.engine.python.value_pickles import dump_by_name\n"
+        "import sys; sys.path.insert(0, sys.argv[1]); from mrcore.engine.python.literals import dump_by_name\n"
         "if sys.argv[2] == 'import': from thing import Thing\n"
         "else: exec(open(sys.argv[1] + '/thing.py').read()); Thing.__module__ = 'thing'\n"
         "print(dump_by_name([Thing(), Thing]).hex())"

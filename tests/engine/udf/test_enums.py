@@ -4,7 +4,8 @@ import enum
 
 import pytest
 
-from mrcore.engine.python.value_pickles import dump_by_name, dumps, loads
+from mrcore.engine.python.literals import dump_by_name
+from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.udf.fingerprint import fingerprint_of
 
 ENUMS = {

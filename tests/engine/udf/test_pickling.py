@@ -8,8 +8,9 @@ import pytest
 from each import each
 
 import mrcore as mr
+from mrcore.engine.python.literals import dump_by_name
 from mrcore.engine.python.program import Program
-from mrcore.engine.python.value_pickles import dump_by_name, dumps, loads
+from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.udf.pickling import dump_program, load_program
 from mrcore.errors import SerializationError
 

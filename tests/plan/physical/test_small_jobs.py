@@ -69,6 +69,23 @@ def test_they_start_no_process_and_load_nothing_for_users_functions(rows, tmp_pa
     assert done.stdout.split() == []
 
 
+def test_a_collected_aggregation_loads_no_sink_and_no_python_operator(rows, tmp_path):
+    program = (
+        "import sys, mrcore as mr\n"
+        "mr.read_csv('in.csv').filter(mr.col('n') > 2).group_by('k').agg(total=mr.col('n').sum()).collect()\n"
+        "print(*sys.modules)"
+    )
+    command = [sys.executable, "-P", "-c", program]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=120, check=True)
+    loaded = {name.removeprefix("mrcore.") for name in done.stdout.split()}
+    assert "engine.rows.group_tasks" in loaded
+    assert loaded.isdisjoint([
+        "engine.aggregates.column_fallbacks", "engine.aggregates.value_aggregates", "engine.functions.row_functions",
+        "engine.operators.row_shuffles", "engine.python.literals", "engine.python.text_records",
+        "engine.shuffle.collector", "runtime.finished", "runtime.sinks.dataset", "runtime.sinks.single",
+    ])  # fmt: skip
+
+
 def test_workers_that_are_asked_for_are_started(rows, tmp_path):
     assert run_program(tmp_path, "csv", "workers").returncode == 3
 
