@@ -49,7 +49,6 @@ from mrcore.engine.expr.expressions import (
     show,
 )
 from mrcore.errors import UsageError
-from mrcore.formats.time_formats import checked_format
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -307,6 +306,8 @@ class Expr(NumberMethods, Operand):
 
     def date(self, format: str | None = None) -> Expr:  # noqa: A002 - the name that Polars and pandas have
         """The date of a timestamp, or of a string such as ``2026-01-31``; ``format`` is as for :meth:`timestamp`."""
+        from mrcore.formats.time_formats import checked_format
+
         return call("to_date", self) if format is None else call("parse_date", self, checked_format(format))
 
     def timestamp(self, format: str | None = None) -> Expr:  # noqa: A002
@@ -316,6 +317,8 @@ class Expr(NumberMethods, Operand):
             format: a ``strptime`` format, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for the order of
                 day and month. None: common formats, with the order inferred from the column's first values.
         """
+        from mrcore.formats.time_formats import checked_format
+
         return call("to_timestamp", self) if format is None else call("parse_timestamp", self, checked_format(format))
 
     def year(self) -> Expr:

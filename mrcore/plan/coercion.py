@@ -60,7 +60,8 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
     expression = fit_lists(rows, expression)
     schema = schema_of(rows) or NO_COLUMNS
     expression = compact(evaluate(schema, expression, fit_call).expression)
-    if strings := {name for name in columns_in(expression) if name in schema and schema[name].type == "string"}:
+    strings = {name for name in columns_in(expression) if name in schema and schema[name].type == "string"}
+    if strings and not isinstance(expression, Col):
         from mrcore.plan.text_times import fit_times
 
         expression = fit_times(rows, expression, strings)

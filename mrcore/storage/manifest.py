@@ -20,8 +20,6 @@ T = TypeVar("T")
 
 FORMAT = "mrcore-output"
 VERSIONS = (1, 2, 3, 4, 5, 6)
-PART = re.compile(r"(?:[^/\0=]+=[^/\0]*/)*part-[0-9]{5,}(?:\.[a-z][a-z0-9]*){0,2}")
-"""The name of a part: in folders, if columns name some, and with the endings of its format and its compression."""
 REPORTS = ("_removed.jsonl", "_report.json", "_contaminated.jsonl", "_unchecked.jsonl")
 """Of corpus jobs. Readers of a manifest return them behind the parts, because they are the job's files too."""
 
@@ -38,6 +36,11 @@ class Part(NamedTuple):
     types: tuple[str | None, ...]  # types of the columns, in the lines of a Python job
 
 
+def is_part_name(name: str) -> bool:
+    """Whether it names a part: in folders, if columns name some, and with the endings of its format and compression."""
+    return re.fullmatch(r"(?:[^/\0=]+=[^/\0]*/)*part-[0-9]{5,}(?:\.[a-z][a-z0-9]*){0,2}", name) is not None
+
+
 def is_relative(name: str) -> bool:
     """Whether a path stays below a folder, and outside ``_work``. From version 6 on, a part may have any such name."""
     folders = name.split("/")
@@ -46,7 +49,7 @@ def is_relative(name: str) -> bool:
 
 def version_of(ending: str, names: Sequence[str] = ()) -> int:
     """Returns the version for a manifest whose parts have this ending: the oldest one that can describe them."""
-    if not all(map(PART.fullmatch, names)):
+    if not all(map(is_part_name, names)):
         return 6
     return 5 if any(name.endswith((".gz", ".zst", ".bz2", ".xz", ".lz4")) for name in (ending, *names)) else 4
 
@@ -93,5 +96,5 @@ def _parts_in(manifest: Any) -> list[Part] | None:
         Part(part["file"], int(part["records"]), int(part["bytes"]), str(part["xxh3"]), tuple(part.get("types", ())))
         for part in (*manifest["parts"], *manifest.get("reports", ()))
     ]
-    is_valid = PART.fullmatch if manifest["version"] < 6 else is_relative
+    is_valid = is_part_name if manifest["version"] < 6 else is_relative
     return parts if all(type(part.file) is str and is_valid(part.file) for part in parts) else None

@@ -310,12 +310,12 @@ def _read_manifest(path: bytes) -> list[dict[str, Any]]:
 
 def _wrong_with(part: object, version: int) -> str:
     """Returns why an entry of a manifest is not a valid part; an empty string if it is."""
-    from mrcore.storage.manifest import PART, is_relative
+    from mrcore.storage.manifest import is_part_name, is_relative
 
     if not isinstance(part, dict):
         return "not an object"
     name = part.get("file")
-    if not isinstance(name, str) or ("/" in name and not (PART.fullmatch if version < 6 else is_relative)(name)):
+    if not isinstance(name, str) or ("/" in name and not (is_part_name if version < 6 else is_relative)(name)):
         return "file is not a valid file name"
     if "\0" in name or name in ("", ".", ".."):
         return "file is not a valid file name"

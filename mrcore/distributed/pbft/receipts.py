@@ -19,7 +19,7 @@ from mrcore.formats.compression import compression_in
 from mrcore.formats.inputs import OUTPUT_EXTRAS, OUTPUT_MANIFEST, OUTPUT_RECEIPT, find_inputs
 from mrcore.formats.text_encoder import plain_copy
 from mrcore.net.signatures import SignatureVerifier
-from mrcore.storage.manifest import PART, read_parts, read_verb
+from mrcore.storage.manifest import is_part_name, read_parts, read_verb
 from mrcore.storage.output_digests import file_digest, tree_root
 from mrcore.storage.partfile import measure_file
 from mrcore.storage.secret_files import read_public
@@ -188,7 +188,7 @@ def _differing(receipt: _Receipt, folder: bytes) -> Iterable[str]:
         number = receipt.parts[name]
         is_behind, last = number > last, number
         output = receipt.outputs[number] if 0 <= number < len(receipt.outputs) else Output(0, "")
-        if PART.fullmatch(name) is None or "/" in name:
+        if not is_part_name(name) or "/" in name:
             yield f"{name} is not a valid part name"
         elif not is_behind:  # it is there twice, or two have changed places
             yield f"{name} is out of order"

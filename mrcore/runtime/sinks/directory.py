@@ -31,7 +31,7 @@ from mrcore.runtime.sinks.separation import regular_file, regular_files
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
 from mrcore.storage.files import write_error, writing
 from mrcore.storage.locks import lock_file
-from mrcore.storage.manifest import FORMAT, PART, REPORTS, Part, read_parts, version_of
+from mrcore.storage.manifest import FORMAT, REPORTS, Part, is_part_name, read_parts, version_of
 from mrcore.storage.output_guard import check_output, claim_output, is_job_running, job_is_running
 from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write, why_not_own
 from mrcore.storage.partfile import PartWriter, copy_part
@@ -212,7 +212,7 @@ class DirectorySink:
 
     def _may_replace(self, name: bytes) -> bool:
         """Whether the file of this name is ours, or is not in the way."""
-        is_part = PART.fullmatch(os.fsdecode(name)) is not None
+        is_part = is_part_name(os.fsdecode(name))
         if not is_part and name not in (OUTPUT_MANIFEST, *BESIDE):
             return True
         status = os.lstat(self._in(name))

@@ -31,7 +31,7 @@ from mrcore.runtime.sinks.directory import BESIDE, check_flags, files_beside
 from mrcore.runtime.sinks.part_names import with_names
 from mrcore.storage.files import writing
 from mrcore.storage.locks import lock_file
-from mrcore.storage.manifest import BYTES_MAX, PART, REPORTS, parse_parts
+from mrcore.storage.manifest import BYTES_MAX, REPORTS, is_part_name, parse_parts
 from mrcore.storage.output_guard import guard_url, job_is_running
 from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write
 from mrcore.storage.part_list import FolderPart
@@ -241,7 +241,7 @@ class StoreSink:
             elif name in _BESIDE:
                 is_ours = is_output or (name, one.size) == (SUCCESS, 0)
             else:
-                is_ours = name in known or not (name in coming or PART.fullmatch(name))
+                is_ours = name in known or not (name in coming or is_part_name(name))
             if not is_ours:
                 raise foreign(self._in(name), "no mrcore manifest lists it", f"move it away, or {self._elsewhere}")
         return [name for name in known if name in present]
