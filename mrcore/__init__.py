@@ -94,22 +94,21 @@ class DataType(str):
     time_unit = "us"
     inner: object = None
 
-    def __new__(
-        cls, name: str, family: str = "", width: str = "", time_unit: str = "us", inner: object = None
-    ) -> DataType:
+    def __new__(cls, name: str, family: str = "", width: str = "") -> DataType:
         data_type = super().__new__(cls, name)
         data_type.family = family
         data_type.width = width
-        data_type.time_unit = time_unit
-        data_type.inner = inner
         return data_type
 
     def __call__(self, *arguments: object, **keywords: object) -> DataType:
         """Returns the type with parameters, as in ``Datetime("ms")``; see :mod:`mrcore.dataflow.data_types`."""
         import importlib
 
-        data_types = importlib.import_module("mrcore.dataflow.data_types")
-        data_type: DataType = data_types.with_parameters(self, arguments, keywords)
+        parameters_of = importlib.import_module("mrcore.dataflow.data_types").parameters_of
+        parameters = parameters_of(str(self), self.family, arguments, keywords)
+        data_type = DataType(parameters.name, self.family, self.width)
+        data_type.time_unit = parameters.time_unit
+        data_type.inner = parameters.inner
         return data_type
 
 

@@ -13,7 +13,6 @@ from mrcore.cli.arguments.options import add_common, add_verb, check_streams, op
 from mrcore.cli.parser import Commands
 from mrcore.cli.printing.output import check_open
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
-from mrcore.storage.files import closing_fd
 from mrcore.tuples import NamedTuple
 from mrcore.urls import is_url
 
@@ -129,6 +128,8 @@ def _end_workers() -> None:
 @contextlib.contextmanager
 def prints_are_notes() -> Iterator[int]:
     """Sends what users' functions and their programs print to standard error. Yields a descriptor for the result."""
+    from mrcore.storage.files import closing_fd
+
     with closing_fd(os.dup(1)) as stdout:
         os.dup2(2, 1)
         try:
