@@ -417,7 +417,7 @@ class Passes(StageTasks):
         return len(files)
 
     def _join_tables(self, tables: dict[int, list[bytes]]) -> Results:
-        specs = []
+        specs: list[TaskSpec] = []
         for number, pieces in tables.items():
             arguments = self._arguments(layout=msgspec.msgpack.encode(self._layout_of(number)))
             reads: list[Read] = [("pieces", tuple(pieces), WHOLE)]

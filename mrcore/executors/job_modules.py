@@ -21,10 +21,7 @@ _DECOMPRESSORS = {
     "bzip2": "bz2", "xz": "lzma", "lz4": "lz4.frame",
 }  # fmt: skip
 """By compression. All names but these and that of pyarrow are relative to ``mrcore``."""
-EVERY_JOB = (
-    "executors.attempt_runner", "executors.worker_client", "engine.copy_task", "engine.parts.text_part",
-    "engine.text.map_task", "engine.text.reduce_task",
-)  # fmt: skip
+EVERY_JOB = ("executors.attempt_runner", "executors.worker_client", "engine.copy_task", "engine.parts.text_part")
 ROWS = (
     "engine.rows.group_tasks", "engine.scan.boundary_task", "engine.aggregates.registry", "storage.run_index",
     "engine.parts.column_part", "engine.aggregates.value_aggregates",

@@ -23,11 +23,12 @@ def test_a_native_job_loads_nothing_heavy_in_any_of_its_processes(shell, text, w
     shell.write("x", text)
     shell.env["PYTHONPROFILEIMPORTTIME"] = "1"
     loaded = loaded_modules(shell.run("wordcount", "-j", workers, "--split", "50K", "x", "-o", "out"))
-    assert loaded.count("mrcore.engine.text.map_task") == 1, "workers are forked after the engine is loaded"
+    # Only reduce tasks need this module. Python does not report theirs, which importlib loads.
+    assert loaded.count("mrcore.engine.shuffle.bucket_sorting") == 1, "workers are forked after the engine is loaded"
     shell.command = [shell.command[0], "-P", "-c", "import traceback"]  # on Python 3.15 that loads pathlib
     always = loaded_modules(shell.run())  # an editable installation has a finder, which loads some
     assert {name.partition(".")[0] for name in set(loaded) - set(always)} & HEAVY == set()
-    assert "mrcore.runtime.pipeline" not in loaded, "it has no functions of a user's"
+    assert "mrcore.engine.operators.task_plan" not in loaded, "it has no functions of a user's"
 
 
 def test_importing_mrcore_loads_nothing_of_it(shell):

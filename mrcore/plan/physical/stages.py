@@ -315,7 +315,7 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
         replace, stages = msgspec.structs.replace, [self.stages[index] for index in numbers]
         made = tuple([replace(one, sources=tuple([s.renumbered(numbers) for s in one.sources])) for one in stages])
         kept_ends = tuple([numbers[end] for end in self.ends if end in wanted])
-        return replace(self, stages=made, ends=kept_ends, writers=sum(index < self.writers for index in wanted))
+        return replace(self, stages=made, ends=kept_ends, writers=sum(index < self.writers for index in numbers))
 
     def maps_of(self, index: int) -> int:
         """Returns the stage whose map tasks read a fused stage's text: itself, or the one whose shuffle it shares."""
