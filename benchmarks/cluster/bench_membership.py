@@ -19,13 +19,17 @@ from __future__ import annotations
 
 import argparse
 import statistics
+import sys
 from collections.abc import Sequence
+from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
 
+sys.path.insert(0, str(Path(__file__).parents[2] / "tests/sharing"))
+from gossiping_members import SECOND_NS, MemberCluster
+
 from mrcore.cluster import MembershipConfig
-from mrcore.testing.stories.members import SECOND_NS, MemberCluster
 
 DEATH_S = 6  # from one death to the next one
 HEAD = "members  loss  deaths  known after median, worst  false deaths in node-seconds  messages mean, worst  bytes"

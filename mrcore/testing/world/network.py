@@ -1,9 +1,9 @@
 """A network of nodes: their connections, and the faults and partitions between them.
 
 Nodes have names. One listens, another connects, and each holds an end of the connection
-(:mod:`connection`). Datagrams are elsewhere (:mod:`datagrams`). Here, a message that is lost, doubled or
-overtaken by a later one is a message of a connection that broke, sent again on a new one while the old one
-still delivers, which the faults ``late`` and ``half_open`` and every partition bring about.
+(:mod:`connection`). A message that is lost, doubled or overtaken by a later one is a message of a connection that
+broke, sent again on a new one while the old one still delivers, which the faults ``late`` and ``half_open`` and every
+partition bring about.
 
 Faults are drawn from ``rng`` by a profile (:class:`faults.NetworkFaults`) and counted as
 ``network.KIND``, for the kinds in :data:`KINDS`.

@@ -3,11 +3,11 @@
 import random
 
 import pytest
+from gossiping_members import MemberCluster
 
 from mrcore.cluster import Member, MembershipConfig, MemberStatus
 from mrcore.cluster.membership.membership import JUMP_MAX
 from mrcore.cluster.membership.messages import Kind, Message, encode
-from mrcore.testing.stories.members import MemberCluster
 
 ALIVE, SUSPECT, DEAD = MemberStatus
 KNOWN_S = 3.0  # for this, a death is known to all; the figure of the benchmark

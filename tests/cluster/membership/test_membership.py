@@ -4,6 +4,7 @@ import random
 
 import msgspec
 import pytest
+from gossiping_members import MemberCluster
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -11,7 +12,6 @@ from mrcore.cluster import Member, Membership, MembershipConfig, MemberStatus, R
 from mrcore.cluster.membership.member import ADDRESS_MAX, INCARNATION_MAX, NAME_MAX
 from mrcore.cluster.membership.messages import MESSAGE_BYTES_MAX, Kind, Message, decode, encode
 from mrcore.errors import ProtocolError
-from mrcore.testing.stories.members import MemberCluster
 
 ALIVE, SUSPECT, DEAD = MemberStatus
 PEER = Member("peer", 0, ALIVE, "@peer")

@@ -1,6 +1,6 @@
 """A network of datagrams: each may be lost, late, overtaken or doubled, and nobody is told.
 
-:mod:`network` is the one for connections.
+:mod:`mrcore.testing.world.network` is the one for connections.
 """
 
 from __future__ import annotations

@@ -8,11 +8,12 @@ from __future__ import annotations
 import random
 from typing import TYPE_CHECKING
 
+from datagrams import Datagrams
+
 from mrcore.cluster.membership.config import MembershipConfig
 from mrcore.cluster.membership.member import Member, MemberStatus
 from mrcore.cluster.membership.membership import Membership, SendMessage
 from mrcore.testing.world.clock import Clock, NodeClock
-from mrcore.testing.world.datagrams import Datagrams
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

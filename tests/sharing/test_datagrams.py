@@ -2,8 +2,9 @@
 
 import random
 
+from datagrams import Datagrams
+
 from mrcore.testing.world.clock import Clock
-from mrcore.testing.world.datagrams import Datagrams
 
 
 def arrivals(network, clock, count=1000):
