@@ -52,12 +52,8 @@ class SimulatedDisk:
         rng: of this disk alone.
         coverage: counts the faults.
         faults: how often they happen.
-        capacity_bytes: of all files; None is without end.
         rots: whether a bit of the file at a path may flip; a story whose journal may rot has no happy end.
         block_bytes: of what it writes whole; small ones make small files tear.
-
-    Attributes:
-        used_bytes: of all files that have a name.
     """
 
     def __init__(
@@ -65,19 +61,18 @@ class SimulatedDisk:
         rng: random.Random,
         coverage: Coverage,
         faults: DiskFaults = CALM_DISK,
-        capacity_bytes: int | None = None,
         rots: Callable[[str], bool] = lambda path: True,
         block_bytes: Sequence[int] = BLOCK_BYTES,
     ) -> None:
         self._block_bytes = block_bytes
         self.rng, self._coverage = rng, coverage
-        self._faults, self._capacity_bytes, self._rots = faults, capacity_bytes, rots
+        self._faults = faults
+        self._rots = rots
         self._names = Names()
         self._stale = bytes(range(256))  # of whatever was on it before
         self._locks: dict[str, SimulatedDirectory] = {}
         self._operations_left: int | None = None
         self._boot = 0  # how often power failed: what was opened before is dead
-        self.used_bytes = 0
 
     def directory(self, path: bytes) -> SimulatedDirectory:
         """Opens a directory for a process; it is there without being made."""
@@ -94,10 +89,8 @@ class SimulatedDisk:
         self._locks.clear()
         self._count("crash")
         self._count(*self._names.crash(self.rng))
-        self.used_bytes = 0
         for _, content in sorted(self._names.live.items()):
             self._count(*content.crash(self.rng, self._stale))
-            self.used_bytes += len(content.live)
 
     def cut_power_after(self, operations: int) -> None:
         """Lets power fail after so many more operations that change the disk: the next one does a part of its work."""
@@ -107,11 +100,6 @@ class SimulatedDisk:
         """Ends the faults: draws no more, and does not cut power. What is damaged stays so."""
         self._faults = calm(self._faults)
         self._operations_left = None
-
-    def damage(self, path: str) -> None:
-        """Flips a bit somewhere in a file that is not empty."""
-        content = self._names.live[path]
-        self._flip(content, 0, len(content.live))
 
     # What directories and files ask
 
@@ -146,13 +134,12 @@ class SimulatedDisk:
     def _read(self, path: str, content: Content, offset: int, size: int) -> bytes:
         stop = min(offset + size, len(content.live))
         if self._faults.flip and offset < stop and self._rots(path) and self.rng.random() < self._faults.flip:
-            self._flip(content, offset, stop)
+            content.flip(self.rng.randrange(8 * offset, 8 * stop))
+            self._count("flip")
         return bytes(content.live[offset:stop])
 
     def _write(self, content: Content, offset: int, data: bytes) -> None:
         room = len(data)
-        if self._capacity_bytes is not None:
-            room = max(0, min(room, self._capacity_bytes - self.used_bytes + len(content.live) - offset))
         if self.rng.random() < self._faults.full:
             room = self.rng.randrange(room + 1)
         if self._operations_left == 0:
@@ -165,35 +152,23 @@ class SimulatedDisk:
 
     def _truncate(self, content: Content, size: int) -> None:
         self._change()
-        before = len(content.live)
         content.truncate(size)
-        self._charge(content, before)
 
     def _sync(self, content: Content) -> None:
         self._change(content.sync)
         if self.rng.random() < self._faults.sync_fails:
             self._count("sync_fails")
-            before = len(content.live)
             self._count(*content.fail_sync(self.rng, self._stale))
-            self._charge(content, before)
             raise _error(errno.EIO)
         content.sync()
 
     def _put(self, content: Content, offset: int, data: bytes) -> None:
         if data:
-            before = len(content.live)
             content.write(offset, data)
-            self._charge(content, before)
-
-    def _charge(self, content: Content, before: int) -> None:
-        if content.named:
-            self.used_bytes += len(content.live) - before
 
     def _free(self, path: str) -> None:
         content = self._names.live.get(path)
         if content is not None:
-            content.named = False
-            self.used_bytes -= len(content.live)
             self._stale = bytes(content.live[:STALE_BYTES_MAX])
 
     def _check_there(self, path: str) -> None:
@@ -211,10 +186,6 @@ class SimulatedDisk:
             self._boot += 1  # whoever cleans up on the way out harms nothing
             self._count("power_cut")
             raise PowerCutError
-
-    def _flip(self, content: Content, start: int, stop: int) -> None:
-        content.flip(self.rng.randrange(8 * start, 8 * stop))
-        self._count("flip")
 
     def _count(self, *kinds: str) -> None:
         for kind in kinds:

@@ -53,15 +53,13 @@ class Content:
 
     Attributes:
         live: as the node sees them; not to be changed from outside.
-        named: whether it has a name still; belongs to the disk.
     """
 
-    __slots__ = ("_block_bytes", "_changes", "_disk", "live", "named")
+    __slots__ = ("_block_bytes", "_changes", "_disk", "live")
 
     def __init__(self, block_bytes: Sequence[int] = BLOCK_BYTES) -> None:
         self._block_bytes = block_bytes
         self.live = bytearray()
-        self.named = True
         self._disk = bytearray()
         self._changes: list[_Change] = []
 

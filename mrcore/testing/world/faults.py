@@ -68,7 +68,7 @@ class DiskFaults:
     """The faults of a disk."""
 
     full: float = 0.001
-    """A write finds no space, though the budget has some; a part of it is written."""
+    """A write finds no space; a part of it is written."""
     sync_fails: float = 0.001
     """A sync fails, and what it should have written may be gone, though it looks to be there."""
     flip: float = 0.0005

@@ -1,5 +1,6 @@
 """Simulated disks: what was synced is there after any crash, and everything else may go wrong."""
 
+import contextlib
 import dataclasses
 import errno
 import random
@@ -38,12 +39,10 @@ def test_files_are_written_read_cut_renamed_and_removed():
     directory.open("b").append(b"old")
     directory.rename("a", "b")
     assert contents(directory) == {"b": b"abcd"}
-    assert disk.used_bytes == 4
     assert disk.directory(b"/other").names() == []
     directory.unlink("b")
-    assert directory.names() == [] and disk.used_bytes == 0
+    assert directory.names() == []
     file.append(b"nobody sees this")
-    assert disk.used_bytes == 0
 
 
 @pytest.mark.parametrize("operation", ["unlink", "rename"])
@@ -114,14 +113,11 @@ def test_synced_data_survive_every_crash(before, after, seed, cut):
     directory.sync_directory()
     synced = contents(directory)
     disk.cut_power_after(cut)
-    try:
+    with contextlib.suppress(PowerCutError):
         play(directory, [step for step in after if step[0] == "append"])
-    except PowerCutError:
-        assert disk.used_bytes >= 0
     disk.crash()
     left = contents(disk.directory(b"/a"))
     assert all(left[name].startswith(data) for name, data in synced.items())
-    assert disk.used_bytes == sum(map(len, left.values()))
     disk.crash()
     assert contents(disk.directory(b"/a")) == left, "nothing is left to lose"
 
@@ -136,26 +132,14 @@ def test_the_death_of_a_process_loses_nothing(steps, seed):
     assert contents(disk.directory(b"/a")) == before
 
 
-@given(sizes=st.lists(st.integers(0, 40), max_size=10), capacity=st.integers(0, 100))
-def test_a_full_disk_takes_what_fits_and_says_so(sizes, capacity):
-    disk, coverage = make_disk(capacity_bytes=capacity)
-    directory, left = disk.directory(b"/a"), capacity
-    for number, size in enumerate(sizes):
-        file = directory.open(str(number))
-        if size > left:
-            with pytest.raises(OSError, match="No space") as caught:
-                file.append(b"x" * size)
-            assert caught.value.errno == errno.ENOSPC
-        else:
-            file.append(b"x" * size)
-        assert file.size() == min(size, left)
-        left -= file.size()
-        file.write(0, b"y" * file.size())
-    assert disk.used_bytes == capacity - left
-    assert (coverage["disk.full"] > 0) == (sum(sizes) > capacity)
-    for name in directory.names():
-        directory.unlink(name)
-    directory.open("z").append(b"x" * capacity)
+def test_a_full_disk_takes_a_part_and_says_so():
+    disk, coverage = make_disk(1, only(full=1.0))
+    file = disk.directory(b"/a").open("x")
+    with pytest.raises(OSError, match="No space") as caught:
+        file.append(b"x" * 100)
+    assert caught.value.errno == errno.ENOSPC
+    assert file.size() < 100
+    assert coverage["disk.full"] == 1
 
 
 def test_a_sync_that_failed_leaves_nobody_knows_what():
@@ -194,8 +178,6 @@ def test_bits_flip_where_they_may_and_stay_flipped():
     assert file.read(0, 0) == b""
     disk.calm()
     assert file.read(10, 5) == found and coverage["disk.flip"] == 1
-    disk.damage("/journal/x")
-    assert disk.directory(b"/journal").open("x").read(0, 100).count(0) == 99
 
 
 def test_power_is_cut_at_any_operation_and_a_part_of_it_is_done():
