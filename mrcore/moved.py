@@ -70,9 +70,11 @@ RENAMED_MODULES: dict[str, str] = {
 """Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
 MERGED_MODULES = {
     "mrcore.distributed.datasets.told_datasets": "mrcore.distributed.datasets.dataset_catalog",
-    "mrcore.testing.stories.worker_faults": "mrcore.testing.stories.worker_process",
     "mrcore.plan.part_nodes": "mrcore.plan.nodes",
     "mrcore.plan.time_nodes": "mrcore.plan.nodes",
+    "mrcore.streaming.operators.event_clock": "mrcore.streaming.operators.base",
+    "mrcore.streaming.operators.windowed_rows": "mrcore.streaming.operators.native_windows",
+    "mrcore.testing.stories.worker_faults": "mrcore.testing.stories.worker_process",
 }
 """Modules that were merged into others, and the modules that have their classes and functions."""
 

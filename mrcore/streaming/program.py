@@ -209,6 +209,11 @@ class GroupProgram(msgspec.Struct, frozen=True, tag="groups"):
     output: Output
     raw: bool = False
 
+    @property
+    def results(self) -> tuple[Column, ...]:
+        """The columns of the rows of groups."""
+        return self.grouping.results
+
 
 StreamProgram = (
     NativeProgram | SessionProgram | PythonProgram | PairProgram | CountProgram | GroupProgram | RowsProgram

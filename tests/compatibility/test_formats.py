@@ -33,6 +33,7 @@ from mrcore.storage import (
     table_file,
 )
 from mrcore.streaming.operators import operator_choice
+from mrcore.streaming.operators.base import Wrapper
 from mrcore.streaming.operators.passed_rows import PassedText
 from mrcore.streaming.runner import state_folder
 from mrcore.views import documents
@@ -103,7 +104,8 @@ def test_no_format_is_forgotten(stored):
 
 def test_each_operator_has_run_in_the_newest_fixture_of_streams():
     classes = filter(inspect.isclass, vars(operator_choice).values())
-    operators = {kind.__name__ for kind in classes if hasattr(kind, "restore") or issubclass(kind, PassedText)}
+    bases = PassedText | Wrapper
+    operators = {kind.__name__ for kind in classes if hasattr(kind, "restore") or issubclass(kind, bases)}
     files = files_in(releases_with("streams")[-1], "streams")
     used = {kind for name, content in files if name.endswith("/operators.json") for kind in json.loads(content)}
     assert "NativeWindows" in operators

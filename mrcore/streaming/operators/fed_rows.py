@@ -15,6 +15,7 @@ from mrcore.kernels.rows import RowSink
 from mrcore.storage.epoch_records import StateRun
 from mrcore.storage.runfile import RunReader
 from mrcore.streaming.operators import python_snapshots
+from mrcore.streaming.operators.base import Wrapper
 from mrcore.streaming.operators.element_input import ElementInput, Reading
 from mrcore.streaming.state.state_file import read_state, write_state
 from mrcore.windowing.times import TIME_MIN
@@ -82,8 +83,8 @@ class FedFunctions(NamedTuple):
     untyped: FedProgram | None
 
 
-class FedRows:
-    """An operator around a native one, to which all else is delegated; see :mod:`mrcore.streaming.operators.base`.
+class FedRows(Wrapper):
+    """An operator around a native one; see :mod:`mrcore.streaming.operators.base`.
 
     Args:
         columns: that the native operator takes.
@@ -91,7 +92,8 @@ class FedRows:
     """
 
     def __init__(self, operator: Operator, feeding: Feeding, columns: tuple[Column, ...], memory: int) -> None:
-        self._operator, self._encoder = operator, feeding.encoder
+        super().__init__(operator)
+        self._encoder = feeding.encoder
         order = [] if feeding.encoder is None else [column.name for column in feeding.encoder.columns]
         self._sink = sink = RowSink(
             [order.index(one.name) if order else one.name for one in columns], [column.type for column in columns],
@@ -105,27 +107,8 @@ class FedRows:
         self._base: int = 0  # plus the rows that the sink has taken: the partition and the number of the next row
         self._error: Exception | None = None
 
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._operator, name)
-
-    @property
-    def times(self) -> tuple[int, ...]:
-        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
-        return self._operator.times
-
-    @times.setter
-    def times(self, times: tuple[int, ...]) -> None:
-        self._operator.times = times
-
-    @property
-    def source(self) -> str:
-        return self._operator.source
-
-    @source.setter
-    def source(self, source: str) -> None:
-        self._operator.source = source
-
     def take(self, batch: Any, partition: int, first: int) -> None:
+        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
         before = self._sink.rows
         self._base = (partition << ROW_BITS) + first + self._surplus - before
         self._input.take(batch, self.source, first)

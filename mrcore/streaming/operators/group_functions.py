@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple
 
 from mrcore.engine.column_names import BOUNDS
 from mrcore.engine.python.user_code import UserCode
@@ -31,13 +31,6 @@ class FunctionsBehind(NamedTuple):
 
     after: Callable[[Any], Iterable[Any]]
     line: Callable[[Any], bytes]
-
-
-class Text(Protocol):
-    """Writes the rows of groups."""
-
-    def write(self, rows: Iterable[Columns]) -> Iterator[tuple[int, Buffer]]:
-        """As of :class:`mrcore.streaming.operators.row_text.RowText`."""
 
 
 class TextOfFunctions:
@@ -85,7 +78,9 @@ def _where(row: dict[str, Any]) -> str:
     return "the row of a window from {} to {}".format(*bounds) if bounds else "the row of a group"
 
 
-def text_of(program: NativeProgram | SessionProgram, functions: FunctionsBehind | None, pane: str = "") -> Text:
+def text_of(
+    program: NativeProgram | SessionProgram, functions: FunctionsBehind | None, pane: str = ""
+) -> RowText | TextOfFunctions:
     """Returns what writes the rows of a program; ``pane`` as of :class:`mrcore.streaming.operators.row_text.RowText`.
     """
     return RowText(program, pane) if functions is None else TextOfFunctions(program, functions, pane)

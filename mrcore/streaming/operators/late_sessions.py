@@ -71,7 +71,7 @@ class LateSessionRows(PythonWindows):
 
 
 class _Sessions:
-    """See :class:`mrcore.streaming.operators.row_windows.Windows`."""
+    """See :class:`mrcore.streaming.operators.row_windows.FixedWindows`."""
 
     def __init__(self, gap: int, grace: int, memory: int, folder: bytes) -> None:
         self._gap, self._grace, self._closed = gap, grace, TIME_MIN

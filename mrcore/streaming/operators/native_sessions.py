@@ -6,7 +6,7 @@ from mrcore.engine.column_names import PIECE_KEY
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import MrcoreError
 from mrcore.storage.runfile import RunWriter
-from mrcore.streaming.operators.event_clock import ByEventTime
+from mrcore.streaming.operators.base import ByEventTime
 from mrcore.streaming.operators.group_functions import text_of
 from mrcore.streaming.state.session_state import SessionState
 from mrcore.streaming.state.sorted_runs import run_of, runs_in, spill_path

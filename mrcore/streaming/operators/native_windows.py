@@ -2,8 +2,18 @@
 
 from __future__ import annotations
 
+from mrcore.engine.column_names import BOUNDS, NUMBER, TIMES
+from mrcore.engine.row_spec import Clock, columns_after
+from mrcore.engine.rows.group_layout import layout_of, overlap_of
+from mrcore.engine.rows.row_pipeline import RowPipeline
+from mrcore.errors import BudgetError, MrcoreError
+from mrcore.formats.row_form import Column
+from mrcore.kernels.windows import Numbers, Places
+from mrcore.streaming.operators.base import ByEventTime
 from mrcore.streaming.operators.group_functions import text_of
-from mrcore.streaming.operators.windowed_rows import WindowedRows
+from mrcore.streaming.state.sorted_runs import SpillPaths, spill_path
+from mrcore.streaming.state.window_state import WindowState
+from mrcore.windowing.lattice import Lattice
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -11,9 +21,89 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
+    from mrcore.engine.row_spec import Windows
+    from mrcore.kernels.columns import Columns
     from mrcore.storage.epoch_records import StateRun
     from mrcore.streaming.operators.group_functions import FunctionsBehind
     from mrcore.streaming.program import NativeProgram
+
+
+class WindowedRows(ByEventTime):
+    """The part of an operator that groups rows by window, for a program whose steps native code can all take.
+
+    Args:
+        memory: bytes that it may hold.
+        folder: takes what does not fit, in a file that has no name once it is written.
+    """
+
+    def __init__(self, program: NativeProgram, memory: int, folder: bytes) -> None:
+        source, overlap = program.source, overlap_of(program.source.steps, program.grouping)
+        self._spill, self._paths = spill_path(folder), SpillPaths(folder)
+        at = next(at for at, step in enumerate(source.steps) if isinstance(step, Clock))
+        self._before = RowPipeline(source.columns, source.steps[:at]) if at else None
+        self._timed = RowPipeline(columns_after(source.columns, source.steps[:at]), source.steps[at:-1])
+        super().__init__(self._timed.clock)
+        self._state = WindowState(program.grouping, program.windows, overlap, memory)
+        columns = columns_after(source.columns, source.steps[:-1])
+        self._numbers = None
+        if any(column.name == NUMBER for column in program.grouping.columns):
+            self._numbers = Numbers([column.type for column in columns])
+            columns = (*columns, Column(NUMBER, "int"))
+        self._columns = columns  # of rows that have times
+        self.key_columns = len(program.grouping.by) if layout_of(program.grouping).series else -1
+        self._windows = RowPipeline(columns, source.steps[-1:], together=overlap != (0, 0))
+        self._places = None if self._state.panes is None else _places_of(columns, program.windows)
+        self._near = None
+        repeats = self._timed.clock.seen is not None
+        if self._state.panes is not None and self._numbers is None and at == len(source.steps) - 2 and not repeats:
+            self._near = self._state.panes.near(self._timed.clock)  # nothing is between the clock and the windows
+
+    def take(self, batch: Columns, partition: int, first: int) -> None:
+        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other method."""
+        try:
+            for made in (batch,) if self._before is None else self._before.run(batch):
+                near = None if self._near is None else self._near.take(made)
+                if near != ():  # nearly all batches end here if the key is a number
+                    self._take_rest(made, near, partition, first)
+                first += made.rows
+        except OverflowError as error:
+            raise MrcoreError(str(error)) from error
+        except MemoryError as error:
+            raise BudgetError(f"{error}: give the stream more memory") from error
+
+    def _take_rest(
+        self, batch: Columns, near: Iterable[tuple[int, Columns]] | None, partition: int, first: int
+    ) -> None:
+        """Takes the rows of each pane that the native path has left; None: all rows have yet to meet the clock."""
+        if near is not None:
+            assert self._state.panes is not None
+            for pane, columns in near:
+                self._state.panes.add(pane, columns)
+        else:
+            for made in self._timed.run(batch):
+                self._group(made if self._numbers is None else self._numbers.run(made, partition, first))
+                first += made.rows
+        if self._state.is_full:
+            self._state.spill(self._paths)
+
+    def _group(self, timed: Columns) -> None:
+        """Groups rows that have times."""
+        panes, places = self._state.panes, self._places
+        if panes is None or places is None:
+            self._group_by_window(timed)
+            return
+        for pane, columns in places.run(timed):
+            if pane is None:
+                self._group_by_window(columns)
+            else:
+                panes.add(pane, columns)
+
+    def _group_by_window(self, timed: Columns) -> None:
+        for made in self._windows.run(timed):
+            self._state.add(made)
+
+    def counters(self) -> dict[str, int]:
+        return dict((*self._timed.counters(), *self._windows.counters()))
 
 
 class NativeWindows(WindowedRows):
@@ -48,3 +138,13 @@ class NativeWindows(WindowedRows):
 
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
         self._state.restore_any(path, segment, watermark)
+
+
+def _places_of(columns: tuple[Column, ...], step: Windows) -> Places:
+    names = [column.name for column in columns]
+    kept = [at for at, name in enumerate(names) if name not in (*TIMES, *BOUNDS)]
+    lattice = Lattice(step.size, step.every, step.offset)
+    return Places(
+        [column.type for column in columns], [names.index(name) for name in TIMES], kept, step.size, step.every,
+        step.offset, lattice.pane_size,
+    )  # fmt: skip

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import tempfile
-from typing import Any, cast
+from typing import Any
 
 from mrcore.engine.row_spec import Explode, Select, Where, columns_after
 from mrcore.engine.rows.row_pipeline import RowPipeline
@@ -16,19 +16,16 @@ from mrcore.errors import MrcoreError
 from mrcore.kernels.columns import LineWriter
 from mrcore.storage.epoch_records import Output
 from mrcore.storage.files import writing
-from mrcore.streaming.operators.event_clock import ByEventTime, Timeless
+from mrcore.streaming.operators.base import ByEventTime, Timeless, Wrapper
 from mrcore.streaming.operators.row_text import ResultSteps
 from mrcore.streaming.worker.staged_rows import stage_rows
-from mrcore.windowing.times import TIME_MAX, TIME_MIN
+from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from typing_extensions import Buffer
+    from collections.abc import Iterator
 
     from mrcore.kernels.columns import Columns
-    from mrcore.storage.epoch_records import StateRun
     from mrcore.streaming.operators.base import Operator
     from mrcore.streaming.program import Output as Files
     from mrcore.streaming.program import RowsProgram
@@ -45,7 +42,7 @@ class PassedText:
         folder: takes what does not fit.
 
     Attributes:
-        clock: says how far event time has come, as of an :class:`mrcore.streaming.operators.base.Operator`.
+        clock: an operator that only says how far event time has come.
     """
 
     def __init__(self, output: Files, folder: bytes) -> None:
@@ -125,7 +122,7 @@ class PassedRows(PassedText):
             raise MrcoreError(str(error)) from error
 
 
-class RowsBeside:
+class RowsBeside(Wrapper):
     """The operator of a stream with such rows, beside the windows of another one.
 
     Args:
@@ -133,56 +130,24 @@ class RowsBeside:
     """
 
     def __init__(self, passed: PassedText, operator: Operator | None) -> None:
-        self._passed, self.passed = passed, cast("PassedText | None", passed)
-        self._operator, self.is_passing = operator, operator is None
-        self._clock = passed.clock if operator is None else operator
-        shape = Timeless if operator is None else operator
-        self.keeps_keys, self.key_columns, self.record_kind = shape.keeps_keys, shape.key_columns, shape.record_kind
+        super().__init__(passed.clock if operator is None else operator)
+        self._passed = passed
+        self.passed: PassedText | None = passed
+        self.is_passing = operator is None
 
     @property
     def times(self) -> tuple[int, ...]:
         """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
-        return self._clock.times
+        return self._operator.times
 
     @times.setter
     def times(self, times: tuple[int, ...]) -> None:
-        self._clock.times = self._passed.clock.times = times
-
-    @property
-    def source(self) -> str:
-        return self._clock.source
-
-    @source.setter
-    def source(self, source: str) -> None:
-        self._clock.source = source
-
-    @property
-    def watermark(self) -> int:
-        return self._clock.watermark
+        self._operator.times = self._passed.clock.times = times
 
     @property
     def due(self) -> int:
-        if not self._passed.is_empty:
-            return TIME_MIN
-        return TIME_MAX if self._operator is None else self._operator.due
+        return self._operator.due if self._passed.is_empty else TIME_MIN
 
     def take(self, batch: Any, partition: int, first: int) -> None:
         self._passed.take(batch, partition, first)
-        if self._operator is not None:
-            self._operator.take(batch, partition, first)
-
-    def counters(self) -> dict[str, int]:
-        return {} if self._operator is None else self._operator.counters()
-
-    def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Any]]:
-        return () if self._operator is None else self._operator.close(watermark, is_early=is_early)
-
-    def rows(self, closed: Sequence[Sequence[Iterable[Any]]]) -> Iterator[tuple[int, Buffer]]:
-        return iter(()) if self._operator is None else self._operator.rows(closed)
-
-    def write(self, path: bytes) -> Iterable[StateRun | None]:
-        return () if self._operator is None else self._operator.write(path)
-
-    def restore(self, path: bytes, segment: int, watermark: int) -> None:
-        if self._operator is not None:
-            self._operator.restore(path, segment, watermark)
+        self._operator.take(batch, partition, first)

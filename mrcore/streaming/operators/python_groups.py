@@ -16,7 +16,7 @@ from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import UserCodeError
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.groups import read_groups
-from mrcore.streaming.operators.event_clock import Timeless
+from mrcore.streaming.operators.base import Timeless
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.running_values import VALUES, RunningValues, record_of
 from mrcore.streaming.state.state_file import read_state
@@ -64,7 +64,6 @@ class PythonGroups(Timeless):
     """
 
     def __init__(self, functions: GroupFunctions, source: RowSource, memory: int, folder: bytes) -> None:
-        super().__init__()
         self._functions, self._pipeline = functions, RowPipeline(source.columns, source.steps)
         self._names = tuple([column.name for column in columns_after(source.columns, source.steps)])
         self._changes, self._groups = Changes(memory // 4, folder, kind="values"), RunningValues(memory // 2, folder)

@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 from mrcore.engine.python.user_code import UserCode
 from mrcore.errors import UserCodeError
 from mrcore.kernels.chain import Sink
+from mrcore.streaming.operators.base import ByEventTime
 from mrcore.streaming.operators.element_input import ElementInput, Reading
-from mrcore.streaming.operators.event_clock import ByEventTime
 from mrcore.streaming.operators.row_windows import FixedWindows, SessionWindows
 from mrcore.streaming.state.sorted_runs import runs_in
 from mrcore.streaming.state.state_file import read_state, write_state

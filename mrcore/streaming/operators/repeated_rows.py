@@ -14,14 +14,13 @@ from typing import Any, NamedTuple
 from mrcore.kernels.seen import BLOCK
 from mrcore.storage.epoch_records import StateRun
 from mrcore.storage.mapped_out import map_out
+from mrcore.streaming.operators.base import Wrapper
 from mrcore.streaming.state.state_file import read_state, write_state
 from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
-
-    from typing_extensions import Buffer
 
     from mrcore.kernels.windows import Clock
     from mrcore.streaming.operators.base import Operator
@@ -36,7 +35,7 @@ class _Block(NamedTuple):
     greatest: int
 
 
-class WithoutRepeats:
+class WithoutRepeats(Wrapper):
     """An operator around another one, whose clocks leave out events that come again.
 
     It is that of the only worker: whoever reads a partition must know its ids, and it may be another worker when the
@@ -51,18 +50,14 @@ class WithoutRepeats:
     """
 
     def __init__(self, operator: Operator, clocks: Sequence[Clock], within: int, memory: int, folder: bytes) -> None:
-        self._operator, self._clocks, self._within, self._folder = operator, clocks, within, folder
+        super().__init__(operator)
+        self._clocks, self._within, self._folder = clocks, within, folder
         self._ids = [clock.seen for clock in clocks if clock.seen is not None]
         for ids in self._ids:
             ids.memory, ids.store = memory // len(clocks), functools.partial(map_out, folder=folder)
-        self.keeps_keys, self.key_columns, self.record_kind = (
-            operator.keeps_keys, operator.key_columns, operator.record_kind
-        )  # fmt: skip
-        self.passed, self.is_passing = operator.passed, operator.is_passing
         self._blocks: list[_Block] = []
         self._last = b"", b""  # the file with the block that is not full, and what is in it
         self._closed, self._written = TIME_MIN, 0
-        self._source = ""
 
     @property
     def times(self) -> tuple[int, ...]:
@@ -76,21 +71,17 @@ class WithoutRepeats:
 
     @property
     def source(self) -> str:
-        return self._source
+        return self._operator.source
 
     @source.setter
     def source(self, source: str) -> None:
-        self._source = self._operator.source = source
+        self._operator.source = source
         for ids in self._ids:
             ids.turn(source.encode(errors="surrogateescape"))
 
     @property
     def watermark(self) -> int:
         return self._clocks[0].watermark
-
-    @property
-    def due(self) -> int:
-        return self._operator.due
 
     def take(self, batch: Any, partition: int, first: int) -> None:
         self._operator.take(batch, partition, first)
@@ -115,9 +106,6 @@ class WithoutRepeats:
         for ids in self._ids:
             ids.forget(watermark)
         return self._operator.close(watermark, is_early=is_early)
-
-    def rows(self, closed: Sequence[Sequence[Iterable[Any]]]) -> Iterator[tuple[int, Buffer]]:
-        return self._operator.rows(closed)
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
         yield from self._write_ids(os.path.splitext(path)[0])  # in the first slice, because no rows may come before

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-from typing import Protocol
 
 from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.engine.expr.failing_rows import FailingRows
@@ -22,23 +21,7 @@ if TYPE_CHECKING:
     from mrcore.engine.row_spec import RowStep
     from mrcore.formats.row_form import Column
     from mrcore.kernels.columns import Columns
-    from mrcore.streaming.program import Output
-
-
-class Program(Protocol):
-    """The end of a program, from the rows of groups on."""
-
-    @property
-    def results(self) -> tuple[Column, ...]:
-        """The columns of the rows of groups."""
-
-    @property
-    def after(self) -> tuple[RowStep, ...]:
-        """Steps on these rows."""
-
-    @property
-    def output(self) -> Output:
-        """What the text is."""
+    from mrcore.streaming.program import GroupProgram, NativeProgram, SessionProgram
 
 
 class ResultSteps:
@@ -90,7 +73,7 @@ class RowText:
         pane: of which kind all rows are, in a column behind the others; empty: there is no such column.
     """
 
-    def __init__(self, program: Program, pane: str = "") -> None:
+    def __init__(self, program: NativeProgram | SessionProgram | GroupProgram, pane: str = "") -> None:
         steps = program.after
         if pane:
             made = [(column.name, Col(column.name)) for column in columns_after(program.results, steps)]

@@ -6,7 +6,7 @@ rows of windows as soon as these are due. :mod:`mrcore.windowing` decides all of
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple
 
 from mrcore.windowing import sessions
 from mrcore.windowing.panes import Firing, Panes, Place, place_of
@@ -34,32 +34,12 @@ class Due(NamedTuple):
     replaces: tuple[Window, ...] = ()
 
 
-class Windows(Protocol):
-    """Windows of all keys."""
-
-    late: list[Any]
-    """Rows that came too late for all of their windows."""
-
-    @property
-    def due(self) -> int:
-        """The least watermark at which :meth:`advance` may return something; ``TIME_MAX``: there are no rows."""
-
-    def take(self, row: Queued[tuple[Any, int, Any]]) -> None:
-        """Takes a row: its key, its time, and itself."""
-
-    def look(self) -> list[Due]:
-        """Returns what has changed in open windows since their last rows."""
-
-    def advance(self, watermark: int, slowest: str = "") -> list[Due]:
-        """Moves the watermark of all partitions on, and returns what is due.
-
-        Args:
-            slowest: the partition whose watermark it is; see :meth:`mrcore.windowing.sessions.Queue.take`.
-        """
-
-
 class FixedWindows:
-    """Windows at places that do not depend on the rows."""
+    """Windows of all keys, at places that do not depend on the rows.
+
+    Attributes:
+        late: rows that came too late for all of their windows.
+    """
 
     def __init__(self, layout: Layout, grace: int = 0, *, early: bool = False, delta: bool = False) -> None:
         self.late: list[Any] = []
@@ -69,11 +49,11 @@ class FixedWindows:
 
     @property
     def due(self) -> int:
-        """See :class:`Windows`."""
+        """The least watermark at which :meth:`advance` may return something; ``TIME_MAX``: there are no rows."""
         return self._panes.due
 
     def take(self, row: Queued[tuple[Any, int, Any]]) -> None:
-        """See :class:`Windows`."""
+        """Takes a row: its key, its time, and itself."""
         key, time, value = row.event
         place = place_of(self._layout, self._grace, time, row.watermark)
         if place is None:
@@ -82,11 +62,15 @@ class FixedWindows:
             self._rows.setdefault(self._panes.put(place), {}).setdefault(key, []).append((row[1:3], value))
 
     def look(self) -> list[Due]:
-        """See :class:`Windows`."""
+        """Returns what has changed in open windows since their last rows."""
         return self._due(self._panes.look())
 
     def advance(self, watermark: int, slowest: str = "") -> list[Due]:
-        """See :class:`Windows`."""
+        """Moves the watermark of all partitions on, and returns what is due.
+
+        Args:
+            slowest: the partition whose watermark it is; see :meth:`mrcore.windowing.sessions.Queue.take`.
+        """
         found = self._due(self._panes.advance(watermark))
         gone = {*self._panes.forget()}
         if gone:
@@ -113,19 +97,19 @@ class SessionWindows:
 
     @property
     def due(self) -> int:
-        """See :class:`Windows`."""
+        """See :class:`FixedWindows`."""
         return min(self._queue.due, self._sessions.due)
 
     def take(self, row: Queued[tuple[Any, int, Any]]) -> None:
-        """See :class:`Windows`."""
+        """See :class:`FixedWindows`."""
         self._queue.put(row)
 
     def look(self) -> list[Due]:
-        """See :class:`Windows`."""
+        """See :class:`FixedWindows`."""
         return self._due(self._sessions.look())
 
     def advance(self, watermark: int, slowest: str = "") -> list[Due]:
-        """See :class:`Windows`."""
+        """See :class:`FixedWindows`."""
         found = []
         for row in self._queue.take(watermark, slowest):
             found += self._pass(row.watermark, row.watermark)

@@ -6,7 +6,7 @@ from mrcore.engine.least_memory import combiner_least
 from mrcore.engine.text.combiner import Combiner, Scheme, TokenTooLong
 from mrcore.engine.text.keys import KeyFeed, table_keys
 from mrcore.errors import BudgetError
-from mrcore.streaming.operators.event_clock import Timeless
+from mrcore.streaming.operators.base import Timeless
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.running_totals import RunningTotals
 
@@ -36,7 +36,6 @@ class RunningCounts(Timeless):
     record_kind = "sum"
 
     def __init__(self, keys: KeyExtraction, least: int, memory: int, folder: bytes) -> None:
-        super().__init__()
         share = max(memory // 4, combiner_least(1))
         combiner = Combiner(Scheme(*table_keys(keys), 1, None, share))
         self._changes = Changes(memory // 8, folder)

@@ -9,12 +9,11 @@ from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import MrcoreError
-from mrcore.kernels.columns import LineWriter
 from mrcore.kernels.gather import GroupReader
 from mrcore.kernels.grouping import States
 from mrcore.kernels.windows import Numbers
-from mrcore.streaming.operators.event_clock import Timeless
-from mrcore.streaming.operators.row_text import ResultSteps
+from mrcore.streaming.operators.base import Timeless
+from mrcore.streaming.operators.row_text import RowText
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.running_totals import RunningTotals
 
@@ -43,7 +42,6 @@ class RunningGroups(Timeless):
     keeps_keys = True
 
     def __init__(self, program: GroupProgram, memory: int, folder: bytes) -> None:
-        super().__init__()
         source, grouping, layout = program.source, program.grouping, layout_of(program.grouping)
         assert not layout.series, "series have no states that can be folded"
         self._pipeline, states = RowPipeline(source.columns, source.steps), States(layout.states)
@@ -55,8 +53,8 @@ class RunningGroups(Timeless):
         self._grouper.begin(self._changes, 0)
         self._totals = RunningTotals(memory * 5 // 8, folder, states=states)
         self._reader = GroupReader([grouping.type_of(name) for name in grouping.by], states, layout.results)
-        self._after = ResultSteps(grouping.results, program.after)
-        self._output, self._has_results = program.output, bool(grouping.aggregates)
+        self._text = RowText(program)
+        self._has_results = bool(grouping.aggregates)
 
     @property
     def clock(self) -> Clock:
@@ -79,13 +77,7 @@ class RunningGroups(Timeless):
         return (self._changes.take(),)
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
-        lines = LineWriter(self._output.form, [column.name for column in self._output.columns])
-        for made in self._after.run(self._groups(self._changes.merged(closed[0]))):
-            yield made.rows, b""
-            for text in lines.write(made):
-                yield 0, text
-        for text in lines.finish():
-            yield 0, text
+        return self._text.write(self._groups(self._changes.merged(closed[0])))
 
     def _groups(self, changes: Iterable[Buffer]) -> Iterator[Columns]:
         """Yields the groups that have changed."""

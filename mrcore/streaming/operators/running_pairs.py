@@ -27,8 +27,8 @@ from mrcore.kernels.groups import read_groups, read_stored
 from mrcore.kernels.merge import encode_bytes_record, put_before
 from mrcore.kernels.output import Output
 from mrcore.kernels.reduce import Reducer
+from mrcore.streaming.operators.base import Timeless
 from mrcore.streaming.operators.element_input import ElementInput, Reading
-from mrcore.streaming.operators.event_clock import Timeless
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.running_values import VALUES, RunningValues, blocks_of, record_of
 from mrcore.streaming.state.sorted_runs import runs_in
@@ -73,7 +73,6 @@ class RunningPairs(Timeless):
     """
 
     def __init__(self, functions: PairFunctions, memory: int, folder: bytes) -> None:
-        super().__init__()
         self._functions, self._program, self._memory = functions, functions.reading.program, memory // 2
         self._changes = Changes(memory // 8, folder, kind="values")
         self._store = PairStore(scheme_of(self._program, 1, self._memory))

@@ -13,7 +13,7 @@ import msgspec
 from mrcore.kernels.merge import Merge
 from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
 from mrcore.streaming.operators.group_functions import text_of
-from mrcore.streaming.operators.windowed_rows import WindowedRows
+from mrcore.streaming.operators.native_windows import WindowedRows
 from mrcore.streaming.state.kept_groups import KeptGroups
 from mrcore.streaming.state.late_groups import LateGroups
 from mrcore.streaming.state.sorted_runs import run_of, runs_in
