@@ -6,7 +6,6 @@ The function gets an epoch once more if the process has died while it was at wor
 
 from __future__ import annotations
 
-import os
 from typing import Any, NamedTuple
 
 import msgspec
@@ -17,13 +16,11 @@ from mrcore.formats.typed_text import parse_line
 from mrcore.storage.partfile import lines_of_part
 from mrcore.streaming.program import TYPED
 from mrcore.streaming.sinks.noted_epoch import NotedSink
-from mrcore.streaming.sinks.staged_folder import remove_epoch
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterator
 
-    from mrcore.storage.epoch_records import Output
     from mrcore.streaming.program import Output as Files
     from mrcore.streaming.sinks.epoch_sinks import SinkPlace
 
@@ -46,24 +43,12 @@ class FunctionEnd(NamedTuple):
     def paths(self) -> tuple[str, ...]:
         return ()
 
-    def open(self, place: SinkPlace) -> FunctionSink:
-        return FunctionSink(self.function, place)
-
-
-class FunctionSink(NotedSink):
-    """Gives a function the rows of epochs."""
-
-    def __init__(self, function: Callable[[int, Iterator[Any]], object], place: SinkPlace) -> None:
-        super().__init__(place)
-        self._function, self._files = function, place.files
-
-    def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
-        if epoch > self._done.number:
-            paths = [os.path.join(self.staged, one.name.encode()) for one in outputs]
+    def open(self, place: SinkPlace) -> NotedSink:
+        def call(epoch: int, paths: list[bytes]) -> None:
             with UserErrors(lambda: f"epoch {epoch}, in ForEachEpoch()"):
-                self._function(epoch, (row for path in paths for row in _elements(path, self._files)))
-            self._done.note(epoch)
-        remove_epoch(self.staged, outputs)
+                self.function(epoch, (row for path in paths for row in _elements(path, place.files)))
+
+        return NotedSink(place, call)
 
 
 def _elements(path: bytes, files: Files) -> Iterator[Any]:

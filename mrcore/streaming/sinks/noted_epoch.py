@@ -15,25 +15,54 @@ import os
 from mrcore.errors import CorruptionError, shown
 from mrcore.storage.removal import remove_tree
 from mrcore.storage.small_files import read_own_file, replace_file
-from mrcore.streaming.sinks.staged_folder import make_staged
+from mrcore.streaming.sinks.staged_folder import make_staged, remove_epoch
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.storage.epoch_records import Output
     from mrcore.streaming.sinks.epoch_sinks import SinkPlace
 
 DONE = b"done-"
 
 
 class NotedSink:
-    """What such ends have in common; see :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink`."""
+    """Delivers each epoch once; see :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink`.
+
+    Args:
+        deliver: takes the number of an epoch, and the paths of the files with its rows.
+
+    Raises:
+        CorruptionError: the file of the number has something else.
+    """
 
     is_finished: bool | None = None
 
-    def __init__(self, place: SinkPlace) -> None:
-        self.staged, self._done = make_staged(place), NotedEpoch(place)
+    def __init__(self, place: SinkPlace, deliver: Callable[[int, list[bytes]], None]) -> None:
+        self.staged = make_staged(place)
+        self._deliver = deliver
+        self._path = os.path.join(place.state, DONE + b"%d" % place.number)
+        text = read_own_file(self._path) or b"0"
+        if not text.isdigit():
+            raise CorruptionError(f"invalid epoch number: {shown(self._path)}: set it to the last epoch you received")
+        self._last_delivered = int(text)
+
+    def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
+        """Delivers the rows, unless that has happened before."""
+        if epoch > self._last_delivered:
+            self._deliver(epoch, [os.path.join(self.staged, output.name.encode()) for output in outputs])
+            self._note(epoch)
+        remove_epoch(self.staged, outputs)
 
     def retract(self, epoch: int) -> None:
-        self._done.retract(epoch)
+        """Forgets the epochs behind one, which a power failure has taken from the journal."""
+        if self._last_delivered > epoch:
+            self._note(epoch)
+
+    def _note(self, epoch: int) -> None:
+        self._last_delivered = epoch
+        replace_file(self._path, b"%d" % epoch, sync=False)
 
     def keep(self, epoch: int) -> tuple[str, ...]:
         """Keeps nothing: whoever has got the rows has them."""
@@ -48,28 +77,3 @@ class NotedSink:
     def leave(self) -> None:
         """Removes what was not published. The next start makes it again."""
         remove_tree(self.staged, ignore_errors=True)
-
-
-class NotedEpoch:
-    """The number, in memory and in the file.
-
-    Raises:
-        CorruptionError: the file has something else.
-    """
-
-    def __init__(self, place: SinkPlace) -> None:
-        self._path = os.path.join(place.state, DONE + b"%d" % place.number)
-        text = read_own_file(self._path) or b"0"
-        if not text.isdigit():
-            raise CorruptionError(f"invalid epoch number: {shown(self._path)}: set it to the last epoch you received")
-        self.number = int(text)
-
-    def note(self, epoch: int) -> None:
-        """Says that the end is done with an epoch."""
-        self.number = epoch
-        replace_file(self._path, b"%d" % epoch, sync=False)
-
-    def retract(self, epoch: int) -> None:
-        """Forgets the epochs behind one, which a power failure has taken from the journal."""
-        if self.number > epoch:
-            self.note(epoch)

@@ -95,7 +95,7 @@ class _File(NamedTuple):
 
 
 class ViewEnd(NamedTuple):
-    """An end whose rows can be asked for; see :class:`mrcore.streaming.sinks.epoch_sinks.StreamEnd`.
+    """The rows of a :class:`mrcore.streaming.sinks.served_end.ServedEnd`, which can be asked for by key.
 
     Attributes:
         view: its name.
@@ -111,10 +111,6 @@ class ViewEnd(NamedTuple):
     def name(self) -> str:
         columns = f", key={self.key!r}" if self.key else ""
         return f"View({self.view!r}{columns})"
-
-    @property
-    def paths(self) -> tuple[str, ...]:
-        return ()
 
     def open(self, place: SinkPlace) -> ViewSink:
         return ViewSink(self, place)
@@ -134,9 +130,7 @@ def view_of(views: Mapping[str, V], name: str) -> V:
 
 
 class ViewSink:
-    """Takes the rows of epochs into a view; see :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink`."""
-
-    is_finished: bool | None = None
+    """The part in memory of a :class:`mrcore.streaming.sinks.served_end.ServedSink`, which takes the rows of epochs."""
 
     def __init__(self, end: ViewEnd, place: SinkPlace) -> None:
         self.view, self._keep_us, self._runs, self._do_beside = end.view, end.keep_us, place.runs, place.do_beside
@@ -210,9 +204,6 @@ class ViewSink:
                 self._note_epoch(epoch)
         remove_epoch(self.staged, outputs)
 
-    def retract(self, epoch: int) -> None:
-        """Does nothing: the state has no epochs that the journal does not have."""
-
     def keep(self, epoch: int) -> tuple[str, ...]:
         changes, (blocks, forgotten) = self._table.take_changes(), self._table.take_blocks()
         self._files = {name: file for name, file in self._files.items() if file.end >= forgotten}
@@ -235,12 +226,6 @@ class ViewSink:
         with self._lock:  # a block on disk may be read for somebody who asks
             text = b"".join([block.text for block in blocks])
         write_state(os.path.join(self._runs, name.encode()), msgspec.msgpack.encode(_Kept(forgotten, text, changes)))
-
-    def sync(self) -> None:
-        """Does nothing: the state is synced with its snapshot."""
-
-    def finish(self) -> None:
-        """Does nothing: whoever has the view may go on asking."""
 
     def leave(self) -> None:
         self._is_whole.set()
