@@ -92,7 +92,7 @@ class Events:
     def replace_files(self) -> Callable[[], None]:
         """Has streams that begin from now on read these events. Returns what takes that back."""
         module: Any = mrcore.streaming.worker.worker
-        before, module.reading_of = module.reading_of, lambda program, memory: Generated(self, program)
+        before, module.reading_of = module.reading_of, lambda program, memory: Generated(self, program).open
 
         def take_back() -> None:
             module.reading_of = before
@@ -101,7 +101,7 @@ class Events:
 
 
 class Generated:
-    """Reads events; see :class:`mrcore.streaming.worker.reading.Reading`."""
+    """Reads events; see :func:`mrcore.streaming.worker.reading.reading_of`."""
 
     def __init__(self, events: Events, program: NativeProgram) -> None:
         self._events, self._names = events, [column.name for column in program.source.columns]

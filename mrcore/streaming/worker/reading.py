@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, Protocol
+from typing import Any
 
 from mrcore.engine.scan.folder_reader import FolderColumns, without_folders
 from mrcore.engine.scan.table_rows import TableReader
@@ -14,64 +14,45 @@ from mrcore.streaming.worker.followed_text import FollowedText, TextBuffer
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from mrcore.connectors.base import Growing
     from mrcore.connectors.files.identity import Position
     from mrcore.engine.spec import RowSource
     from mrcore.streaming.program import StreamProgram
     from mrcore.streaming.worker.followed_file import FollowedFile
 
-
-class Reading(Protocol):
-    """What the partitions of a worker share."""
-
-    def open(self, lineage: Growing, position: Position | None, records: int) -> FollowedFile[Any]:
-        """Begins to read a partition; see :class:`mrcore.streaming.worker.followed_file.FollowedFile`."""
+    OpenPartition = Callable[[Growing, Position | None, int], FollowedFile[Any]]
+    """Begins to read a partition, given the arguments of its :class:`FollowedFile`."""
 
 
-class _Rows:
-    def __init__(self, form: RowFormat) -> None:
-        self._form = form
-
-    def open(self, lineage: Growing, position: Position | None, records: int) -> FollowedRows:
-        return FollowedRows(lineage, self._form, position, records)
-
-
-class _Tables:
-    def __init__(self, source: RowSource) -> None:
-        self._source, self._reader = source, TableReader(source)
-
-    def open(self, lineage: Growing, position: Position | None, records: int) -> FollowedTables:
-        return FollowedTables(lineage, self._source, self._reader, position, records)
-
-
-class _InFolders:
-    """Adds to the rows the columns that the folders of their files stand for."""
-
-    def __init__(self, source: RowSource, rows: Reading) -> None:
-        self._folders, self._rows = FolderColumns(source), rows
-
-    def open(self, lineage: Growing, position: Position | None, records: int) -> FollowedFile[Any]:
-        file = self._rows.open(lineage, position, records)
-        file.complete = lambda columns: self._folders.program_of(lineage.path).run(columns)
-        return file
-
-
-class _Text:
-    def __init__(self, buffer: TextBuffer) -> None:
-        self._buffer = buffer
-
-    def open(self, lineage: Growing, position: Position | None, records: int) -> FollowedText:
-        return FollowedText(lineage, self._buffer, position, records)
-
-
-def reading_of(program: StreamProgram, memory: int) -> Reading:
-    """Returns how the partitions of a program are read.
+def reading_of(program: StreamProgram, memory: int) -> OpenPartition:
+    """Returns what opens the partitions of a program. They share one buffer.
 
     Args:
         memory: bytes of the worker, of which a single record may take a part.
     """
     if isinstance(program, CountProgram) or program.source is None:
-        return _Text(TextBuffer(memory))
-    own = without_folders(program.source)
-    rows = _Tables(own) if isinstance(own.form, Columnar) else _Rows(RowFormat(own, memory))
-    return rows if own.columns == program.source.columns else _InFolders(program.source, rows)
+        buffer = TextBuffer(memory)
+        return lambda lineage, position, records: FollowedText(lineage, buffer, position, records)
+    stored = without_folders(program.source)
+    open_rows = _reading_rows(stored, memory)
+    if stored.columns == program.source.columns:
+        return open_rows
+    folders = FolderColumns(program.source)
+
+    def open_with_folders(lineage: Growing, position: Position | None, records: int) -> FollowedFile[Any]:
+        """Adds to the rows the columns that the folders of their files stand for."""
+        file = open_rows(lineage, position, records)
+        file.complete = lambda columns: folders.program_of(lineage.path).run(columns)
+        return file
+
+    return open_with_folders
+
+
+def _reading_rows(source: RowSource, memory: int) -> OpenPartition:
+    if isinstance(source.form, Columnar):
+        reader = TableReader(source)
+        return lambda lineage, position, records: FollowedTables(lineage, source, reader, position, records)
+    row_format = RowFormat(source, memory)
+    return lambda lineage, position, records: FollowedRows(lineage, row_format, position, records)

@@ -205,7 +205,7 @@ class StreamWorker:
         self._make_operator = functools.partial(operator_of, program, functions, folder=settings.state)
         self._operator = self._make_operator(settings.memory // 2)  # which takes rows
         self._operators = {settings.number: self._operator}  # by the part whose keys it keeps, if it does
-        self._reading = reading_of(program, settings.memory)
+        self._open_partition = reading_of(program, settings.memory)
         self._partitions: dict[str, _Partition] = {}
         self._changed: dict[str, _Partition] = {}
         self._has_rows = False
@@ -295,7 +295,7 @@ class StreamWorker:
                 position = msgspec.msgpack.decode(cut.position, type=Position) if cut.position else None
                 if reached:  # somebody may have renamed the file since
                     position = msgspec.msgpack.decode(reached, type=Position).began
-                file = self._reading.open(self._lineage_of(cut.name), position, cut.rows)
+                file = self._open_partition(self._lineage_of(cut.name), position, cut.rows)
                 self._partitions[cut.name] = _Partition(cut, file, self._shared_time)
                 self._empty_s, self._silence_us, self._filtered_us = 0.0, 0, 0
             case Restore():
