@@ -24,7 +24,6 @@ from mrcore.plan.nodes import (
     Distinct,
     EventTime,
     FollowedScan,
-    FollowedTable,
     Group,
     GroupBy,
     Node,
@@ -38,13 +37,13 @@ from mrcore.plan.physical.scans import Rows
 from mrcore.plan.properties import is_native
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.streaming.operators.python_groups import GroupFunctions
+from mrcore.streaming.operators.running_pairs import PairFunctions
 from mrcore.streaming.planner.native_streams import needs_more_numbers, steps_after
-from mrcore.streaming.planner.pair_programs import pairs_code
 from mrcore.streaming.planner.passing_programs import idle_of, native_rows
 from mrcore.streaming.planner.row_streams import run_steps, steps_behind
-from mrcore.streaming.planner.stream_programs import StreamCode, check_end, line_for, output_of
-from mrcore.streaming.planner.stream_reading import SKIPS_MAX, check_source
-from mrcore.streaming.program import CountProgram, GroupProgram, Output, PythonProgram
+from mrcore.streaming.planner.stream_programs import StreamCode, check_end, element_output_of, line_for, output_of
+from mrcore.streaming.planner.stream_reading import as_lines, check_source, listener_of, reading_of, skips_of, source_of
+from mrcore.streaming.program import OF_OBJECTS, TYPED, CountProgram, GroupProgram, Output, PairProgram, PythonProgram
 
 _REMEDY = (
     "changes() must directly follow count(), distinct(), reduce_by_key() or agg(): move other transformations before "
@@ -60,13 +59,13 @@ def changes_code(end: Node) -> StreamCode:
     """
     behind = next(node for node in walk(end) if isinstance(node, Changes))
     if isinstance(behind.input, Group | Distinct) and isinstance(end, Write) and not end.single:
-        return _counts(end, behind) or pairs_code(end, behind)
+        return _counts(end, behind) or _pairs(end, behind)
     end = check_end(end)
     if not isinstance(behind.input, GroupBy):
         raise UsageError(_REMEDY)
     if any(isinstance(node, EventTime) and node.clock.ids for node in walk(end)):
         return _groups_of_new(check_end(leave_out_repeats(end)))
-    return _groups(end, behind, behind.input) or pairs_code(end, behind)
+    return _groups(end, behind, behind.input) or _pairs(end, behind)
 
 
 def _groups(end: Write, changes: Changes, groups: GroupBy) -> StreamCode | None:
@@ -75,9 +74,10 @@ def _groups(end: Write, changes: Changes, groups: GroupBy) -> StreamCode | None:
     if source is None or has_series(groups.aggregates):
         return None
     check_source(source.form, source.columns)
-    listener = source.listener if isinstance(source, FollowedTable) else None
-    program = _native_program(end, SKIPS_MAX if listener else 0, raw=source.raw)
-    return None if program is None else StreamCode(source.paths, program, None, changes.every, None, listener)
+    program = _native_program(end, source)
+    if program is None:
+        return None
+    return StreamCode(source.paths, program, None, changes.every, None, listener_of(source))
 
 
 def _groups_of_new(end: Write) -> StreamCode:
@@ -89,10 +89,8 @@ def _groups_of_new(end: Write) -> StreamCode:
     assert isinstance(groups, GroupBy)
     before, rows = steps_behind(groups.input, Clocked, functions)
     source, read = native_rows(rows)
-    listener = source.listener if isinstance(source, FollowedTable) else None
-    skips, program = SKIPS_MAX if listener else 0, None
-    if not functions and not has_series(groups.aggregates):
-        program = _native_program(end, skips, raw=source.raw)
+    listener = listener_of(source)
+    program = None if functions or has_series(groups.aggregates) else _native_program(end, source)
     idle = idle_of(read.steps)
     if program is not None:
         return StreamCode(source.paths, program, idle, changes.every, None, listener)
@@ -124,7 +122,18 @@ def _counts(end: Write, changes: Changes) -> StreamCode | None:
     return StreamCode(scan.paths, program, None, changes.every, None, scan.listener)
 
 
-def _native_program(end: Write, skips: int, *, raw: bool) -> GroupProgram | None:
+def _pairs(end: Write, changes: Changes) -> StreamCode:
+    """Returns what gives the changes of elements or pairs by functions: the only stage of a batch job, repeated."""
+    source = source_of(end)
+    reading = reading_of(as_lines(end), has_keys=True)
+    stage = reading.program
+    digest = fingerprint_of((stage.steps, stage.batches, stage.shuffle, stage.after, stage.encoding))
+    program = PairProgram(reading.source, element_output_of(end), digest, source.raw)
+    functions = PairFunctions(reading, isinstance(changes.input, Distinct), TYPED if end.format in OF_OBJECTS else ())
+    return StreamCode(source.paths, program, None, changes.every, functions, listener_of(source))
+
+
+def _native_program(end: Write, source: Table) -> GroupProgram | None:
     """Returns the program of the stages of a batch job that has the same groups, if these are native."""
     graph = graph_of(end)
     first, last = graph.stages[0], graph.stages[-1]
@@ -141,8 +150,8 @@ def _native_program(end: Write, skips: int, *, raw: bool) -> GroupProgram | None
     steps = steps_after(first, last)
     if steps is None:
         return None
-    found = RowSource((), read.form, read.columns, certain=True, skips=skips, steps=before)
-    return GroupProgram(found, grouping, steps, output_of(end), raw)
+    found = RowSource((), read.form, read.columns, certain=True, skips=skips_of(source), steps=before)
+    return GroupProgram(found, grouping, steps, output_of(end), source.raw)
 
 
 class _Kept:

@@ -19,7 +19,6 @@ from mrcore.plan.nodes import (
     Clocked,
     EventTime,
     Explode,
-    FollowedTable,
     LateForDays,
     Node,
     RowBatches,
@@ -31,21 +30,21 @@ from mrcore.plan.nodes import (
     Write,
     walk,
 )
+from mrcore.plan.physical.operator_choice import operator_of
 from mrcore.plan.properties import can_be_left, has_all_columns
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.streaming.operators.passed_elements import PassedFunctions
-from mrcore.streaming.planner.pair_programs import FORMS
-from mrcore.streaming.planner.stream_programs import StreamCode, check_end, output_of
+from mrcore.streaming.planner.stream_programs import StreamCode, check_end, element_output_of, output_of
 from mrcore.streaming.planner.stream_reading import (
-    SKIPS_MAX,
     as_lines,
     calls_functions,
     check_source,
     listener_of,
     reading_of,
+    skips_of,
     source_of,
 )
-from mrcore.streaming.program import OF_OBJECTS, TYPED, NativeProgram, Output, PythonProgram, RowsProgram
+from mrcore.streaming.program import OF_OBJECTS, TYPED, NativeProgram, PythonProgram, RowsProgram
 
 _SINGLE = (
     Where | Select | Explode | Apply | Tokens | Batches | RowBatches | Clocked | EventTime | LateForDays | Table | Scan
@@ -82,9 +81,8 @@ def passing_code(end: Node) -> StreamCode:
     if not can_be_left(end.columns) or not (end.columns and has_all_columns(plan)):
         raise UsageError("the stream has columns that are unknown or hold objects: choose columns with select()")
     table, source = native_rows(plan, tuple([column.name for column in end.columns]))
-    listener = table.listener if isinstance(table, FollowedTable) else None
     program = RowsProgram(source, output_of(end), table.raw)
-    return StreamCode(table.paths, program, idle_of(source.steps), 0, None, listener)
+    return StreamCode(table.paths, program, idle_of(source.steps), 0, None, listener_of(table))
 
 
 def native_rows(plan: Node, names: tuple[str, ...] = ()) -> tuple[Table, RowSource]:
@@ -107,8 +105,7 @@ def native_rows(plan: Node, names: tuple[str, ...] = ()) -> tuple[Table, RowSour
         steps.append(row_spec.Select(tuple([(name, Col(name)) for name in names])))
         taken, needed = prune(tuple(steps), names)
         columns = tuple([column for column in (*plan.columns, *plan.inner) if column.name in needed])
-    is_heard = isinstance(plan, FollowedTable) and plan.listener is not None
-    return plan, RowSource((), plan.form, columns, certain=True, skips=SKIPS_MAX if is_heard else 0, steps=taken)
+    return plan, RowSource((), plan.form, columns, certain=True, skips=skips_of(plan), steps=taken)
 
 
 def idle_of(steps: tuple[RowStep, ...]) -> int | None:
@@ -138,7 +135,7 @@ def _has_objects(end: Node) -> bool:
 def _python_code(end: Write) -> StreamCode:
     """Returns what a stream does if functions make its elements."""
     source, reading = source_of(end), reading_of(as_lines(end))
-    output = Output((), end.format, b"") if end.format in FORMS else output_of(end)
+    output = element_output_of(end)
     digest = fingerprint_of((reading.program.steps, reading.program.batches, reading.program.encoding))
     functions = PassedFunctions(reading, TYPED if end.format in OF_OBJECTS else ())
     program = PythonProgram(reading.source, output, digest, source.raw)
@@ -146,16 +143,10 @@ def _python_code(end: Write) -> StreamCode:
 
 
 def _step_of(node: Node) -> RowStep:
-    made: RowStep | None = None
-    if isinstance(node, Where):
-        made = row_spec.Where(node.condition)
-    elif isinstance(node, Select):
-        made = row_spec.Select(node.columns, node.keeps)
-    elif isinstance(node, Clocked | LateForDays | Explode):
-        made = node.step
-    if made is None or not is_native_step(made):
+    step = operator_of(node) if isinstance(node, Where | Select | Explode | Clocked | LateForDays) else None
+    if not isinstance(step, RowStep) or not is_native_step(step):
         raise UsageError(_NATIVE)
-    return made
+    return step
 
 
 def beside(main: StreamCode, ends: tuple[Node, Node], rows: StreamCode) -> StreamCode:

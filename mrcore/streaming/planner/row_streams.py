@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from mrcore.engine.functions.row_functions import Computed, Condition
 from mrcore.errors import UsageError
 from mrcore.plan.nodes import Apply, Clocked, EventTime, Explode, GroupBy, InSessions, InWindows, Node, Select, Where
+from mrcore.plan.physical.operator_choice import operator_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -69,7 +69,7 @@ def steps_behind(plan: Node, end: type[Node], functions: list[Callable[..., Any]
             found.insert(0, step_of(plan))
         elif isinstance(plan, Apply) and plan.kind in ("map", "filter", "flat_map"):
             functions.insert(0, plan.code)
-            found.insert(0, {"map": _map, "filter": _filter}.get(plan.kind, lambda code: code)(plan.code))
+            found.insert(0, _as_flat_map(plan.kind, plan.code))
         elif not isinstance(plan, EventTime):  # when a row happened matters only to windows
             raise UsageError(f"{_WANTED.get(end, 'a reader such as read_csv()')} is missing: stream windows need rows")
         plan = plan.input
@@ -78,19 +78,17 @@ def steps_behind(plan: Node, end: type[Node], functions: list[Callable[..., Any]
 
 def step_of(node: Where | Select | Explode) -> Step:
     """Returns a step of expressions as Python takes it."""
-    if isinstance(node, Explode):
-        from mrcore.engine.functions.exploded import Exploded
-
-        return Exploded(node.step)
-    return _filter(Condition(node.condition)) if isinstance(node, Where) else _map(Computed(node.columns, node.keeps))
+    operator = operator_of(node)
+    assert operator is not None
+    return _as_flat_map(*operator.python_step())
 
 
-def _map(code: Callable[[Any], Any]) -> Step:
-    return lambda element: (code(element),)
-
-
-def _filter(code: Callable[[Any], object]) -> Step:
-    return lambda element: (element,) if code(element) else ()
+def _as_flat_map(kind: str, function: Callable[[Any], Any]) -> Step:
+    if kind == "map":
+        return lambda element: (function(element),)
+    if kind == "filter":
+        return lambda element: (element,) if function(element) else ()
+    return function
 
 
 def run_steps(steps: Sequence[Step], element: Any) -> list[Any]:

@@ -32,11 +32,11 @@ from mrcore.streaming.planner.fed_streams import UntypedRows, feeding_of, has_pl
 from mrcore.streaming.planner.native_streams import native_program
 from mrcore.streaming.planner.row_streams import RowSteps, row_steps, run_steps
 from mrcore.streaming.planner.stream_reading import (
-    SKIPS_MAX,
     calls_functions,
     check_source,
     listener_of,
     reading_of,
+    skips_of,
     source_of,
 )
 from mrcore.streaming.program import OF_OBJECTS, PANES, Output, PythonProgram
@@ -99,8 +99,8 @@ def stream_code(end: Node) -> StreamCode:
         check_source(source.form, source.columns)
         groups = next(node for node in walk(end) if isinstance(node, GroupBy))
         if not calls_functions(groups):
-            skips, native = SKIPS_MAX if listener else 0, _write_groups(end, groups) if calls_functions(end) else end
-            program = native_program(native, output, skips, panes, raw=source.raw)
+            native = _write_groups(end, groups) if calls_functions(end) else end
+            program = native_program(native, output, skips_of(source), panes, raw=source.raw)
     if program is not None and not steps.functions:
         return StreamCode(source.paths, program, idle, early, None, listener)
     if program is not None:
@@ -151,6 +151,11 @@ def output_of(end: Write, panes: tuple[Column, ...] = ()) -> Output:
     if end.format in COLUMNAR:
         return Output(columns, "csv", b"", TableForm(end.format, columns))
     return Output(columns, end.format, head_of(end.format, columns))
+
+
+def element_output_of(end: Write) -> Output:
+    """Returns the files of an end whose elements are made by functions. Their lines may need no columns."""
+    return Output((), end.format, b"") if end.format in ("tsv", "text", "jsonl", *OF_OBJECTS) else output_of(end)
 
 
 def line_for(output: Output) -> Callable[[Any], bytes]:

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.listen.listener import Listener
     from mrcore.formats.row_form import Column, RowForm
 
-SKIPS_MAX = 1 << 62
+_SKIPS_MAX = 1 << 62
 """Faulty rows that a stream leaves out if others send them, because nobody can mend these."""
 
 
@@ -78,6 +78,11 @@ def listener_of(source: Node) -> Listener | None:
     return source.listener if isinstance(source, FollowedScan | FollowedTable) else None
 
 
+def skips_of(source: Node) -> int:
+    """Returns how many faulty rows of a source are left out."""
+    return 0 if listener_of(source) is None else _SKIPS_MAX
+
+
 def as_lines(end: Write) -> Node:
     """Returns an end with the same lines that batch jobs have, too."""
     if end.format not in OF_OBJECTS:
@@ -113,7 +118,7 @@ def reading_of(plan: Node, *, has_keys: bool = False) -> Reading:
         return Reading(program, read.keys, None)
     assert isinstance(read, Rows)
     check_source(read.form, read.columns)
-    skips = SKIPS_MAX if listener_of(source) else 0
     columns = scanned(scan).columns if isinstance(read.form, JsonLines) else read.columns
     steps = () if scan.row_batches is None else scan.leading_steps
-    return Reading(program, None, RowSource((), read.form, columns, certain=True, skips=skips, steps=steps))
+    rows = RowSource((), read.form, columns, certain=True, skips=skips_of(source), steps=steps)
+    return Reading(program, None, rows)
