@@ -14,12 +14,12 @@ from typing import Any
 
 from mrcore.kernels.groups import read_groups
 from mrcore.kernels.merge import Merge
-from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
+from mrcore.storage.runfile import BLOCK_SIZE
 from mrcore.streaming.operators.python_windows import PythonWindows, RowFunctions
 from mrcore.streaming.operators.row_windows import Due, LateForSessions
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.running_values import VALUES, RunningValues, record_of
-from mrcore.streaming.state.sorted_runs import run_of, runs_in
+from mrcore.streaming.state.sorted_runs import run_of, runs_in, write_run
 from mrcore.streaming.state.state_file import read_state
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 from mrcore.windowing.windows import Window
@@ -138,10 +138,8 @@ class _Sessions:
         merge = self._take_before(None)
         if not self.waiting.runs:
             return []
-        with RunWriter(path, 1, kind="values", sync=False) as writer:
-            writer.segment(0, merge, lambda: merge.records_out)
-        self.waiting.runs = [run_of(path, segment) for segment in range(writer.segments)]
-        return runs_in(path, writer.segments)
+        self.waiting.runs = write_run(path, merge, "values")
+        return runs_in(path, len(self.waiting.runs))
 
 
 def _packed(sessions: list[Window]) -> bytes:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from mrcore.engine.column_names import PIECE_KEY
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import MrcoreError
-from mrcore.storage.runfile import RunWriter
 from mrcore.streaming.operators.base import ByEventTime
 from mrcore.streaming.operators.group_functions import text_of
 from mrcore.streaming.state.session_state import SessionState
@@ -77,15 +76,7 @@ class NativeSessions(ByEventTime):
             yield from self._text.write(self._state.look(closed[0], self._watermark, early=self._is_early))
 
     def write(self, path: bytes) -> Sequence[StateRun]:
-        if self._state.is_empty:
-            return ()
-        due = self._state.due
-        with RunWriter(path, 1, kind="states", sync=False) as run:
-            count = self._state.write(run)
-        for segment in range(count):
-            self.restore(path, segment, self._watermark)
-        self._state.due = due
-        return runs_in(path, count)
+        return () if self._state.is_empty else runs_in(path, self._state.write(path, self._watermark))
 
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
         self._state.restore(run_of(path, segment), watermark)

@@ -123,7 +123,7 @@ class StreamLoop:
     ) -> None:  # fmt: skip
         self.meter, self._turn = meter, meter.watch.turn
         self._open_source, self._start_workers = open_source, start_workers
-        self._state, self._output, self._letters = state, output, letters
+        self.state, self._output, self._letters = state, output, letters
         self._error: MrcoreError | None = None  # of a bad row: it ends the stream when the rows before it are published
         self._retry: Retry | None = None
         self._lineages: dict[str, Growing] = {}
@@ -162,11 +162,6 @@ class StreamLoop:
             if self._wake >= 0:
                 with contextlib.suppress(BlockingIOError):
                     os.write(self._wake, b"!")
-
-    @property
-    def state(self) -> StateFolder:
-        """Where the stream has its state."""
-        return self._state
 
     @property
     def progress(self) -> StreamProgress:
@@ -213,7 +208,7 @@ class StreamLoop:
             self._look()
             if self.ledger.has_ended:
                 return
-        if self._state.look_after(self._sync):
+        if self.state.look_after(self._sync):
             self._do(self._handle(Compacted()))
         for event in self._hear():
             if isinstance(event, Reported) and event.error is not None and self._fail(event, event.error):
@@ -317,7 +312,7 @@ class StreamLoop:
         match action:
             case WriteJournal(record):
                 self._letters.append(record.epoch, self.ledger.counters.get("records_skipped", 0))
-                self._state.append(record)
+                self.state.append(record)
             case Retract(epoch):
                 self._output.retract(epoch)
             case Publish(epoch, outputs):
@@ -333,10 +328,10 @@ class StreamLoop:
                 self._answer_cuts(epoch, partitions)
             case Mark(epoch):
                 self._marked = self.source.state(), self._output.keep(epoch)
-                self._state.mark(self._marked[1])
+                self.state.mark(self._marked[1])
             case Compact(snapshot):
                 self._found, kept = self._marked
-                self._state.compact(msgspec.structs.replace(snapshot, found=self._found, kept=kept), self._sync)
+                self.state.compact(msgspec.structs.replace(snapshot, found=self._found, kept=kept), self._sync)
             case End(is_drained):
                 self._is_drained = is_drained
             case Restart():
@@ -360,11 +355,11 @@ class StreamLoop:
         positions = [(cut.name, cut.position) for cut in partitions if cut.state != "finished"]
         cut = cut_of(epoch, self.source.complete(), positions, self.ledger.future)
         cut = msgspec.structs.replace(cut, watermark=self.ledger.watermark, time=int(1e6 * time.time()))
-        cut = msgspec.structs.replace(cut, skipped=self._letters.count, close_delay=self._state.identity.close_delay)
+        cut = msgspec.structs.replace(cut, skipped=self._letters.count, close_delay=self.state.identity.close_delay)
         if views := self._output.views.values():
-            self._state.sync(self._sync)  # else a later run might cut this epoch elsewhere
+            self.state.sync(self._sync)  # else a later run might cut this epoch elsewhere
             folders = [view.cut(epoch, cut.watermark) for view in views]
-            cut = msgspec.structs.replace(cut, stream=self._state.id, views=tuple(filter(None, folders)))
+            cut = msgspec.structs.replace(cut, stream=self.state.id, views=tuple(filter(None, folders)))
         while self._cuts:
             self._cuts.popleft().set_result(cut)
 
@@ -373,7 +368,7 @@ class StreamLoop:
         self._workers.close()
         self.source.close()
         self._output.clear()
-        self._state.go_back()
+        self.state.go_back()
         self._lineages, self._looked_s, self._error = {}, -math.inf, None
         self.source, self._lost_before = self._open_source(self._found), self.ledger.counters.get(_LOST, 0)
         if self._drains:

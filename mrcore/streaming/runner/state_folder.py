@@ -128,6 +128,22 @@ def read_begun(state: bytes) -> Identity | None:
         return None
 
 
+def decode_identity(path: bytes, text: bytes | None) -> Identity:
+    """Returns what the ``program.json`` at a path says, or raises CorruptionError."""
+    try:
+        return msgspec.json.decode(text or b"", type=Identity)
+    except msgspec.MsgspecError as error:
+        raise CorruptionError(f"invalid stream program: {shown(path)}: {error}") from error
+
+
+def decode_records(state: bytes, encoded: Sequence[bytes]) -> list[Record]:
+    """Returns the records of the journal of a state, or raises CorruptionError."""
+    try:
+        return [decode(record) for record in encoded]
+    except msgspec.MsgspecError as error:
+        raise CorruptionError(f"cannot parse a stream record: {shown(state)}: {error}") from error
+
+
 def _read_change(state: bytes) -> _Change | None:
     data = read_own_file(path := os.path.join(state, _CHANGE))
     try:
@@ -184,7 +200,7 @@ class StateFolder:
             if (change := _read_change(path)) is not None:
                 self._apply(change)
                 encoded = change.records
-            self.records = [self._decode(one) for one in encoded]
+            self.records = decode_records(path, encoded)
             self._check(identity)
             self.identity, self.id, self.program = identity, identity.id, identity.program
         except BaseException:
@@ -316,12 +332,6 @@ class StateFolder:
             if name not in named and int(name.partition("-")[0]) <= epoch:
                 os.unlink(os.path.join(self.runs, name.encode()))
 
-    def _decode(self, data: bytes) -> Record:
-        try:
-            return decode(data)
-        except msgspec.MsgspecError as error:
-            raise CorruptionError(f"cannot parse a stream record: {shown(self.path)}: {error}") from error
-
     def replace(self, identity: Identity, records: Sequence[Record]) -> None:
         """Replaces program and journal atomically. Nothing but leaving the context may follow."""
         text, path = msgspec.json.encode(identity), os.path.join(self.path, _PROGRAM)
@@ -351,11 +361,7 @@ class StateFolder:
         if text is None and not self.records:
             replace_file(path, msgspec.json.encode(identity))
             return
-        try:
-            found = msgspec.json.decode(text or b"", type=Identity)
-        except msgspec.MsgspecError as error:
-            raise CorruptionError(f"invalid stream program: {shown(path)}: {error}") from error
-        if msgspec.json.encode(found) != msgspec.json.encode(identity):
+        if msgspec.json.encode(decode_identity(path, text)) != msgspec.json.encode(identity):
             raise UsageError(f"another process has just changed the state: {shown(self.path)}: start the stream again")
 
     def __enter__(self) -> StateFolder:

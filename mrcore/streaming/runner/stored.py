@@ -6,20 +6,19 @@ import contextlib
 import os
 import stat
 
-import msgspec
-
 from mrcore.errors import CorruptionError, OutputExistsError, UsageError, shown
 from mrcore.net.unix_socket import SOCKET
 from mrcore.storage.disk import LOCK, RealFile
-from mrcore.storage.epoch_records import Epoch, Snapshot, decode
+from mrcore.storage.epoch_records import Epoch, Snapshot
 from mrcore.storage.files import reading
 from mrcore.storage.journal_generation import NAME, NEW
 from mrcore.storage.journal_replay import Replay
 from mrcore.storage.ownership import open_own_file
 from mrcore.storage.removal import list_names
+from mrcore.storage.small_files import read_own_file
 from mrcore.storage.stream_records import find_record, is_stream_running
 from mrcore.streaming.runner.loop import StreamProgress
-from mrcore.streaming.runner.state_folder import Identity
+from mrcore.streaming.runner.state_folder import decode_identity, decode_records
 from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
@@ -53,14 +52,8 @@ class StoredStream:
         program = os.path.join(self.path, PROGRAM.encode())
         if not os.path.lexists(program):
             raise UsageError(f"no stream state found: {shown(path)}: 'mrcore stream list' shows the state directories")
-        try:
-            self.identity = msgspec.json.decode(_read(program), type=Identity)
-        except msgspec.MsgspecError as error:
-            raise CorruptionError(f"invalid stream program: {shown(program)}: {error}") from error
-        try:
-            records = [decode(one) for one in self._read_journal()]
-        except msgspec.MsgspecError as error:
-            raise CorruptionError(f"cannot parse a stream record: {shown(self.path)}: {error}") from error
+        self.identity = decode_identity(program, read_own_file(program))
+        records = decode_records(self.path, self._read_journal())
         self.snapshot = records[0] if records and isinstance(records[0], Snapshot) else None
         self.epochs = [one for one in records if isinstance(one, Epoch)]
 
@@ -155,13 +148,3 @@ def check_place(path: bytes) -> None:
     if PROGRAM not in names and (others := sorted(set(names) - set(_OURS))):
         there = shown(others[0])
         raise OutputExistsError(f"not a stream state directory: {shown(path)}: it contains {there}: choose a new one")
-
-
-def _read(path: bytes) -> bytes:
-    with reading(path):
-        fd = open_own_file(path)
-        try:
-            file = RealFile(fd)
-            return file.read(0, file.size())
-        finally:
-            os.close(fd)

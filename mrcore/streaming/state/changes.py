@@ -6,8 +6,8 @@ import itertools
 import os
 
 from mrcore.kernels.merge import Merge
-from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
-from mrcore.streaming.state.sorted_runs import RunsInMemory, SortedRun, run_in_memory, run_of, spill_path
+from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.streaming.state.sorted_runs import RunsInMemory, SortedRun, run_in_memory, spill_path, write_run
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -61,10 +61,7 @@ class Changes(RunsInMemory):
         if sum(run.held for run in held) > self._memory:
             if len(stored) >= RUNS_MAX:
                 held, stored = self.runs, []
-            with RunWriter(self._path, 1, kind=self._kind, sync=False) as writer:
-                merge = self._merge(held)
-                writer.segment(0, merge, lambda: merge.records_out)
-            self.runs = [*stored, run_of(self._path, 0)]
+            self.runs = [*stored, *write_run(self._path, self._merge(held), self._kind)]
             os.unlink(self._path)
         elif len(held) > RUNS_MAX:
             self.runs = [*stored, run_in_memory(self._merge(held))]

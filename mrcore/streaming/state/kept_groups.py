@@ -14,7 +14,8 @@ from typing import NamedTuple
 
 from mrcore.kernels.merge import Merge, find_key, first_key
 from mrcore.storage.run_footer import Segment
-from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
+from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
+from mrcore.streaming.state.sorted_runs import RunFile
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -29,28 +30,19 @@ RUNS_MAX = 8
 CHUNK_BYTES = 1 << 20  # about, of a chunk in a file
 
 
-class _File(RunReader):
-    """A file without a name, which is closed when nobody needs it any more."""
-
-    _fd = -1
-
-    def __del__(self) -> None:
-        self.close()
-
-
 class _Chunk(NamedTuple):
     """Some records, in memory or in a file."""
 
     start: bytes
     records: bytes = b""
-    file: RunReader | None = None
+    file: RunFile | None = None
     segment: Segment | None = None
 
     def blocks(self) -> Iterator[bytes]:
         if self.file is None or self.segment is None:
             yield self.records
         else:
-            yield from map(bytes, self.file.blocks(self.segment))
+            yield from map(bytes, self.file.reader.blocks(self.segment))
 
 
 class KeptGroups:
@@ -136,9 +128,9 @@ class KeptGroups:
                 before, written = written, merge.records_out
                 writer.segment(0, chunk, functools.partial(int, written - before))
                 starts.append(first_key(chunk[0]))
-        file = _File(self._path)
+        file = RunFile(self._path)
         os.unlink(self._path)
-        made = [_Chunk(start, b"", file, file.segment(number)) for number, start in enumerate(starts)]
+        made = [_Chunk(start, b"", file, file.reader.segment(number)) for number, start in enumerate(starts)]
         self._held, self._filed = [], [*kept, made]
 
     def _merge(self, runs: list[Iterator[bytes]]) -> Merge:

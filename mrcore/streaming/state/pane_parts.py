@@ -12,13 +12,12 @@ merge-tree", Acta Informatica 33, 1996).
 
 from __future__ import annotations
 
-import os
-import weakref
 from typing import NamedTuple, TypeVar
 
 from mrcore.kernels.merge import Merge
 from mrcore.storage.epoch_records import StateRun
-from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
+from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
+from mrcore.streaming.state.sorted_runs import RunFile
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -31,14 +30,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 ORIGIN, PARTITIONS = 1 << 63, (1 << 64) - 1
 FAN = 32
-
-
-class RunFile:
-    """An open run file. It is closed when nobody needs it any more, and may be removed before."""
-
-    def __init__(self, path: bytes) -> None:
-        self.path, self.name, self.reader = path, os.path.basename(path).decode(), RunReader(path)
-        weakref.finalize(self, self.reader.close)
 
 
 class PaneRun(NamedTuple):

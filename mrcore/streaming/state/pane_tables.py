@@ -19,7 +19,7 @@ from mrcore.kernels.radix import SortBuffer, bytes_min
 from mrcore.storage.runfile import BLOCK_SIZE
 from mrcore.streaming.state.key_ranges import KeyRange, KeyRanges
 from mrcore.streaming.state.pane_parts import PanePart, PaneRun, PaneWriting, at_once, choose_parts, sort_table
-from mrcore.windowing.times import EVENT_MAX, EVENT_MIN, TIME_MAX
+from mrcore.windowing.times import EVENT_MAX, EVENT_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -194,16 +194,6 @@ class PaneTables:
             pane = self._panes.pop(start)
             self._give_tables(pane)
             self._give_parts(pane.parts)
-        self._point()
-
-    def empty(self, watermark: int) -> Iterator[bytes]:
-        """Yields the records of all windows that end behind a watermark, and forgets all rows."""
-        for end in self.ends(watermark, TIME_MAX):
-            yield from self.records(end)
-        for pane in self._panes.values():
-            self._give_tables(pane)
-            self._give_parts(pane.parts)
-        self._panes.clear()
         self._point()
 
     def _ends_of(self, pane: int) -> range:

@@ -22,7 +22,7 @@ from mrcore.kernels.radix import SortBuffer, bytes_min
 from mrcore.kernels.sessions import PANES, KeptSessions
 from mrcore.storage.runfile import BLOCK_SIZE
 from mrcore.streaming.state.changes import Changes
-from mrcore.streaming.state.sorted_runs import RunsWithin
+from mrcore.streaming.state.sorted_runs import RunsWithin, write_run
 from mrcore.windowing.times import DURATION_MAX, TIME_MAX, TIME_MIN
 
 TYPE_CHECKING = False
@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.kernels.columns import Columns
-    from mrcore.storage.runfile import RunWriter
     from mrcore.streaming.program import SessionProgram
     from mrcore.streaming.state.sorted_runs import SortedRun
 
@@ -127,12 +126,13 @@ class SessionState:
         except MemoryError as error:
             raise BudgetError(f"{error}: give the stream more memory") from error
 
-    def write(self, run: RunWriter) -> int:
-        """Writes all pieces into a run file, and forgets them. Returns how many segments it has."""
-        runs, self._runs = [*self._runs, *self._take_new()], []
-        merge, before = self._merge([one.take(None) for one in runs]), run.segments
-        run.segment(0, merge, lambda: merge.records_out)
-        return run.segments - before
+    def write(self, path: bytes, watermark: int) -> int:
+        """Moves all pieces into a run file, when sessions up to a watermark have closed. Returns its number of runs."""
+        runs = [*self._runs, *self._take_new()]
+        self._runs = write_run(path, self._merge([run.take(None) for run in runs]), "states")
+        if self._runs:
+            self._border = self._border_at(watermark)
+        return len(self._runs)
 
     def restore(self, run: SortedRun, watermark: int) -> None:
         """Takes back what :meth:`write` wrote, when sessions up to a watermark had closed."""

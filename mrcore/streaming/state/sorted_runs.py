@@ -10,8 +10,9 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
+import weakref
 
-from mrcore.kernels.merge import find_key
+from mrcore.kernels.merge import Merge, find_key
 from mrcore.storage.epoch_records import StateRun
 from mrcore.storage.runfile import RunReader, RunWriter
 
@@ -51,6 +52,14 @@ class SpillPaths:
             path = os.path.join(self._folder, b"%012d-%d-%d.run" % (self._epoch, os.getpid(), self._count))
             if not os.path.exists(path):
                 return path
+
+
+class RunFile:
+    """An open run file. It is closed when nobody needs it any more, and may be removed before."""
+
+    def __init__(self, path: bytes) -> None:
+        self.path, self.name, self.reader = path, os.path.basename(path).decode(), RunReader(path)
+        weakref.finalize(self, self.reader.close)
 
 
 class SortedRun:
@@ -163,6 +172,13 @@ def run_of(path: bytes, segment: int) -> SortedRun:
             yield from reader.blocks(reader.segment(segment))
 
     return SortedRun(blocks())
+
+
+def write_run(path: bytes, merge: Merge, kind: str) -> list[SortedRun]:
+    """Writes merged records into a new run file. Returns its runs: one, or none if there were no records."""
+    with RunWriter(path, 1, kind=kind, sync=False) as writer:
+        writer.segment(0, merge, lambda: merge.records_out)
+    return [run_of(path, segment) for segment in range(writer.segments)]
 
 
 def runs_in(path: bytes, count: int) -> list[StateRun]:

@@ -14,10 +14,19 @@ from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.kernels.gather import GroupReader
 from mrcore.kernels.grouping import States
 from mrcore.kernels.merge import Merge
-from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
-from mrcore.streaming.state.pane_parts import PaneRun, RunFile
+from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.streaming.state.pane_parts import PaneRun
 from mrcore.streaming.state.pane_tables import PaneTables, window_bounds, window_key
-from mrcore.streaming.state.sorted_runs import RunsInMemory, SortedRun, SpillPaths, run_in_memory, run_of, runs_in
+from mrcore.streaming.state.sorted_runs import (
+    RunFile,
+    RunsInMemory,
+    SortedRun,
+    SpillPaths,
+    run_in_memory,
+    run_of,
+    runs_in,
+    write_run,
+)
 from mrcore.windowing.lattice import Lattice
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
@@ -196,18 +205,16 @@ class WindowState:
         self._empty_table()
         if len(self._runs) == len(kept):
             return 0
-        merge = self._merge([one.take(None) for one in self._runs if one not in kept])
-        with RunWriter(path, 1, kind="states", sync=False) as run:
-            run.segment(0, merge, lambda: merge.records_out)
-        self._runs = [*kept, *[run_of(path, segment) for segment in range(run.segments)]]
-        return run.segments
+        written = write_run(path, self._merge([run.take(None) for run in self._runs if run not in kept]), "states")
+        self._runs = [*kept, *written]
+        return len(written)
 
     def empty(self) -> Merge:
         """Returns the records of all open windows, sorted, and forgets them."""
         self._empty_table()
         runs: list[Iterable[bytes]] = [one.take(None) for one in self._runs]
         if self.panes is not None:
-            runs.append(self.panes.empty(self.closed))
+            runs.append(self.panes.close(self.closed, TIME_MAX))
         self._runs = []
         return self._merge(runs)
 

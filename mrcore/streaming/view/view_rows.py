@@ -61,7 +61,7 @@ class Change(msgspec.Struct, array_like=True):
 
 
 class RowText(Protocol):
-    """Knows the text of rows."""
+    """Knows the text of rows. By default, they are in no blocks."""
 
     def changes(self, path: bytes) -> Iterator[Change]:
         """Yields the rows of a file that an end has got."""
@@ -72,9 +72,11 @@ class RowText(Protocol):
         Args:
             has_head: it is a file that an end has got. Its rows may take the place of others, and then are in no block.
         """
+        return None
 
     def block(self, text: bytes) -> Block:
         """Returns a block again, given its text."""
+        raise AssertionError("such rows are in no blocks")
 
     def key_of(self, key: Any) -> bytes:
         """Returns the bytes of a key, or of its first columns."""
@@ -93,19 +95,13 @@ def row_text(form: ViewForm) -> RowText:
     return _Pairs() if form.has_objects else _Numbers()
 
 
-class _Numbers:
+class _Numbers(RowText):
     """Pairs of a word and its number."""
 
     def changes(self, path: bytes) -> Iterator[Change]:
         for line in lines_of_part(path):
             word, _, number = line[:-1].rpartition(b"\t")
             yield Change(word, number)
-
-    def blocks(self, text: bytes, *, has_head: bool) -> list[Block] | None:
-        return None
-
-    def block(self, text: bytes) -> Block:
-        raise AssertionError("such rows are in no blocks")
 
     def key_of(self, key: Any) -> bytes:
         if not isinstance(key, bytes | str):
@@ -119,18 +115,12 @@ class _Numbers:
         return [(key, int(row)) for key, row in rows]
 
 
-class _Pairs:
+class _Pairs(RowText):
     """Pairs that functions made. A row is the whole line, and text is the same key as its bytes."""
 
     def changes(self, path: bytes) -> Iterator[Change]:
         for line in lines_of_part(path):
             yield Change(self.key_of(parse_line(line, TYPED)[0]), line)
-
-    def blocks(self, text: bytes, *, has_head: bool) -> list[Block] | None:
-        return None
-
-    def block(self, text: bytes) -> Block:
-        raise AssertionError("such rows are in no blocks")
 
     def key_of(self, key: Any) -> bytes:
         if isinstance(key, bytes | str):
@@ -144,7 +134,7 @@ class _Pairs:
         return [parse_line(row, TYPED) for _, row in rows]
 
 
-class _Rows:
+class _Rows(RowText):
     """Rows of known columns, as lines of CSV."""
 
     def __init__(self, form: ViewForm) -> None:

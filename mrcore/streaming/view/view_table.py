@@ -75,8 +75,11 @@ class ViewTable:
             self._sorted.sort()
         self._new, self._has_lost = {}, False
 
-    def apply(self, changes: Iterable[Change]) -> None:
-        """Takes rows, each in the place of the last one of its key, unless that is of a later window.
+    def apply(self, changes: Iterable[Change], *, keeps_later: bool = True) -> None:
+        """Takes rows, each in the place of the last one of its key.
+
+        Args:
+            keeps_later: the last one stays if it is of a later window.
 
         Raises:
             BudgetError: they do not fit the memory.
@@ -85,7 +88,7 @@ class ViewTable:
             self._open_block(change.key)
             if change.row is None:
                 self._remove(change.key)
-            elif change.end >= self._ends.get(change.key, TIME_MIN):
+            elif not keeps_later or change.end >= self._ends.get(change.key, TIME_MIN):
                 self._put(change.key, change.row, change.end)
             if self._is_full:
                 self._make_room()
@@ -119,15 +122,8 @@ class ViewTable:
             self.forget(forgotten)
         for block in blocks:
             if not self._append(block):
-                self.restore(_changes_of(block))
-        for change in changes:
-            self._open_block(change.key)
-            if change.row is None:
-                self._remove(change.key)
-            else:
-                self._put(change.key, change.row, change.end)
-            if self._is_full:
-                self._make_room()
+                self.apply(_changes_of(block), keeps_later=False)
+        self.apply(changes, keeps_later=False)
 
     @property
     def _is_full(self) -> bool:
