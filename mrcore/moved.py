@@ -70,6 +70,7 @@ RENAMED_MODULES: dict[str, str] = {
 """Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
 MERGED_MODULES = {
     "mrcore.distributed.datasets.told_datasets": "mrcore.distributed.datasets.dataset_catalog",
+    "mrcore.executors.local.supply": "mrcore.executors.local.local_supply",
     "mrcore.plan.part_nodes": "mrcore.plan.nodes",
     "mrcore.plan.time_nodes": "mrcore.plan.nodes",
     "mrcore.streaming.operators.event_clock": "mrcore.streaming.operators.base",

@@ -128,7 +128,7 @@ class JobAttempts:
     def worker_ended(
         self, worker: str, attempts: Sequence[AttemptId], how: str, record: tuple[bytes, int] | None, *, wanted: bool
     ) -> None:
-        """Reports the attempts of a process that has ended: see :class:`mrcore.executors.local.supply.SupplyOwner`."""
+        """Reports the attempts of a process that has ended, as the ``SupplyOwner`` of its local supply."""
         for attempt in attempts:
             self._send_printed(worker, attempt, None)
             if attempt in self._stopping:

@@ -186,13 +186,17 @@ class LocalExecutor:
         """See :meth:`mrcore.executors.base.Executor.run`."""
         number = len(self._steps) if step.number is None else step.number
         told: set[tuple[int, int]] = set()
+        for stage, result in self._run_with_repairs(number, step, watcher):
+            if (stage, result.task) not in told:
+                told.add((stage, result.task))
+                yield stage, result
+        self._steps[number] = step
+
+    def _run_with_repairs(self, number: int, step: Step, watcher: Watcher) -> Iterator[tuple[int, TaskResult]]:
+        """Runs a step, and runs it again whenever its inputs had to be repaired. So a result may come several times."""
         for repair in range(REPAIRS_MAX + 1):
             try:
-                for stage, result in self._run(number, step, watcher):
-                    if (stage, result.task) not in told:
-                        told.add((stage, result.task))
-                        yield stage, result
-                self._steps[number] = step
+                yield from self._run(number, step, watcher)
                 return
             except (CorruptionError, InputError):  # perhaps an output of an earlier step is damaged or gone
                 if repair == REPAIRS_MAX or not self._repair(step, watcher):
@@ -212,14 +216,8 @@ class LocalExecutor:
     def _recompute(self, number: int, watcher: Watcher) -> None:
         """Runs the lost tasks of a step again, under the same name. Their own inputs may be lost, too."""
         step = self._steps[number]._replace(is_read=True)
-        for repair in range(REPAIRS_MAX + 1):
-            try:
-                for _ in self._run(number, step, watcher):
-                    pass
-                return
-            except (CorruptionError, InputError):
-                if repair == REPAIRS_MAX or not self._repair(step, watcher):
-                    raise
+        for _ in self._run_with_repairs(number, step, watcher):
+            pass
 
     # ---- one step ---------------------------------------------------------------------------
 

@@ -33,9 +33,8 @@ if TYPE_CHECKING:
     from mrcore.executors.coordinator.coordinator import Batch
     from mrcore.executors.coordinator.replicated_log import ReplicatedLog
     from mrcore.executors.coordinator.settings import Settings
-    from mrcore.executors.local.outputs import OutputStore
+    from mrcore.executors.local.outputs import SharedFolder
     from mrcore.executors.local.pool import ProcessEnvironment, WorkerPool
-    from mrcore.executors.local.supply import WorkerSupply
     from mrcore.executors.local.worker_slot import WorkerSettings
     from mrcore.ids import AttemptId, LossReason
     from mrcore.scheduler.records import Record
@@ -69,12 +68,12 @@ class LocalJob(Observer):
     """
 
     def __init__(
-        self, pool: WorkerPool, outputs: OutputStore, settings: WorkerSettings, disk: DiskBudget | None,
+        self, pool: WorkerPool, outputs: SharedFolder, settings: WorkerSettings, disk: DiskBudget | None,
         log: ReplicatedLog, control: Settings, kept: Container[int] | None, *, durable: bool,
     ) -> None:  # fmt: skip
         self._pool, self._settings, self._disk = pool, settings, disk
         self._outputs = outputs
-        self._supply: WorkerSupply | None = None
+        self._supply: LocalSupply | None = None
         self._steps: dict[str, StepTasks] = {}  # by name: the one at work, and one that is repaired for it
         self._order: dict[int, int] = {}  # by number, the position of each step that this run has opened
         self._is_over = self._is_stopped = False

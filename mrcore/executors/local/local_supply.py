@@ -11,6 +11,7 @@ from __future__ import annotations
 import os
 import select
 import time
+from typing import Protocol
 
 from mrcore.errors import InputError, MrcoreError, WorkerLostError, reason, shown
 from mrcore.executors.attach import Attach
@@ -27,10 +28,10 @@ if TYPE_CHECKING:
     import socket
     from collections.abc import Callable, Sequence
 
-    from mrcore.executors.coordinator.session import Session
+    from mrcore.executors.coordinator.session import Connection, Session
     from mrcore.executors.local.pool import ProcessEnvironment, WorkerPool
-    from mrcore.executors.local.supply import SupplyOwner, WorkerRegistry
     from mrcore.executors.local.worker_slot import WorkerSettings
+    from mrcore.ids import AttemptId
     from mrcore.storage.budget import DiskBudget
 
 STARTS_MAX = 3
@@ -45,8 +46,37 @@ LONG_S = 3.0
 _SILENT_NS = 2_000_000_000
 
 
+class WorkerRegistry(Protocol):
+    """Where workers register: a coordinator, or what stands for it on a machine of a cluster."""
+
+    def accept(self, connection: Connection, now_ns: int) -> Session: ...
+    def receive(self, session: Session, data: bytes, now_ns: int) -> None: ...
+    def close(self, session: Session, now_ns: int) -> None: ...
+    def process_ended(self, session: Session, text: str, record: bytes, now_ns: int) -> None: ...
+    def keep_alive(self, session: Session, running: Sequence[AttemptId], now_ns: int) -> None: ...
+
+    def is_lost(self, worker: str) -> bool:
+        """Whether a worker's lease has run out and the worker has not come back."""
+        ...
+
+
+class SupplyOwner(Protocol):
+    """The job that workers work for."""
+
+    def worker_ended(
+        self, worker: str, attempts: Sequence[AttemptId], how: str, record: tuple[bytes, int] | None, *, wanted: bool
+    ) -> None:
+        """Reports that a worker has ended, and its attempts with it.
+
+        Args:
+            record: the record that it was at.
+            wanted: whether the job did not need the worker any more.
+        """
+        ...
+
+
 class LocalSupply:
-    """A :class:`mrcore.executors.local.supply.WorkerSupply`. All calls are made on the pool's thread.
+    """Keeps as many workers at work as a job wants. All calls are made on the pool's thread.
 
     Args:
         pool: gives and takes back processes.
@@ -150,7 +180,7 @@ class LocalSupply:
         self._silent_ends = 0
 
     def look_after(self, now_ns: int) -> None:
-        """Handles processes that are dead, silent, stuck or stopped."""
+        """Handles processes that are dead, silent, stuck or stopped; called several times a second."""
         now = time.monotonic()
         for slot in list(self.workers.values()):
             self._watch_record(slot, now)

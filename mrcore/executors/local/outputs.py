@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-from typing import Protocol
 
 from mrcore.storage.files import publish
 from mrcore.storage.removal import remove_files
@@ -16,26 +15,6 @@ if TYPE_CHECKING:
 
     from mrcore.ids import AttemptId
     from mrcore.storage.budget import DiskBudget
-
-
-class OutputStore(Protocol):
-    """Keeps outputs; :class:`SharedFolder` is one."""
-
-    def publish(self, attempt: AttemptId, *, again: bool) -> None:
-        """Gives an attempt's output its final name, that of its task.
-
-        Args:
-            again: the output may have that name already.
-        """
-        ...
-
-    def discard(self, attempt: AttemptId) -> None:
-        """Removes an attempt's output. A missing output is no error."""
-        ...
-
-    def sweep(self, step: str, known: Collection[bytes]) -> None:
-        """Removes outputs of a step that an earlier run has left and no journal knows, because of a crash."""
-        ...
 
 
 def _list_of(path: bytes) -> bytes:
@@ -56,17 +35,21 @@ class SharedFolder:
         self._left: list[bytes] | None = None  # what was in the folder before the first step
 
     def publish(self, attempt: AttemptId, *, again: bool) -> None:
-        """See :class:`OutputStore`."""
+        """Gives an attempt's output its final name, that of its task.
+
+        Args:
+            again: the output may have that name already.
+        """
         source = self._file(str(attempt))
         if not again or os.path.lexists(source):
             publish(source, self._file(attempt.task_name))
 
     def discard(self, attempt: AttemptId) -> None:
-        """See :class:`OutputStore`."""
+        """Removes an attempt's output. A missing output is no error."""
         self._give(remove_output(self._file(str(attempt))))
 
     def sweep(self, step: str, known: Collection[bytes]) -> None:
-        """See :class:`OutputStore`."""
+        """Removes outputs of a step that an earlier run has left and no journal knows, because of a crash."""
         if self._left is None:
             self._left = os.listdir(self.path)
         start = step.encode() + b"."
