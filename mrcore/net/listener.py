@@ -33,7 +33,6 @@ from mrcore.net.greeting import Greeting
 from mrcore.net.tcp import LEASE_S, TcpConnection, set_options
 from mrcore.net.tls import TlsFilter
 from mrcore.resources import descriptors
-from mrcore.tuples import NamedTuple
 from mrcore.wire.greetings import NONCE_BYTES, Role
 from mrcore.wire.handshake import TIMEOUT_NS, Handshake
 
@@ -70,26 +69,13 @@ def coordinator_greeting(identity: str, tokens: TokenSource) -> Callable[[bytes,
     )
 
 
-class Security(NamedTuple):
-    """How a listener protects what goes over the network.
-
-    Attributes:
-        certificate: for TLS; None: there is none, and only this machine may connect.
-        is_plain_data: other machines may connect without TLS. It is meant for a worker's data port in a
-            closed network, and no verb asks for it yet. Proofs stay, but whoever hears the network reads the data.
-    """
-
-    certificate: Certificate | None
-    is_plain_data: bool = False
-
-
 class Listener:
     """Sockets that listen, and the unauthenticated peers at them.
 
     Args:
         addresses: where to listen; of a name with several addresses, at the first. 0.0.0.0 and [::] are all of this
             machine's.
-        security: of all connections.
+        certificate: for TLS; None: there is none, and only this machine may connect.
         begin: returns our side of the handshake for the binding of a connection and a deadline.
         watch: of the loop: a descriptor, poll(2) events, and what handles them.
         admit: takes a connection whose other side is known.
@@ -107,18 +93,18 @@ class Listener:
     """
 
     def __init__(
-        self, addresses: Sequence[Address], security: Security, begin: Callable[[bytes, int], Exchange],
+        self, addresses: Sequence[Address], certificate: Certificate | None, begin: Callable[[bytes, int], Exchange],
         watch: Callable[..., None], admit: Callable[[Known], None], note: Callable[[str], None], *,
         unauthenticated_max: int = UNAUTHENTICATED_MAX, lease_s: float = LEASE_S, or_next: bool | None = None,
     ) -> None:  # fmt: skip
-        self._certificate = security.certificate
+        self._certificate = certificate
         self._begin, self._watch, self._admit, self._note = begin, watch, admit, note
         self._unauthenticated_max, self._lease_s = unauthenticated_max, lease_s
         self._unauthenticated: dict[int, Greeting] = {}  # by descriptor, the oldest first
         self._sockets: list[socket.socket] = []
         self._resting_until_ns = 0
         self.refused = self._refused_noted = self._noted_ns = 0
-        endpoints = [_checked(address, security) for address in addresses]
+        endpoints = [_checked(address, certificate) for address in addresses]
         try:
             for endpoint in endpoints:
                 self._sockets.append(open_endpoint(endpoint, or_next=or_next))
@@ -250,14 +236,14 @@ class Listener:
         pending.connection.abort()
 
 
-def _checked(address: Address, security: Security) -> Endpoint:
+def _checked(address: Address, certificate: Certificate | None) -> Endpoint:
     """Returns the first endpoint of an address.
 
     Raises:
         UsageError: other machines could connect without TLS.
     """
     endpoint = resolve(address)[0]
-    if not (endpoint.is_loopback or security.certificate or security.is_plain_data):
+    if certificate is None and not endpoint.is_loopback:
         raise UsageError(f"other machines can reach {address} without TLS: give the listener a certificate")
     return endpoint
 

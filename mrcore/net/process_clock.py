@@ -34,20 +34,26 @@ class ProcessClock:
 
     Args:
         time_ns: returns the time of the machine, in nanoseconds since 1970.
+        last: the stamp behind which this clock goes on.
 
     Attributes:
         wrong_ms: by how many milliseconds this machine's clock is ahead of the coordinator's, if stamps cannot bear so
             much; below zero: behind. Whoever talks with the coordinator sets it.
     """
 
-    def __init__(self, time_ns: Callable[[], int] = time.time_ns) -> None:
+    def __init__(self, time_ns: Callable[[], int] = time.time_ns, last: int = 0) -> None:
         self.wrong_ms = 0
-        self._time_ns, self._clock, self._lock = time_ns, HybridClock(), threading.Lock()
+        self._time_ns, self._clock, self._lock = time_ns, HybridClock(last), threading.Lock()
         self._files: dict[ClockFile, Callable[[str], None]] = {}  # and who hears that one cannot be written
         self._writing = threading.Lock()
         self._bound = 0  # in the files: no stamp is given that has reached it
         self._near = _NEVER  # from this stamp on, a larger bound is wanted
         self._has_failed = False  # whether a file could not be written last time
+
+    @property
+    def last(self) -> int:
+        """The largest stamp that it has given or taken over."""
+        return self._clock.last
 
     def stamp(self) -> int:
         """Returns the stamp of an event that happens now: larger than all that this process has given or taken over."""

@@ -11,7 +11,7 @@ from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, Usage
 from mrcore.net import listener as listening
 from mrcore.net.addresses import Address
 from mrcore.net.certificates import own_certificate
-from mrcore.net.listener import Listener, Security
+from mrcore.net.listener import Listener
 from mrcore.net.port_tls import dialler_context
 from mrcore.net.tls import TlsFilter, parse_pin
 from mrcore.net.tokens import TokenSource, make_file
@@ -165,21 +165,20 @@ def test_one_who_speaks_another_protocol_is_named(ground):
     assert "TLS 1.3 handshake failed" in str(ground.errors[0])
 
 
-def test_other_machines_need_tls_or_a_port_for_data_that_is_said_to_be_plain(ground):
+def test_other_machines_need_tls(ground):
     everywhere = (Address("0.0.0.0", 0),)
     rest = (lambda binding, deadline_ns: None, ground.loop.watch, None, None)
     with pytest.raises(UsageError, match=r"other machines can reach 0\.0\.0\.0:0 without TLS"):
-        Listener(everywhere, Security(None), *rest)
-    for where, security in ((everywhere, Security(None, is_plain_data=True)), (HERE, Security(None))):
-        made = Listener(where, security, *rest)
-        assert "without TLS: traffic can be read on the network" in made.notes[0]
-        made.close()
+        Listener(everywhere, None, *rest)
+    local = Listener(HERE, None, *rest)
+    assert "without TLS: traffic can be read on the network" in local.notes[0]
+    local.close()
     assert ground.certificate.pin in ground.listener.notes[0]
 
 
 def test_a_second_worker_serves_its_data_at_the_next_free_port(ground, monkeypatch):
     taken = int(ground.listener.addresses[0].rpartition(":")[2])
-    rest = (Security(ground.certificate), None, ground.loop.watch, None, None)
+    rest = (ground.certificate, None, ground.loop.watch, None, None)
     with pytest.raises(MrcoreError, match=f"cannot listen: 127.0.0.1:{taken}: the address is in use"):
         Listener([Address("127.0.0.1", taken)], *rest)
     monkeypatch.setattr(listening, "DATA_PORT", taken)

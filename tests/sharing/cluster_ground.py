@@ -16,7 +16,7 @@ from mrcore.net.addresses import Address, parse_addresses, resolve
 from mrcore.net.certificates import Certificate, own_certificate
 from mrcore.net.dialler import Dialler, dialler_greeting
 from mrcore.net.greeting import Exchange, Known
-from mrcore.net.listener import Listener, Security, coordinator_greeting
+from mrcore.net.listener import Listener, coordinator_greeting
 from mrcore.net.tokens import TokenSource, make_file
 from mrcore.wire.greetings import Role
 from mrcore.wire.handshake import TIMEOUT_NS
@@ -49,9 +49,9 @@ class Ground:
 
     def listen(self, **options: Any) -> Listener:
         """Makes a listener like that of a coordinator."""
-        begin, security = coordinator_greeting("the-cluster", self.tokens), Security(self.certificate)
+        begin = coordinator_greeting("the-cluster", self.tokens)
         return Listener(
-            self._at, security, begin, self.loop.watch, self.admitted.append, self.notes.append, **options
+            self._at, self.certificate, begin, self.loop.watch, self.admitted.append, self.notes.append, **options
         )
 
     def dial(

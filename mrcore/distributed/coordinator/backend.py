@@ -6,27 +6,22 @@ several coordinators, of which one leads.
 
 from __future__ import annotations
 
-import functools
 import os
 import shutil
 from typing import Protocol
 
-from mrcore.distributed.coordinator.machine import OwnMachine
-from mrcore.distributed.coordinator.state_folder import FILE, claim_state, own_folder, own_secret
+from mrcore.distributed.coordinator.state_folder import FILE, StateFolder, own_folder, own_secret
 from mrcore.executors.coordinator.file_log import FileLog
 from mrcore.net.certificates import own_certificate
-from mrcore.net.listener import Listener, Security, coordinator_greeting
-from mrcore.net.process_clock import process_clock
+from mrcore.net.listener import Listener, coordinator_greeting
 from mrcore.scheduler.records import DriverLeft, encode_record
 from mrcore.storage.blobs import BlobStore
-from mrcore.storage.clock_file import ClockFile
 from mrcore.storage.disk import RealDisk
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.distributed.coordinator.machine import Machine
     from mrcore.distributed.driver.submissions import TaskBlob
     from mrcore.executors.coordinator.replicated_log import ReplicatedLog
     from mrcore.net.addresses import Address
@@ -34,8 +29,6 @@ if TYPE_CHECKING:
     from mrcore.net.greeting import Known
     from mrcore.net.tokens import TokenSource
     from mrcore.wire.view_messages import SeenLog
-
-BLOB_BYTES_MAX = 10 << 30
 
 
 class CoordinatorBackend(Protocol):
@@ -46,10 +39,8 @@ class CoordinatorBackend(Protocol):
         secret: the same for all coordinators of a cluster; the keys of jobs are made from it.
         addresses: where others connect.
         safe: for people, what must hold so that nothing is lost that is done.
-        machine: see there.
     """
 
-    machine: Machine
     blobs: BlobStore
     secret: bytes
     addresses: tuple[str, ...]
@@ -91,38 +82,26 @@ class CoordinatorBackend(Protocol):
         ...
 
 
-class LoopListener:
-    """A listener that belongs to a loop: :class:`mrcore.net.event_loop.LoopClient`."""
+class LoopListener(Listener):
+    """The listener of a coordinator, which adds itself to a loop: :class:`mrcore.net.event_loop.LoopClient`."""
 
     def __init__(
         self, folder: bytes, addresses: Sequence[Address], tokens: TokenSource, loop: EventLoop,
         admit: Callable[[Known], None], note: Callable[[str], None],
     ) -> None:  # fmt: skip
         greeting = coordinator_greeting("coordinator", tokens)
-        self._loop = loop
-        self._listener = Listener(addresses, Security(own_certificate(folder)), greeting, loop.watch, admit, note)
-        self.addresses = self._listener.addresses
-        for line in self._listener.notes:
+        super().__init__(addresses, own_certificate(folder), greeting, loop.watch, admit, note)
+        for line in self.notes:
             note(line)
         loop.soon(lambda: loop.add(self))
 
-    @property
-    def timeout_s(self) -> float | None:
-        """Seconds until the next handshake times out."""
-        return self._listener.timeout_s
-
     def work(self, now_ns: int) -> None:
         """Closes connections whose handshake has timed out."""
-        self._listener.tick(now_ns)
+        self.tick(now_ns)
 
     def leave(self, error: BaseException | None) -> None:
         """Stops listening when the thread ends, so that nobody waits for an answer."""
-        self._listener.close()
-
-    def close(self) -> None:
-        """Stops listening. Connections that were accepted stay open."""
-        self._loop.remove(self)
-        self._listener.close()
+        self.close()
 
 
 class FileBackend:
@@ -139,16 +118,13 @@ class FileBackend:
     """
 
     safe = "while the disk of the coordinator lasts"
-    machine: Machine = OwnMachine()
 
     def __init__(
         self, folder: bytes, addresses: Sequence[Address], tokens: TokenSource, note: Callable[[str], None]
     ) -> None:
         self._folder, self._wanted, self._tokens, self._note = folder, addresses, tokens, note
-        self._lock, clock = claim_state(folder, FILE), process_clock()
-        clock.keep(clock_file := ClockFile(os.path.join(folder, b"clock")), note)
-        self._end_stamps = functools.partial(clock.release, clock_file)
-        self.blobs = BlobStore(own_folder(folder, b"blobs"), BLOB_BYTES_MAX)
+        self._state = StateFolder(folder, FILE, note)
+        self.blobs = self._state.blobs
         self.secret = own_secret(folder)
         self._listener: LoopListener | None = None
         self.addresses: tuple[str, ...] = ()
@@ -191,5 +167,4 @@ class FileBackend:
 
     def leave(self) -> None:
         """Lets another coordinator have the directory."""
-        self._end_stamps()
-        os.close(self._lock)
+        self._state.release()

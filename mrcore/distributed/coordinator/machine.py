@@ -7,7 +7,7 @@ Coordinators that check each other must all do the same. They take these things 
 from __future__ import annotations
 
 import time
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from mrcore.distributed.coordinator.port_checks import PortChecks
 from mrcore.distributed.coordinator.task_reader import TaskReader
@@ -58,45 +58,22 @@ class TaskSource(Protocol):
     def forget(self, step: str) -> None: ...
 
 
-class Machine(Protocol):
-    """See the module."""
+class Machine(NamedTuple):
+    """See the module.
+
+    Attributes:
+        open_journal: takes the loop, what writes a batch, and what is called on the loop after that.
+    """
 
     time: Time
-
-    @property
-    def clock(self) -> Clock: ...
-    def loop(self) -> EventLoop: ...
-    def ports(self, loop: EventLoop) -> Ports: ...
-    def task_source(self, blobs: BlobStore) -> TaskSource: ...
-    def journal(
-        self, loop: EventLoop, coordinator: Coordinator, done: Callable[[Batch, Exception | None], None]
-    ) -> Journal: ...
+    clock: Clock
+    loop: EventLoop
+    ports: Ports
+    tasks: TaskSource
+    open_journal: Callable[[EventLoop, Callable[[Batch], None], Callable[[Batch, Exception | None], None]], Journal]
 
 
-class OwnMachine:
-    """The one on which this process runs."""
-
-    time: Time = time
-
-    @property
-    def clock(self) -> Clock:
-        """That of this process."""
-        return process_clock()
-
-    def loop(self) -> EventLoop:
-        """Starts a thread."""
-        return EventLoop()
-
-    def ports(self, loop: EventLoop) -> PortChecks:
-        """Returns what connects to workers."""
-        return PortChecks(loop)
-
-    def task_source(self, blobs: BlobStore) -> TaskReader:
-        """Returns what reads tasks from the disk."""
-        return TaskReader(blobs)
-
-    def journal(
-        self, loop: EventLoop, coordinator: Coordinator, done: Callable[[Batch, Exception | None], None]
-    ) -> Journal:
-        """Starts a thread that writes."""
-        return journal_writer(loop, coordinator.write, done)
+def own_machine(blobs: BlobStore) -> Machine:
+    """Returns the machine on which this process runs, and starts the thread of its loop."""
+    loop = EventLoop()
+    return Machine(time, process_clock(), loop, PortChecks(loop), TaskReader(blobs), journal_writer)

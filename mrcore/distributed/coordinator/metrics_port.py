@@ -17,7 +17,7 @@ from typing import NamedTuple, Protocol
 from mrcore.errors import AuthenticationError, ProtocolError, UsageError
 from mrcore.net.addresses import resolve
 from mrcore.net.event_loop import EventLoop
-from mrcore.net.listener import Listener, Security
+from mrcore.net.listener import Listener
 from mrcore.telemetry.metrics import CONTENT_TYPE, exposition
 from mrcore.wire.greetings import SPOKEN, Role
 from mrcore.wire.handshake import Peer, Step
@@ -85,7 +85,7 @@ class MetricsPort:
             undo.callback(loop.close)
             with loop.holding():  # somebody may come at once
                 self._listener = Listener(
-                    addresses, Security(certificate), lambda binding, deadline_ns: _Request(), loop.watch,
+                    addresses, certificate, lambda binding, deadline_ns: _Request(), loop.watch,
                     self._answer, lambda text: note(f"metrics port: {text}"),
                 )  # fmt: skip
                 loop.soon(lambda: loop.add(self))

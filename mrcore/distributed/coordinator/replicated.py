@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import abc
-import os
 import threading
 from typing import Generic, TypeVar
 
-from mrcore.distributed.coordinator.backend import BLOB_BYTES_MAX, LoopListener
-from mrcore.distributed.coordinator.state_folder import claim_state, own_folder
+from mrcore.distributed.coordinator.backend import LoopListener
+from mrcore.distributed.coordinator.state_folder import StateFolder
 from mrcore.distributed.limited_log import LimitedLog
 from mrcore.net.event_loop import EventLoop
-from mrcore.net.process_clock import process_clock
-from mrcore.storage.blobs import BlobStore
-from mrcore.storage.clock_file import ClockFile
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -49,14 +45,12 @@ class ReplicatedCoordinator(abc.ABC, Generic[D]):
         self, options: ServerOptions, log_kind: bytes, open_disk: Callable[[], D], assemble: Callable[[D], None]
     ) -> None:
         self._options, self._note, self._is_over, folder = options, LimitedLog(options.note), False, options.folder
-        self._lock, self._clock = claim_state(folder, log_kind), process_clock()
-        self._clock_file = ClockFile(os.path.join(folder, b"clock"))
-        self._clock.keep(self._clock_file, options.note)
-        self.blobs = BlobStore(own_folder(folder, b"blobs"), BLOB_BYTES_MAX)
+        self._state = StateFolder(folder, log_kind, options.note)
+        self.blobs = self._state.blobs
         try:
             disk = open_disk()
         except BaseException:
-            self._release_folder()
+            self._state.release()
             raise
         self.loop, self._files = EventLoop(), EventLoop()  # a large blob can block its thread for seconds
         with self.loop.holding():  # peers may connect before all components exist
@@ -103,7 +97,7 @@ class ReplicatedCoordinator(abc.ABC, Generic[D]):
         for loop in (self.loop, self._files):
             loop.close()
         self._copies.close()
-        self._release_folder()
+        self._state.release()
 
     def _await_loop(self) -> None:
         """Waits until the event loop has run the calls that are queued, unless it has stopped."""
@@ -116,7 +110,3 @@ class ReplicatedCoordinator(abc.ABC, Generic[D]):
         self._is_over = True
         self._listener.close()
         self._close_connections()
-
-    def _release_folder(self) -> None:
-        self._clock.release(self._clock_file)
-        os.close(self._lock)

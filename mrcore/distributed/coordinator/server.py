@@ -28,6 +28,7 @@ from mrcore.distributed.coordinator.cluster_view import clocks_of
 from mrcore.distributed.coordinator.driver_notifier import DriverNotifier
 from mrcore.distributed.coordinator.driver_session import DriverSession
 from mrcore.distributed.coordinator.input_questions import InputQuestions
+from mrcore.distributed.coordinator.machine import Machine, own_machine
 from mrcore.distributed.coordinator.server_ends import DriverEnd, WorkerEnd
 from mrcore.distributed.coordinator.step_snapshots import StepSnapshots
 from mrcore.distributed.coordinator.step_waits import StepWaits
@@ -55,7 +56,6 @@ if TYPE_CHECKING:
     from mrcore.executors.coordinator.coordinator import Batch
     from mrcore.ids import AttemptId, LossReason
     from mrcore.net.addresses import Address
-    from mrcore.net.event_loop import EventLoop
     from mrcore.net.greeting import Known
     from mrcore.net.tokens import TokenSource
     from mrcore.wire.cluster_fields import InputFile, JobKey
@@ -94,6 +94,7 @@ class ClusterServer:
     Args:
         options: see there.
         backend: has its log and its listener; None: in the directory that the options name.
+        machine: has its time and its loop; None: the one on which this process runs.
 
     Attributes:
         addresses: where it listens.
@@ -104,21 +105,23 @@ class ClusterServer:
         MrcoreError: the journal cannot be opened, or the system does not let it listen.
     """
 
-    def __init__(self, options: ServerOptions, backend: CoordinatorBackend | None = None) -> None:
+    def __init__(
+        self, options: ServerOptions, backend: CoordinatorBackend | None = None, machine: Machine | None = None
+    ) -> None:
         self._note = LimitedLog(options.note)
         backend = backend or FileBackend(options.folder, options.addresses, options.tokens, options.note)
         self._backend, self.blobs, secret = backend, backend.blobs, backend.secret
-        machine = backend.machine
-        self.time, self.clock, self._task_source = machine.time, machine.clock, machine.task_source(self.blobs)
+        machine = machine or own_machine(self.blobs)
+        self.time, self.clock, self._task_source = machine.time, machine.clock, machine.tasks
         self.driver_sessions: dict[str, DriverSession] = {}
         self.snapshots, self.metrics = StepSnapshots(self.tell), ClusterMetrics(self)
         self._leaving: dict[str, None] = {}  # jobs of which it is not written yet whether they wait for a driver
         self._next_tick, self._note_end = 0.0, options.note
         self._has_members = options.has_members
         self._is_over = False
-        self.loop: EventLoop = machine.loop()
+        self.loop = machine.loop
         self.loop.on_round = self.metrics.times.on_round
-        self.ports, self.ends = machine.ports(self.loop), dict[str, WorkerEnd]()
+        self.ports, self.ends = machine.ports, dict[str, WorkerEnd]()
         self._clocks = ClockWatch(self.note)
         settings = Settings(os.urandom(32), lambda: os.urandom(32), self.clock, options.scheduler, secret=secret)
         try:
@@ -141,7 +144,7 @@ class ClusterServer:
                 # its driver may have died with the last coordinator
                 driver_session = self.driver_session(job_of_step(job.name))
                 driver_session.is_kept = driver_session.job in self._ledger.waiting
-        self._journal = machine.journal(self.loop, self.coordinator, self._go_on)
+        self._journal = machine.open_journal(self.loop, self.coordinator.write, self._go_on)
         self.addresses: tuple[str, ...] = ()
         with self.loop.holding():  # somebody may come at once
             self.members = ClusterMembers(self, options.folder, options.tokens, secret, options.advertised)

@@ -5,11 +5,17 @@ says what the files are.
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 
 from mrcore.errors import UsageError, shown
+from mrcore.net.process_clock import process_clock
+from mrcore.storage.blobs import BlobStore
+from mrcore.storage.clock_file import ClockFile
 from mrcore.storage.files import writing
 from mrcore.storage.folder_lock import lock_folder
 from mrcore.storage.secret_files import read_secret, write_secret
+
+BLOB_BYTES_MAX = 10 << 30
 
 FILE, RAFT, PBFT = b"journal", b"raft", b"pbft"
 """The folders of the three logs."""
@@ -18,15 +24,34 @@ _MARKS = {PBFT: (PBFT, b"seat"), RAFT: (RAFT, b"coordinators"), FILE: (FILE,)}
 """The names in a state directory that tell which log it has."""
 
 
-def claim_state(folder: bytes, log: bytes) -> int:
-    """Returns the descriptor that holds the lock of a state directory, which is made if it is not there.
+class StateFolder:
+    """A state directory that belongs to this process until :meth:`release`. It is made if it is not there.
 
     Args:
         log: the folder of this coordinator's log.
+        note: takes lines for the log.
+
+    Attributes:
+        blobs: what drivers have sent for their tasks.
 
     Raises:
         UsageError: another coordinator has it, or it has another log.
     """
+
+    def __init__(self, folder: bytes, log: bytes, note: Callable[[str], None]) -> None:
+        self._lock = _lock_state(folder, log)
+        self._clock_file = ClockFile(os.path.join(folder, b"clock"))
+        process_clock().keep(self._clock_file, note)
+        self.blobs = BlobStore(own_folder(folder, b"blobs"), BLOB_BYTES_MAX)
+
+    def release(self) -> None:
+        """Lets another coordinator have the directory."""
+        process_clock().release(self._clock_file)
+        os.close(self._lock)
+
+
+def _lock_state(folder: bytes, log: bytes) -> int:
+    """Returns the descriptor that holds the lock of a state directory."""
     found = _log_in(folder) or log
     if found != log and (found, log) != (FILE, RAFT):  # a coordinator that was alone can found a group
         option = f"--log {'file' if found == FILE else found.decode()}"

@@ -26,7 +26,7 @@ from mrcore.errors import MrcoreError
 from mrcore.executors.local.pool import worker_pool
 from mrcore.net.addresses import DATA_PORT, Address, resolve
 from mrcore.net.certificates import own_certificate
-from mrcore.net.listener import Listener, Security, coordinator_greeting
+from mrcore.net.listener import Listener, coordinator_greeting
 from mrcore.net.port_tls import dialler_context
 from mrcore.net.tcp import TcpConnection
 from mrcore.net.tokens import TokenSource
@@ -81,40 +81,30 @@ class Greeting(msgspec.Struct, frozen=True):
     error: str = ""
 
 
-class _DriversPort:
+class _DriversPort(Listener):
     """Stands in for what dials a coordinator: here, the driver dials, again after each break."""
 
     def __init__(self, loop: EventLoop, address: Address, folder: bytes, connected: Callable[[Known], None]) -> None:
         self._connected = connected
         self._last: PeerConnection | None = None
         greeting = coordinator_greeting("driver", TokenSource(os.path.join(folder, b"token")))
-        self._listener = Listener(
-            (address,), Security(own_certificate(folder)), greeting, loop.watch, self._admit,
-            lambda text: None, or_next=True,
+        super().__init__(
+            (address,), own_certificate(folder), greeting, loop.watch, self._replace_last, lambda text: None,
+            or_next=True,
         )  # fmt: skip
-        self.port = int(self._listener.addresses[0].rpartition(":")[2])
+        self.port = int(self.addresses[0].rpartition(":")[2])
 
-    def _admit(self, known: Known) -> None:
+    def _replace_last(self, known: Known) -> None:
         if self._last is not None:
             self._last.abort()
         self._last = known.connection
         self._connected(known)
-
-    @property
-    def timeout_s(self) -> float | None:
-        return self._listener.timeout_s
-
-    def tick(self, now_ns: int) -> None:
-        self._listener.tick(now_ns)
 
     def turn_to(self, where: str) -> None:
         """Does nothing: there is one coordinator."""
 
     def again(self, least_s: float = 0.0) -> None:
         """Does nothing: it listens all the time."""
-
-    def close(self) -> None:
-        self._listener.close()
 
 
 class _EngineEnd:

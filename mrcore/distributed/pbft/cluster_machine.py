@@ -26,15 +26,24 @@ from typing import NamedTuple, Protocol
 import msgspec
 
 from mrcore.distributed.contained import told
+from mrcore.distributed.coordinator.machine import Machine
 from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
 from mrcore.distributed.pbft.clients import is_coordinator, key_of_client
 from mrcore.distributed.pbft.membership import certificate
-from mrcore.distributed.pbft.ordered_backend import LocalBlobs, OrderClock, OrderedBackend, OrderedMachine, OrderTime
+from mrcore.distributed.pbft.ordered_backend import (
+    LocalBlobs,
+    NoJournal,
+    NoPorts,
+    OrderedBackend,
+    OrderTime,
+    TaskReferences,
+)
 from mrcore.distributed.pbft.ordered_connection import OrderedConnection
 from mrcore.distributed.pbft.receipts import certified
 from mrcore.distributed.pbft.step_loop import StepLoop
 from mrcore.errors import ProtocolError
 from mrcore.net.greeting import Known
+from mrcore.net.process_clock import ProcessClock
 from mrcore.net.signatures import SignatureVerifier
 from mrcore.net.tcp import End
 from mrcore.scheduler.config import SchedulerConfig
@@ -160,12 +169,12 @@ class ClusterMachine:
         self._callers: dict[str, _Caller] = {}
         self._fds = itertools.count(1)
         self._time, self._loop = OrderTime(life.time_ns), StepLoop()
-        self._clock = OrderClock(self._time, life.stamp)
-        machine = OrderedMachine(self._time, self._clock, self._loop)
+        self._clock = ProcessClock(self._time.time_ns, life.stamp)
+        machine = Machine(self._time, self._clock, self._loop, NoPorts(), TaskReferences(), NoJournal)
         size = len(facts.members.coordinators)
-        self._backend = OrderedBackend(machine, life.ledger, facts.secret, size, self._outside)
+        self._backend = OrderedBackend(life.ledger, facts.secret, size, self._outside)
         options = ServerOptions(b"", (), facts.tokens, self._outside.note, facts.scheduler)
-        self._server = ClusterServer(options, self._backend)
+        self._server = ClusterServer(options, self._backend, machine)
         self._loop.run(life.time_ns)
 
     def _begin_again(self) -> None:

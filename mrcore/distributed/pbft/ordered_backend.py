@@ -8,9 +8,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from mrcore.cluster.clocks.hybrid import COUNTER_BITS, HybridClock
 from mrcore.distributed.driver.submissions import decode_payload
-from mrcore.distributed.pbft.step_loop import StepLoop
 from mrcore.distributed.sent_tasks import encode_reference
 from mrcore.scheduler.ledger_image import read_ledger
 from mrcore.storage.blobs import BlobStore
@@ -20,7 +18,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from mrcore.distributed.coordinator.machine import Machine, Time
     from mrcore.distributed.driver.submissions import TaskBlob
     from mrcore.executors.coordinator.coordinator import Batch, Coordinator
     from mrcore.ids import AttemptId, LossReason
@@ -62,54 +59,6 @@ class OrderTime:
         return self.now_ns
 
 
-class OrderClock:
-    """Stamps of that time; see :class:`mrcore.wire.stamped_frames.Clock`."""
-
-    def __init__(self, time: OrderTime, last: int) -> None:
-        self._time, self._clock = time, HybridClock(last)
-
-    @property
-    def last(self) -> int:
-        """The last stamp."""
-        return self._clock.last
-
-    def stamp(self) -> int:
-        """Returns the next one."""
-        return self._clock.stamp(self._time.now_ns // 1_000_000)
-
-    def receive(self, stamp: int) -> int:
-        """Takes over that of a message."""
-        now_ms = self._time.now_ns // 1_000_000
-        self._clock.receive(stamp, now_ms)
-        return (stamp >> COUNTER_BITS) - now_ms
-
-
-class OrderedMachine:
-    """See :class:`mrcore.distributed.coordinator.machine.Machine`."""
-
-    def __init__(self, time: OrderTime, clock: OrderClock, loop: StepLoop) -> None:
-        self.time: Time = time
-        self.clock, self._loop = clock, loop
-
-    def loop(self) -> EventLoop:
-        """Returns the one that the machine drives."""
-        return self._loop
-
-    def ports(self, loop: EventLoop) -> NoPorts:
-        """Returns what connects to nobody."""
-        return NoPorts()
-
-    def task_source(self, blobs: BlobStore) -> TaskReferences:
-        """Returns what names tasks."""
-        return TaskReferences()
-
-    def journal(
-        self, loop: EventLoop, coordinator: Coordinator, done: Callable[[Batch, Exception | None], None]
-    ) -> NoJournal:
-        """Returns what writes nothing."""
-        return NoJournal(done)
-
-
 class NoPorts:
     """Believes workers that others can fetch from them: each coordinator may see another thing."""
 
@@ -138,7 +87,9 @@ class NoJournal:
 
     is_writing, took_ns = False, 0
 
-    def __init__(self, done: Callable[[Batch, Exception | None], None]) -> None:
+    def __init__(
+        self, loop: EventLoop, write: Callable[[Batch], None], done: Callable[[Batch, Exception | None], None]
+    ) -> None:
         self._done = done
 
     def write(self, batch: Batch) -> None:
@@ -208,8 +159,7 @@ class OrderedBackend:
 
     addresses: tuple[str, ...] = ()
 
-    def __init__(self, machine: OrderedMachine, ledger: bytes, secret: bytes, size: int, files: LocalBlobs) -> None:
-        self.machine: Machine = machine
+    def __init__(self, ledger: bytes, secret: bytes, size: int, files: LocalBlobs) -> None:
         self.secret, self._ledger, self._files = secret, ledger, files
         self.blobs: BlobStore = ClaimedBlobs(files)
         self.safe = f"while at most {(size - 1) // 3} of {size} coordinators are faulty, down or cut off"

@@ -11,7 +11,6 @@ import time
 from typing import Protocol
 
 from mrcore.cluster.clocks.interval import IntervalClock
-from mrcore.distributed.coordinator.machine import OwnMachine
 from mrcore.distributed.raft.replica import Decided, encode_decided, encode_image
 from mrcore.executors.coordinator.replicated_log import DeposedError
 from mrcore.storage.journal import Recovery
@@ -20,7 +19,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from mrcore.distributed.coordinator.machine import Machine
     from mrcore.distributed.driver.submissions import TaskBlob
     from mrcore.distributed.raft.raft_runner import RaftRunner
     from mrcore.distributed.raft.replica import Replica
@@ -135,8 +133,6 @@ class RaftBackend:
     Attributes:
         admit: takes a connection, on the thread of the coordinator; None until it listens.
     """
-
-    machine: Machine = OwnMachine()
 
     def __init__(self, leader: Leader, log: RaftLog, secret: bytes) -> None:
         self._leader, self._log = leader, log

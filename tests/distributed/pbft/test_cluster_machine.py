@@ -13,7 +13,7 @@ from mrcore.distributed.pbft import cluster_machine
 from mrcore.distributed.pbft.clients import name_of_client, name_of_coordinator
 from mrcore.distributed.pbft.cluster_machine import ClusterMachine, Facts
 from mrcore.distributed.pbft.membership import Membership, certificate
-from mrcore.distributed.pbft.ordered_backend import OrderClock, OrderTime
+from mrcore.net.process_clock import ProcessClock
 from mrcore.net.signatures import SigningKey
 from mrcore.wire.cluster_messages import FROM_WORKER, Heartbeat, Register
 from mrcore.wire.greetings import Role
@@ -68,7 +68,7 @@ class Worker:
         self.authority = JOIN.public  # what it claims
         proof = authority.sign(certificate(role, name, self.key.public))
         self.introduction = Introduction(role.value, name, proof)
-        self.frames, self.sequence = StampedFrames(OrderClock(OrderTime(SECOND), 0)), 0
+        self.frames, self.sequence = StampedFrames(ProcessClock(lambda: SECOND)), 0
 
     def say(self, *messages, connection=1, is_new=False, ending=Ending.NOT):
         data = b"".join(self.frames.encode(FROM_WORKER.encode(one)) for one in messages)

@@ -9,7 +9,7 @@ import time
 import pytest
 from each import some
 
-from mrcore.distributed.coordinator import replicated
+from mrcore.distributed.coordinator import state_folder
 from mrcore.distributed.coordinator.blob_copies import BlobCopies
 from mrcore.distributed.coordinator.server import ClusterServer
 from mrcore.distributed.raft import raft_backend, raft_coordinator
@@ -158,7 +158,7 @@ def test_a_coordinator_ends_if_what_it_runs_has_a_defect(group):
 
 @pytest.mark.slow
 def test_files_of_jobs_that_have_ended_make_room(tmp_path, monkeypatch):
-    monkeypatch.setattr(replicated, "BLOB_BYTES_MAX", 1_000_000)
+    monkeypatch.setattr(state_folder, "BLOB_BYTES_MAX", 1_000_000)
     rng = random.Random(1)
     with contextlib.closing(SmallGroup(tmp_path)) as group:
         for number in range(6):
