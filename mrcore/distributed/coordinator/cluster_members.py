@@ -9,16 +9,15 @@ import contextlib
 import socket
 import threading
 import time
-from typing import Protocol
 
 from mrcore.cluster.chord.identifiers import place_of
-from mrcore.distributed.known_holders import Knowing, known_holders
 from mrcore.distributed.members.contact import parse_contact
 from mrcore.distributed.members.locations import entry_for
 from mrcore.distributed.members.node import COORDINATOR, MemberNode, Self
 from mrcore.distributed.members.ring import CONFIG
 from mrcore.distributed.worker.start import open_data_port, own_host
 from mrcore.errors import MrcoreError, UsageError
+from mrcore.ids import parse_task
 from mrcore.net.addresses import Address, parse_addresses, resolve
 from mrcore.wire.cluster_fields import PLAIN
 from mrcore.wire.member_keys import KEYS_MAX, MemberKeys
@@ -40,30 +39,15 @@ if TYPE_CHECKING:
 
     from mrcore.cluster.chord.actions import EndLookup, EndVisit
     from mrcore.cluster.membership.member import Member
-    from mrcore.distributed.coordinator.server_ends import WorkerEnd
-    from mrcore.net.event_loop import EventLoop
+    from mrcore.distributed.coordinator.server import ClusterServer
     from mrcore.net.tokens import TokenSource
     from mrcore.transfer.segment_server import SegmentServer
 
 WELCOME_S = 1.0  # how often a worker is spoken to that does not answer
 AGAIN_S = 60.0  # after the data port could not be opened
+DATASET = "cluster:"
 Question = AskHolders | AskMembers | AskRing
 View = HoldersView | MembersView | RingView
-
-
-class Place(Knowing, Protocol):
-    """The coordinator's process.
-
-    Attributes:
-        addresses: where it listens.
-        ends: the connections of workers, by their names.
-    """
-
-    addresses: tuple[str, ...]
-    ends: dict[str, WorkerEnd]
-    loop: EventLoop
-
-    def note(self, text: str) -> None: ...
 
 
 class ClusterMembers:
@@ -78,8 +62,9 @@ class ClusterMembers:
     """
 
     def __init__(
-        self, server: Place, folder: bytes, tokens: TokenSource, secret: bytes, advertised: tuple[Address, ...] = ()
-    ) -> None:
+        self, server: ClusterServer, folder: bytes, tokens: TokenSource, secret: bytes,
+        advertised: tuple[Address, ...] = (),
+    ) -> None:  # fmt: skip
         self._server, self._folder, self._tokens, self._secret = server, folder, tokens, secret
         self._advertised = advertised
         self._ports: list[SegmentServer] = []
@@ -193,7 +178,7 @@ class ClusterMembers:
             case AskRing():
                 _Survey(node, say)
             case AskHolders():
-                place, known = place_of(entry_for(question.key).encode()), known_holders(self._server, question.key)
+                place, known = place_of(entry_for(question.key).encode()), _known_holders(self._server, question.key)
                 if node is None:
                     say(HoldersView(place, "", (), 0, 0, known))
                 else:
@@ -238,6 +223,23 @@ def _fault(ends: list[EndVisit]) -> str:
         if end.successors[0] != behind or end.predecessor != ends[index - 1].member:
             return f"{end.member.host} does not know its ring neighbours yet"
     return ""
+
+
+def _known_holders(server: ClusterServer, key: str) -> dict[str, tuple[str, ...]]:
+    """Returns workers by what they have: outputs by their names, parts of datasets by their numbers.
+
+    Args:
+        key: ``cluster:NAME``, or the name of an output, with or without the attempt.
+    """
+    if key.startswith(DATASET):
+        return server.datasets.holders(key.removeprefix(DATASET))
+    try:
+        found = server.coordinator.scheduler.committed(parse_task(key))
+    except ValueError:
+        return {}
+    if found is None or not found.holder:
+        return {}
+    return {str(found.attempt): (found.holder, *server.coordinator.copies_of(found.attempt, found.holder))}
 
 
 def _held(end: EndLookup, known: dict[str, tuple[str, ...]]) -> HoldersView:

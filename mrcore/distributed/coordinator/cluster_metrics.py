@@ -23,7 +23,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from mrcore.distributed.coordinator.cluster_view import Seen
+    from mrcore.distributed.coordinator.server import ClusterServer
     from mrcore.scheduler.records import Record
     from mrcore.wire.cluster_messages import Heartbeat
 
@@ -46,7 +46,7 @@ class ClusterMetrics:
         times: of this process, if the coordinator has one of its own.
     """
 
-    def __init__(self, server: Seen) -> None:
+    def __init__(self, server: ClusterServer) -> None:
         self._server, self.times = server, ProcessTimes()
         self._attempts: dict[tuple[str, AttemptId], int] = {}  # by worker and name, when those that run have begun
         self._jobs: dict[str, tuple[int, str]] = {}  # when they have begun, and how their last step has ended

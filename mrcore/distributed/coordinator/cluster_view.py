@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import Counter
-from typing import Protocol
 
 from mrcore.distributed.driver.checked_jobs import told_eviction
 from mrcore.ids import job_of_step
@@ -16,32 +15,13 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from mrcore.distributed.coordinator.driver_session import DriverSession
+    from mrcore.distributed.coordinator.server import ClusterServer
     from mrcore.distributed.coordinator.server_ends import WorkerEnd
-    from mrcore.executors.coordinator.coordinator import Coordinator
     from mrcore.scheduler.ledger import JobLedger
     from mrcore.wire.view_messages import SeenLog
 
 
-class Disks(Protocol):
-    """Knows what workers have said of their disks."""
-
-    def disk_of(self, worker: str) -> tuple[int, int] | None:
-        """Returns the bytes of a worker's files, and its room for more; None: it has not said that."""
-
-
-class Seen(Protocol):
-    """The coordinator's process."""
-
-    coordinator: Coordinator
-    driver_sessions: dict[str, DriverSession]
-    ends: dict[str, WorkerEnd]
-
-    @property
-    def metrics(self) -> Disks:
-        """What it has counted."""
-
-
-def view_of(server: Seen, log: SeenLog | None) -> View:
+def view_of(server: ClusterServer, log: SeenLog | None) -> View:
     """Returns what there is now, in the order of the names.
 
     Args:
@@ -79,7 +59,7 @@ def view_of(server: Seen, log: SeenLog | None) -> View:
     return View(tuple(workers), tuple(jobs), log, evictions)
 
 
-def clocks_of(server: Seen) -> list[tuple[str, int | None]]:
+def clocks_of(server: ClusterServer) -> list[tuple[str, int | None]]:
     """Returns whose clocks are known, and by how many milliseconds each is too wrong for stamps; 0: it is right."""
     workers = [(f"worker {name}", end.offset.wrong_ms) for name, end in server.ends.items()]
     return workers + [

@@ -5,8 +5,6 @@ It also takes what workers say that is no business of the scheduler, such as que
 
 from __future__ import annotations
 
-from typing import Protocol
-
 import msgspec
 
 from mrcore.distributed.driver.checked_jobs import told_eviction
@@ -35,45 +33,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.distributed.coordinator.cluster_metrics import ClusterMetrics
-    from mrcore.distributed.coordinator.driver_session import DriverSession
-    from mrcore.distributed.coordinator.input_questions import InputQuestions
-    from mrcore.distributed.coordinator.machine import Ports
-    from mrcore.distributed.coordinator.server_ends import WorkerEnd
-    from mrcore.distributed.coordinator.step_snapshots import StepSnapshots
-    from mrcore.distributed.datasets.dataset_catalog import DatasetCatalog
-    from mrcore.executors.coordinator.coordinator import Coordinator
+    from mrcore.distributed.coordinator.server import ClusterServer
     from mrcore.scheduler.records import Record
     from mrcore.wire.cluster_fields import RunningAttempt
-    from mrcore.wire.stamped_frames import Clock
-
-
-class Told(Protocol):
-    """The coordinator's process.
-
-    Attributes:
-        snapshots: what drivers are told who have just come.
-    """
-
-    clock: Clock
-    coordinator: Coordinator
-    driver_sessions: dict[str, DriverSession]
-    ends: dict[str, WorkerEnd]
-    snapshots: StepSnapshots
-    metrics: ClusterMetrics
-    ports: Ports
-    questions: InputQuestions
-    datasets: DatasetCatalog
-
-    def tell(self, step: str, message: told.ToDriver) -> None: ...
-    def driver_left(self, job: str) -> None: ...
-    def note(self, text: str) -> None: ...
 
 
 class DriverNotifier(Observer):
     """Observes the coordinator, and notifies drivers."""
 
-    def __init__(self, server: Told) -> None:
+    def __init__(self, server: ClusterServer) -> None:
         self._server = server
 
     def on_message(self, worker: str, message: wire.FromWorker, now_ns: int) -> None:

@@ -6,13 +6,13 @@ asks for what it wants to know.
 
 from __future__ import annotations
 
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 import msgspec
 
 from mrcore.cluster.clocks.offset import ClockOffset
 from mrcore.distributed.blob_puller import BlobPuller
-from mrcore.distributed.coordinator.cluster_view import Seen, view_of
+from mrcore.distributed.coordinator.cluster_view import view_of
 from mrcore.distributed.driver.submissions import blobs_of, decode_submission, encode_payload
 from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, UsageError, class_name
 from mrcore.wire import driver_messages as wire
@@ -28,58 +28,12 @@ from mrcore.wire.view_messages import AskView
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
 
-    from mrcore.distributed.coordinator.cluster_members import ClusterMembers
-    from mrcore.distributed.coordinator.cluster_metrics import ClusterMetrics
-    from mrcore.distributed.coordinator.input_questions import InputQuestions
-    from mrcore.distributed.coordinator.machine import Time
-    from mrcore.distributed.datasets.dataset_catalog import DatasetCatalog
-    from mrcore.distributed.driver.submissions import Submission, TaskBlob
+    from mrcore.distributed.coordinator.server import ClusterServer
+    from mrcore.distributed.driver.submissions import Submission
     from mrcore.executors.coordinator.session import Connection
-    from mrcore.ids import AttemptId, LossReason
-    from mrcore.storage.blobs import BlobStore
-    from mrcore.wire.cluster_fields import InputFile, JobKey
-    from mrcore.wire.stamped_frames import Clock
+    from mrcore.ids import AttemptId
     from mrcore.wire.view_messages import SeenLog
-
-
-class SessionOwner(Seen, Protocol):
-    """What a session asks of the coordinator's process."""
-
-    blobs: BlobStore
-    clock: Clock
-    members: ClusterMembers
-    metrics: ClusterMetrics
-    questions: InputQuestions
-    datasets: DatasetCatalog
-    time: Time
-
-    @property
-    def safe(self) -> str: ...
-
-    def submit(self, step: str, submission: Submission, payload: bytes) -> None:
-        """Submits a step; its driver is told when the step is durable.
-
-        Raises:
-            UsageError: it cannot be run.
-        """
-        ...
-
-    def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None: ...
-    def confirm(self, told: Callable[[SeenLog | None], None]) -> None: ...
-    def steps_of(self, job: str) -> dict[str, bool]: ...
-    def slots_for(self, build: str) -> int: ...
-    def workers_for(self, build: str) -> int: ...
-    def find_output(self, output: AttemptId) -> tuple[InputFile, JobKey | None] | None: ...
-    def is_there(self, output: AttemptId) -> bool: ...
-    def published(self, output: AttemptId) -> None: ...
-    def missed(self, output: AttemptId, reason: LossReason) -> None: ...
-    def detach(self, job: str, *, is_detached: bool) -> None: ...
-    def end_step(self, step: str) -> None: ...
-    def end_steps(self, job: str) -> None: ...
-    def is_quiet(self, job: str) -> bool: ...
-    def note(self, text: str) -> None: ...
 
 
 WAITING_BYTES_MAX = 2 * FROM_DRIVER_BYTES_MAX
@@ -100,7 +54,7 @@ class DriverSession:
 
     Args:
         job: its name; those of its steps begin with it.
-        control: of the coordinator's process.
+        server: the coordinator's process.
 
     Attributes:
         seen: when the driver was here last, by the clock that does not jump.
@@ -110,13 +64,13 @@ class DriverSession:
         offset: by how much the clock of the driver is ahead.
     """
 
-    def __init__(self, job: str, control: SessionOwner) -> None:
-        self.job, self._control = job, control
-        self.seen, self.is_kept = control.time.monotonic(), False
+    def __init__(self, job: str, server: ClusterServer) -> None:
+        self.job, self._server = job, server
+        self.seen, self.is_kept = server.time.monotonic(), False
         self._connection: Connection | None = None
         self._unsent: list[bytes] = []
-        self._frames, self.offset = StampedFrames(control.clock, FROM_DRIVER_BYTES_MAX), ClockOffset()
-        self._puller = BlobPuller(control.blobs, self.say)
+        self._frames, self.offset = StampedFrames(server.clock, FROM_DRIVER_BYTES_MAX), ClockOffset()
+        self._puller = BlobPuller(server.blobs, self.say)
         self._build, self.is_leaving, self.is_over = "", False, False
         self._wanted: dict[AttemptId, None] = {}  # outputs whose places the driver has asked for
         self._gathering: dict[str, _Gathering] = {}  # by step, the last one of each
@@ -137,20 +91,21 @@ class DriverSession:
             self._connection.close()
         self._unsent.clear()
         self._connection, self.offset = connection, ClockOffset()
-        self._frames = StampedFrames(self._control.clock, FROM_DRIVER_BYTES_MAX, self.offset.hear)
+        self._frames = StampedFrames(self._server.clock, FROM_DRIVER_BYTES_MAX, self.offset.hear)
         self._build, self.is_kept, self.is_over = message.build, False, False
         self._wanted.clear()
-        self._control.detach(self.job, is_detached=False)
-        steps = self._control.steps_of(self.job)
+        self._server.detach(self.job, is_detached=False)
+        steps = self._server.steps_of(self.job)
         complete = tuple([name for name, is_complete in steps.items() if is_complete])
-        slots, workers = self._control.slots_for(self._build), self._control.workers_for(self._build)
-        self.say(wire.JobOpened(tuple(steps), complete, slots, self._control.safe, workers))
+        slots = self._server.slots_for(self._build)
+        workers = self._server.coordinator.scheduler.count_workers(self._build)
+        self.say(wire.JobOpened(tuple(steps), complete, slots, self._server.backend.safe, workers))
         self._puller.restart()
 
     def leave(self, connection: Connection) -> None:
         """Notes that a connection is over."""
         if self._connection is connection:
-            self._connection, self.seen = None, self._control.time.monotonic()
+            self._connection, self.seen = None, self._server.time.monotonic()
 
     def close(self) -> None:
         """Ends the connection, and leaves no unfinished blob and none that is kept for a step that never came."""
@@ -172,7 +127,7 @@ class DriverSession:
             if isinstance(message, wire.StepKnown):
                 self.refuse(message.step, MrcoreError(f"too much is known of the step, so begin anew: {error}"))
             else:  # the driver connects again, and hears where its job is now
-                self._control.note(f"job {self.job}: its driver cannot be told of {type(message).__name__}: {error}")
+                self._server.note(f"job {self.job}: its driver cannot be told of {type(message).__name__}: {error}")
                 connection = self._connection
                 self.leave(connection)
                 connection.close()
@@ -213,33 +168,35 @@ class DriverSession:
                 self._look_for(message.output)
             case wire.OutputPublished():
                 self._check(message.output.job)
-                self._control.published(message.output)
+                self._server.coordinator.published(message.output, self._server.time.monotonic_ns())
             case wire.OutputMissed():
                 self._check(message.output.job)
-                self._control.missed(message.output, message.reason)
+                coordinator = self._server.coordinator
+                coordinator.report_lost(message.output, message.reason, self._server.time.monotonic_ns())
+                self._server.ports.doubt(coordinator, message.output, message.reason)
             case wire.EndStep():
                 self._check(message.step)
-                self._control.end_step(message.step)
+                self._server.end_step(message.step)
             case wire.LeaveJob():
                 self.is_kept, self.is_leaving = message.keeping is wire.Keeping.DETACHED, True
-                self._control.detach(self.job, is_detached=self.is_kept)
+                self._server.detach(self.job, is_detached=self.is_kept)
                 if message.keeping is wire.Keeping.ENDED:
                     self.is_over = True  # also for steps whose blobs are still on their way
-                    self._control.end_steps(self.job)
+                    self._server.end_steps(self.job)
             case FindInputs():
-                self._control.questions.ask(message, self.say)
+                self._server.questions.ask(message, self.say)
             case AskHolders() | AskMembers() | AskRing():
-                self._control.members.answer(message, self.say)
+                self._server.members.answer(message, self.say)
             case ClaimDataset() | CommitDataset() | FindDataset() | ListDatasets() | RemoveDataset():
-                self._control.confirm(lambda log: self._control.datasets.ask(message, self.say))
+                self._server.backend.confirm(lambda log: self._server.datasets.ask(message, self.say))
             case AskView():
-                self._control.confirm(lambda log: self._show(log, wants_metrics=message.wants_metrics))
+                self._server.backend.confirm(lambda log: self._show(log, wants_metrics=message.wants_metrics))
             case wire.OpenJob():
                 raise ProtocolError("a driver opens a second job on its connection")
 
     def _show(self, log: SeenLog | None, *, wants_metrics: bool) -> None:
-        metrics = self._control.metrics.text() if wants_metrics else ""
-        self.say(msgspec.structs.replace(view_of(self._control, log), metrics=metrics))
+        metrics = self._server.metrics.text() if wants_metrics else ""
+        self.say(msgspec.structs.replace(view_of(self._server, log), metrics=metrics))
 
     def _check(self, step: str) -> None:
         if step.rpartition("-")[0] != self.job:
@@ -252,8 +209,8 @@ class DriverSession:
             return
         wanted = blobs_of(submission.payload)
         self._submissions = number = self._submissions + 1
-        self._gathering[step] = _Gathering(number, submission, size, step not in self._control.steps_of(self.job))
-        self._control.blobs.pin(step, [blob.name for blob in wanted])
+        self._gathering[step] = _Gathering(number, submission, size, step not in self._server.steps_of(self.job))
+        self._server.blobs.pin(step, [blob.name for blob in wanted])
         left = len(wanted)
 
         def told(error: MrcoreError | None) -> None:  # it may be kept for long, and so must not know the submission
@@ -264,7 +221,7 @@ class DriverSession:
             if error is not None:
                 self.refuse(step, error)
             elif not left:
-                self._control.spread(step, wanted, submit)
+                self._server.backend.spread(step, wanted, submit)
 
         def submit() -> None:
             if self._is_gathering(step, number):
@@ -285,7 +242,7 @@ class DriverSession:
             self._drop(step)
             return
         try:
-            self._control.submit(step, submission, encode_payload(submission.payload))
+            self._server.submit(step, submission, encode_payload(submission.payload))
             self._gathering.pop(step, None)
         except UsageError as error:
             self.refuse(step, error)
@@ -299,13 +256,13 @@ class DriverSession:
         """Lets the blobs of a step go that was not submitted."""
         gathered = self._gathering.pop(step, None)
         if gathered is not None and gathered.is_new:
-            self._control.blobs.unpin(step)
+            self._server.blobs.unpin(step)
 
     # ---- what the driver waits for --------------------------------------------------------------
 
     def look_for_news(self) -> None:
         """Tells the driver where outputs are that it has asked for, and that nothing of a job that it has left runs."""
-        if self.is_leaving and self._control.is_quiet(self.job):
+        if self.is_leaving and self._server.is_quiet(self.job):
             self.is_leaving = False
             self.say(wire.JobLeft())
         for output in list(self._wanted):
@@ -313,10 +270,11 @@ class DriverSession:
 
     def _look_for(self, output: AttemptId) -> None:
         """Tells the driver where an output is, or keeps in mind to do so. It hears by a record of one that is lost."""
-        found = self._control.find_output(output)
-        if found is None and self._control.is_there(output):
+        coordinator = self._server.coordinator
+        file = coordinator.output(output)
+        if file is None and coordinator.scheduler.output(output) is not None:  # its holder has not come back yet
             self._wanted[output] = None
             return
         self._wanted.pop(output, None)
-        if found is not None:
-            self.say(wire.OutputAt(output, *found))
+        if file is not None:
+            self.say(wire.OutputAt(output, file, coordinator.key_of(output.job)))

@@ -49,17 +49,15 @@ from mrcore.wire.greetings import Role
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable
 
     from mrcore.distributed.coordinator.backend import CoordinatorBackend
-    from mrcore.distributed.driver.submissions import Submission, TaskBlob
+    from mrcore.distributed.driver.submissions import Submission
     from mrcore.executors.coordinator.coordinator import Batch
-    from mrcore.ids import AttemptId, LossReason
+    from mrcore.ids import AttemptId
     from mrcore.net.addresses import Address
     from mrcore.net.greeting import Known
     from mrcore.net.tokens import TokenSource
-    from mrcore.wire.cluster_fields import InputFile, JobKey
-    from mrcore.wire.view_messages import SeenLog
 
 TICK_S = 0.25
 DRIVER_TIMEOUT_S = 600.0
@@ -98,6 +96,7 @@ class ClusterServer:
 
     Attributes:
         addresses: where it listens.
+        backend: see above.
         blobs: of all jobs.
 
     Raises:
@@ -110,7 +109,7 @@ class ClusterServer:
     ) -> None:
         self._note = LimitedLog(options.note)
         backend = backend or FileBackend(options.folder, options.addresses, options.tokens, options.note)
-        self._backend, self.blobs, secret = backend, backend.blobs, backend.secret
+        self.backend, self.blobs, secret = backend, backend.blobs, backend.secret
         machine = machine or own_machine(self.blobs)
         self.time, self.clock, self._task_source = machine.time, machine.clock, machine.tasks
         self.driver_sessions: dict[str, DriverSession] = {}
@@ -193,20 +192,7 @@ class ClusterServer:
         """Writes a line into the log."""
         self._note(text)
 
-    # ---- what sessions ask: see mrcore.distributed.coordinator.driver_session.SessionOwner -------------------
-
-    def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
-        """Calls ``told`` when later coordinators will have the blobs of a step."""
-        self._backend.spread(step, blobs, told)
-
-    @property
-    def safe(self) -> str:
-        """See :class:`mrcore.distributed.coordinator.backend.CoordinatorBackend`."""
-        return self._backend.safe
-
-    def confirm(self, told: Callable[[SeenLog | None], None]) -> None:
-        """Calls ``told`` when it is sure that no other coordinator knows more than this one."""
-        self._backend.confirm(told)
+    # ---- what the sessions of drivers ask -----------------------------------------------------------
 
     def submit(self, step: str, submission: Submission, payload: bytes) -> None:
         """Submits a step. A known one begins no second time, but its driver is told what is known of it."""
@@ -229,28 +215,6 @@ class ClusterServer:
     def slots_for(self, build: str) -> int:
         """Returns how many attempts can run at a time in workers of a build."""
         return self.coordinator.scheduler.slots(build)
-
-    def workers_for(self, build: str) -> int:
-        """Returns how many workers have a build."""
-        return self.coordinator.scheduler.count_workers(build)
-
-    def find_output(self, output: AttemptId) -> tuple[InputFile, JobKey | None] | None:
-        """Returns where a committed output is, and the key with which it can be fetched; None: nobody knows now."""
-        file = self.coordinator.output(output)
-        return None if file is None else (file, self.coordinator.key_of(output.job))
-
-    def is_there(self, output: AttemptId) -> bool:
-        """Whether this is the committed output of a task, even if its holder has not come back yet."""
-        return self.coordinator.scheduler.output(output) is not None
-
-    def published(self, output: AttemptId) -> None:
-        """Notes that a driver has an output."""
-        self.coordinator.published(output, self.time.monotonic_ns())
-
-    def missed(self, output: AttemptId, reason: LossReason) -> None:
-        """Notes that a driver cannot have an output."""
-        self.coordinator.report_lost(output, reason, self.time.monotonic_ns())
-        self.ports.doubt(self.coordinator, output, reason)
 
     def end_step(self, step: str) -> None:
         """Ends a step. Its workers forget its outputs."""
@@ -388,7 +352,7 @@ class ClusterServer:
 
         def stop() -> None:
             self._is_over = True
-            self._backend.stop_listening()
+            self.backend.stop_listening()
             self.members.close()
             for driver_session in self.driver_sessions.values():
                 driver_session.close()
@@ -398,4 +362,4 @@ class ClusterServer:
 
         self.loop.soon(stop)
         self.loop.close()
-        self._backend.leave()
+        self.backend.leave()

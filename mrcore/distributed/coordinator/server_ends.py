@@ -12,7 +12,6 @@ from __future__ import annotations
 import collections
 import contextlib
 import select
-from typing import Protocol
 
 from mrcore.distributed.blob_puller import piece_of
 from mrcore.distributed.contained import contained
@@ -30,13 +29,11 @@ if TYPE_CHECKING:
 
     from mrcore.cluster.clocks.offset import ClockOffset
     from mrcore.distributed.coordinator.driver_session import DriverSession
-    from mrcore.distributed.coordinator.machine import Ports, Time
-    from mrcore.executors.coordinator.coordinator import Coordinator
+    from mrcore.distributed.coordinator.machine import Time
+    from mrcore.distributed.coordinator.server import ClusterServer
     from mrcore.executors.coordinator.session import Session
     from mrcore.net.greeting import Known, PeerConnection
-    from mrcore.storage.blobs import BlobStore
     from mrcore.wire.blob_messages import AskPiece
-    from mrcore.wire.stamped_frames import Clock
 
 
 TWIN_S = 4.0
@@ -50,20 +47,6 @@ ASKS_MAX = 64
 """Pieces that it may ask for meanwhile. An honest worker asks for a few at a time."""
 
 
-class ConnectionOwner(Protocol):
-    """What a connection needs of the coordinator's process."""
-
-    blobs: BlobStore
-    clock: Clock
-    coordinator: Coordinator
-    ports: Ports
-    time: Time
-    ends: dict[str, WorkerEnd]  # of registered workers, the last one of each name
-
-    def driver_session(self, job: str) -> DriverSession: ...
-    def note(self, text: str) -> None: ...
-
-
 class WorkerEnd:
     """The connection of a worker.
 
@@ -72,7 +55,7 @@ class WorkerEnd:
         host: its machine, as it says.
     """
 
-    def __init__(self, server: ConnectionOwner, known: Known) -> None:
+    def __init__(self, server: ClusterServer, known: Known) -> None:
         self._server, self._connection = server, known.connection
         self._session: Session = server.coordinator.admit(known.connection, known.peer)
         self._unread: bytes | None = b""  # what it has said before it was reached; None: it was
@@ -209,7 +192,7 @@ def _heard(connection: PeerConnection, time: Time, size_max: int = RECEIVE_BYTES
 class DriverEnd:
     """The connection of a driver."""
 
-    def __init__(self, server: ConnectionOwner, known: Known) -> None:
+    def __init__(self, server: ClusterServer, known: Known) -> None:
         self._server, self._connection, self._who = server, known.connection, known.peer.identity
         self._frames = StampedFrames(server.clock, FROM_DRIVER_BYTES_MAX)
         self._driver_session: DriverSession | None = None

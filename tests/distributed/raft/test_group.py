@@ -76,10 +76,10 @@ class Stopping(Watcher):
 @pytest.mark.slow
 def test_a_job_goes_on_when_its_leader_is_gone(group, tmp_path):
     run_job(group, tmp_path / "first")
-    before, secret = group.leader, group.server._backend.secret
+    before, secret = group.leader, group.server.backend.secret
     run_job(group, tmp_path / "second", watcher := Stopping(group))
     watcher.thread.join()
-    assert group.leader != before and group.server._backend.secret == secret
+    assert group.leader != before and group.server.backend.secret == secret
     group.start_seat(before)
     assert images(group)[1] == 2
 
@@ -220,7 +220,7 @@ def test_a_coordinator_that_was_alone_founds_a_group(tmp_path):
     shutil.rmtree(state)
     options = ServerOptions(state, group.addresses, group.tokens, notes)
     alone = ClusterServer(options)
-    secret, done = alone._backend.secret, threading.Event()
+    secret, done = alone.backend.secret, threading.Event()
     alone.loop.soon(lambda: (alone.detach("j1", is_detached=True), done.set()))
     done.wait()
     alone.close()
@@ -228,7 +228,7 @@ def test_a_coordinator_that_was_alone_founds_a_group(tmp_path):
         with pytest.raises(UsageError, match="only itself"):
             group.start_seat(1, peers=(*group.addresses, *free_addresses(1)))
         group.start_seat(1)
-        assert group.server._backend.secret == secret
+        assert group.server.backend.secret == secret
         assert list(group.server.coordinator.scheduler.ledger.waiting) == ["j1"]
         group.stop_seat(1)
         with pytest.raises(UsageError, match="--log raft"):

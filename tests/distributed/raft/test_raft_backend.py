@@ -38,10 +38,10 @@ def test_only_voters_make_a_job_safe(group):
         group.stop_seat(number)
     group.addresses = (*group.addresses, *free_addresses(2))
     group.start_server()
-    assert "at most 1 of 3" in group.server.safe
+    assert "at most 1 of 3" in group.server.backend.safe
     for number in (4, 5):
         group.start_seat(number, joins=True)
-    wait_for(lambda: any(server and "at most 2 of 5" in server.safe for server in servers(group)))
+    wait_for(lambda: any(server and "at most 2 of 5" in server.backend.safe for server in servers(group)))
 
 
 def servers(group):
