@@ -69,6 +69,7 @@ RENAMED_MODULES: dict[str, str] = {
 }
 """Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
 MERGED_MODULES = {
+    "mrcore.distributed.worker.worker_link": "mrcore.distributed.worker.coordinator_link",
     "mrcore.distributed.known_holders": "mrcore.distributed.coordinator.cluster_members",
     "mrcore.distributed.datasets.told_datasets": "mrcore.distributed.datasets.dataset_catalog",
     "mrcore.executors.local.supply": "mrcore.executors.local.local_supply",

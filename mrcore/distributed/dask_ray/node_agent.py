@@ -19,7 +19,6 @@ import msgspec
 
 from mrcore.distributed.dask_ray.slot_gate import SlotGate
 from mrcore.distributed.worker.claim import claim
-from mrcore.distributed.worker.coordinator_link import CoordinatorLink
 from mrcore.distributed.worker.start import RunningWorker, chosen_data_port, open_data_port
 from mrcore.distributed.worker.worker import Worker, WorkerOptions
 from mrcore.errors import MrcoreError
@@ -152,10 +151,7 @@ def _start(plan: AgentPlan, folder: bytes, engine: _EngineEnd, note: Callable[[s
             ports.append(_DriversPort(loop, Address(host, first or 0), folder, connected))
             return ports[0]
 
-        def link_of(gate: LinkOwner) -> CoordinatorLink:
-            return CoordinatorLink(loop, facts, gate, dial)
-
-        return SlotGate(loop, owner, plan.slots, folder, engine.say, link_of)
+        return SlotGate(loop, facts, owner, dial, folder, engine.say)
 
     address = str(Address(plan.host, data_port))
     options = WorkerOptions(folder, plan.slots, plan.memory_bytes, None, (address,), note)

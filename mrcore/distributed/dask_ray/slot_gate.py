@@ -1,4 +1,4 @@
-"""Lets attempts begin when the engine has a slot for them; between a worker and its link to the coordinator.
+"""Lets attempts begin when the engine has a slot for them: the link of a worker on Dask or Ray.
 
 For attempts that the coordinator starts here, the gate asks for tasks of the engine, which the driver submits
 (:mod:`mrcore.distributed.dask_ray.slots`). Such a task connects to this gate as soon as the engine runs it, and ends
@@ -15,7 +15,7 @@ import time
 from collections import Counter
 from typing import NamedTuple
 
-from mrcore.errors import MrcoreError
+from mrcore.distributed.worker.coordinator_link import CoordinatorLink
 from mrcore.ids import AttemptId, FailureClass
 from mrcore.net.unix_socket import is_ours, listen
 from mrcore.wire import cluster_messages as wire
@@ -26,9 +26,9 @@ if TYPE_CHECKING:
     import socket
     from collections.abc import Callable
 
-    from mrcore.distributed.worker.coordinator_link import CoordinatorLink, LinkOwner
+    from mrcore.distributed.worker.coordinator_link import Facts, LinkOwner
     from mrcore.net.event_loop import EventLoop
-    from mrcore.wire.cluster_fields import HeldFile
+    from mrcore.net.reconnecting import Dial
 
 SHARED_S = 1.0
 """Attempts begin in a slot for so long."""
@@ -50,23 +50,19 @@ class _Slot(NamedTuple):
             return False
 
 
-class SlotGate:
+class SlotGate(CoordinatorLink):
     """See the module. All calls are made on the thread of the loop.
 
     Args:
-        loop: has the thread.
-        owner: the worker.
-        slots: how many the engine has here.
+        loop, facts, owner, dial: see the base class. The engine has as many slots here as ``facts`` says.
         folder: where tasks of the engine connect.
         ask: takes the name for a task that the engine is to run here.
-        make_link: makes the link, from its owner.
     """
 
     def __init__(
-        self, loop: EventLoop, owner: LinkOwner, slots: int, folder: bytes, ask: Callable[[str], None],
-        make_link: Callable[[LinkOwner], CoordinatorLink],
-    ) -> None:  # fmt: skip
-        self._loop, self._owner, self._slots, self._ask = loop, owner, slots, ask
+        self, loop: EventLoop, facts: Facts, owner: LinkOwner, dial: Dial, folder: bytes, ask: Callable[[str], None]
+    ) -> None:
+        self._ask = ask
         self._asked = 0  # tasks that have not come yet
         self._names: Counter[AttemptId] = Counter()  # of attempts that wait, and how many tasks have had them
         self._held: dict[AttemptId, list[wire.FromCoordinator]] = {}  # without a slot, and what was said of them
@@ -74,49 +70,26 @@ class SlotGate:
         self._idle: dict[_Slot, float] = {}  # slots without an attempt, and until when they wait for one
         self._listener = listen(folder)
         loop.soon(lambda: loop.watch(self._listener.fileno(), select.POLLIN, lambda mask: self._accept()))
-        loop.soon(lambda: loop.add(self))
-        self._link = make_link(self)
-
-    # ---- for the worker: see mrcore.distributed.worker.worker_link.WorkerLink --------------------------
+        super().__init__(loop, facts, owner, dial)
 
     def say(self, message: wire.FromWorker) -> None:
-        """Passes a message on. With the end of an attempt, its slot is free."""
-        self._link.say(message)
+        """Sends a message. With the end of an attempt, its slot is free."""
+        super().say(message)
         if isinstance(message, wire.AttemptFinished | wire.AttemptFailed) and message.attempt in self._busy:
             self._offer(self._busy.pop(message.attempt))
 
-    @property
-    def is_up(self) -> bool:
-        """Whether the coordinator hears this worker."""
-        return self._link.is_up
-
-    def is_awaited(self, *, has_outputs: bool) -> bool:
-        """Asks the link."""
-        return self._link.is_awaited(has_outputs=has_outputs)
-
-    def beat_soon(self) -> None:
-        """Has the link send its next heartbeat early."""
-        self._link.beat_soon()
-
     def close(self, reason: str = "") -> None:
         """Says goodbye, and gives all slots back."""
-        self._link.close(reason)
-        self._loop.remove(self)
+        super().close(reason)
         self._loop.watch(self._listener.fileno(), 0)
         self._listener.close()
         self._give_back()
 
-    # ---- for the link: see mrcore.distributed.worker.coordinator_link.LinkOwner ---------------------------
-
-    def running(self) -> list[RunningAttempt]:
+    def _running(self) -> list[RunningAttempt]:
         """Returns the attempts of the worker, and those that wait for a slot."""
         return [*(RunningAttempt(attempt, 0) for attempt in self._held), *self._owner.running()]
 
-    def new_files(self, *, anew: bool) -> tuple[HeldFile, ...]:
-        """Asks the worker."""
-        return self._owner.new_files(anew=anew)
-
-    def take(self, message: wire.FromCoordinator) -> None:
+    def _deliver(self, message: wire.FromCoordinator) -> None:
         """Passes a message on, unless it is about an attempt without a slot."""
         attempt = getattr(message, "attempt", None)
         if isinstance(message, wire.StartAttempt) and attempt not in self._busy:
@@ -132,14 +105,10 @@ class SlotGate:
         else:
             self._held[attempt].append(message)
 
-    def lose_lease(self) -> None:
+    def _abort_attempts(self) -> None:
         """Ends all attempts."""
         self._owner.lose_lease()
         self._give_back()
-
-    def link_changed(self, text: str, error: MrcoreError | None) -> None:
-        """Tells the worker."""
-        self._owner.link_changed(text, error)
 
     # ---- slots ----------------------------------------------------------------------------------
 
@@ -175,7 +144,7 @@ class SlotGate:
 
     def _ask_for_missing(self) -> None:
         """Asks for tasks until there will be one for each attempt that waits, or all slots are ours."""
-        wanted = min(len(self._held), self._slots - len(self._busy) - len(self._idle))
+        wanted = min(len(self._held), self._facts.slots - len(self._busy) - len(self._idle))
         while self._asked < wanted:
             attempt = min(self._held, key=self._names.__getitem__)
             number = self._names[attempt]
@@ -193,14 +162,15 @@ class SlotGate:
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until a slot has waited long enough."""
-        return max(0.0, min(self._idle.values()) - time.monotonic()) if self._idle else None
+        """Seconds until a slot has waited long enough, or the link has something to do."""
+        waits = [max(0.0, until - time.monotonic()) for until in self._idle.values()]
+        if (link_s := super().timeout_s) is not None:
+            waits.append(link_s)
+        return min(waits, default=None)
 
     def work(self, now_ns: int) -> None:
-        """Gives slots back for which no attempt has come."""
+        """Gives slots back for which no attempt has come, and keeps the link up."""
         for slot in [slot for slot, until in self._idle.items() if until <= time.monotonic()]:
             del self._idle[slot]
             slot.peer.close()
-
-    def leave(self, error: BaseException | None) -> None:
-        """Does nothing: the process ends, and its connections with it."""
+        super().work(now_ns)

@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     from mrcore.net.event_loop import EventLoop
     from mrcore.net.tokens import TokenSource
     from mrcore.storage.blobs import BlobStore
-    from mrcore.wire.cluster_fields import HeldFile
 
 
 class FileOwner(Protocol):
@@ -42,95 +41,20 @@ class FileOwner(Protocol):
     puller: BlobPuller
 
 
-class TaskFinder:
-    """Stands between a link and its worker, and puts tasks in the place of their references.
-
-    Args:
-        worker: see :class:`mrcore.distributed.worker.coordinator_link.LinkOwner`.
-        files: the same worker.
-        say: tells the coordinators something.
-    """
-
-    def __init__(self, worker: LinkOwner, files: FileOwner, say: Callable[[wire.FromWorker], None]) -> None:
-        self._worker, self._files, self._say = worker, files, say
-        self._held: dict[AttemptId, list[wire.FromCoordinator]] = {}  # what was said of attempts that wait
-
-    def running(self) -> Sequence[RunningAttempt]:
-        """Returns all attempts, also those whose tasks are not here yet."""
-        return [*self._worker.running(), *[RunningAttempt(one, 0) for one in self._held]]
-
-    def new_files(self, *, anew: bool) -> tuple[HeldFile, ...]:
-        """Asks the worker."""
-        return self._worker.new_files(anew=anew)
-
-    def lose_lease(self) -> None:
-        """Ends all attempts."""
-        self._held.clear()
-        self._worker.lose_lease()
-
-    def link_changed(self, text: str, error: MrcoreError | None) -> None:
-        """Tells the worker."""
-        self._worker.link_changed(text, error)
-
-    def take(self, message: wire.FromCoordinator) -> None:
-        """Passes a message on, as soon as the task that it is about is here."""
-        attempt = getattr(message, "attempt", None)
-        if isinstance(message, wire.StartAttempt) and attempt not in self._held:
-            try:
-                reference = decode_reference(message.spec)
-            except msgspec.DecodeError:
-                reference = None  # the worker says what is wrong
-            if reference is not None:
-                self._held[message.attempt] = [message]
-                self._find(message.attempt, reference)
-                return
-        if attempt not in self._held:
-            self._worker.take(message)
-        elif isinstance(message, wire.CancelAttempt):
-            del self._held[message.attempt]
-            self._fail(message.attempt, FailureClass.CANCELLED, "it was told to stop")
-        else:
-            self._held[attempt].append(message)
-
-    def _find(self, attempt: AttemptId, reference: TaskReference) -> None:
-        files = self._files
-        files.blobs.pin(attempt.job, [reference.blob])
-        files.puller.want(reference.blob, reference.size, lambda error: self._begin(attempt, reference, error))
-
-    def _begin(self, attempt: AttemptId, reference: TaskReference, error: MrcoreError | None) -> None:
-        messages = self._held.pop(attempt, None)
-        if messages is None:
-            return
-        try:
-            if error is not None:
-                raise error
-            spec = read_task(self._files.blobs.map(reference.blob), reference.number)
-        except (MrcoreError, KeyError) as wrong:
-            text = "its task is gone" if isinstance(wrong, KeyError) else str(wrong)
-            kind = FailureClass.DEFECT if isinstance(wrong, CorruptionError) else FailureClass.BAD_INPUT
-            self._fail(attempt, kind, text)
-            return
-        for message in messages:
-            is_start = isinstance(message, wire.StartAttempt)
-            self._worker.take(msgspec.structs.replace(message, spec=spec) if is_start else message)
-
-    def _fail(self, attempt: AttemptId, failure: FailureClass, text: str) -> None:
-        self._say(wire.AttemptFailed(attempt, 1, failure, "", clipped(text, TEXT_MAX)))
-
-
 class OrderedWorkerLink(CoordinatorLink):
-    """See :class:`mrcore.distributed.worker.coordinator_link.CoordinatorLink`."""
+    """A worker's link that holds each attempt back until it can put the task in the place of its reference."""
 
     def __init__(
         self, loop: EventLoop, facts: Facts, worker: LinkOwner, party: Party, note: Callable[[str], None]
     ) -> None:
         self._group: QuorumLink
         files: FileOwner = worker  # type: ignore[assignment]
+        self._blobs = files.blobs
         self._puller = files.puller
         self._puller.turn = self._turn
         self._tries: dict[str, int] = {}
-        finder = TaskFinder(worker, files, self.say)
-        super().__init__(loop, facts, finder, lambda connected, fail: self._dial(party, connected, fail), note)
+        self._held: dict[AttemptId, list[wire.FromCoordinator]] = {}  # what was said of attempts that wait
+        super().__init__(loop, facts, worker, lambda connected, fail: self._dial(party, connected, fail), note)
 
     def _dial(self, party: Party, connected: Callable[..., None], fail: Callable[..., None]) -> QuorumLink:
         self._group = QuorumLink(self._loop, party, connected, fail, self._hear)
@@ -158,6 +82,61 @@ class OrderedWorkerLink(CoordinatorLink):
         self._tries[blob] = tries
         self._group.files.turn()
         return True
+
+    # ---- attempts that wait for their tasks ------------------------------------------------------------
+
+    def _running(self) -> Sequence[RunningAttempt]:
+        """Returns all attempts, also those whose tasks are not here yet."""
+        return [*self._owner.running(), *[RunningAttempt(one, 0) for one in self._held]]
+
+    def _abort_attempts(self) -> None:
+        """Ends all attempts."""
+        self._held.clear()
+        self._owner.lose_lease()
+
+    def _deliver(self, message: wire.FromCoordinator) -> None:
+        """Passes a message on, as soon as the task that it is about is here."""
+        attempt = getattr(message, "attempt", None)
+        if isinstance(message, wire.StartAttempt) and attempt not in self._held:
+            try:
+                reference = decode_reference(message.spec)
+            except msgspec.DecodeError:
+                reference = None  # the worker says what is wrong
+            if reference is not None:
+                self._held[message.attempt] = [message]
+                self._find(message.attempt, reference)
+                return
+        if attempt not in self._held:
+            self._owner.take(message)
+        elif isinstance(message, wire.CancelAttempt):
+            del self._held[message.attempt]
+            self._fail(message.attempt, FailureClass.CANCELLED, "it was told to stop")
+        else:
+            self._held[attempt].append(message)
+
+    def _find(self, attempt: AttemptId, reference: TaskReference) -> None:
+        self._blobs.pin(attempt.job, [reference.blob])
+        self._puller.want(reference.blob, reference.size, lambda error: self._begin(attempt, reference, error))
+
+    def _begin(self, attempt: AttemptId, reference: TaskReference, error: MrcoreError | None) -> None:
+        messages = self._held.pop(attempt, None)
+        if messages is None:
+            return
+        try:
+            if error is not None:
+                raise error
+            spec = read_task(self._blobs.map(reference.blob), reference.number)
+        except (MrcoreError, KeyError) as wrong:
+            text = "its task is gone" if isinstance(wrong, KeyError) else str(wrong)
+            kind = FailureClass.DEFECT if isinstance(wrong, CorruptionError) else FailureClass.BAD_INPUT
+            self._fail(attempt, kind, text)
+            return
+        for message in messages:
+            is_start = isinstance(message, wire.StartAttempt)
+            self._owner.take(msgspec.structs.replace(message, spec=spec) if is_start else message)
+
+    def _fail(self, attempt: AttemptId, failure: FailureClass, text: str) -> None:
+        self.say(wire.AttemptFailed(attempt, 1, failure, "", clipped(text, TEXT_MAX)))
 
 
 def link_to_group(

@@ -132,7 +132,7 @@ class CoordinatorLink(ReconnectingConnection):
 
     def is_awaited(self, *, has_outputs: bool) -> bool:
         """Whether a job would lose work if the worker left now. Without a lease, no job counts on this worker."""
-        return bool(self._lease.ends_ns and (has_outputs or self._owner.running() or self._lease.unheard()))
+        return bool(self._lease.ends_ns and (has_outputs or self._running() or self._lease.unheard()))
 
     def beat_soon(self) -> None:
         """Sends the next heartbeat early. Calls within ``SOON_S`` share one heartbeat."""
@@ -151,7 +151,7 @@ class CoordinatorLink(ReconnectingConnection):
         now_ns, facts = time.monotonic_ns(), self._facts
         running: list[RunningAttempt] = []
         if self._lease.ends_ns > now_ns:
-            known = {one.attempt: one for one in self._owner.running()}
+            known = {one.attempt: one for one in self._running()}
             known |= {attempt: RunningAttempt(attempt, 0) for attempt in self._lease.unheard() if attempt not in known}
             running = list(known.values())
         self._lease.register(now_ns)
@@ -165,7 +165,7 @@ class CoordinatorLink(ReconnectingConnection):
         sequence = self._lease.beat(time.monotonic_ns())
         files = self._owner.new_files(anew=sequence == 1)
         counts, disk = ({}, (0, 0)) if self._facts.counts is None else self._facts.counts.tell(anew=sequence == 1)
-        self._send(wire.Heartbeat(1, sequence, tuple(self._owner.running()), 0, files, (), counts, disk))
+        self._send(wire.Heartbeat(1, sequence, tuple(self._running()), 0, files, (), counts, disk))
 
     # ---- incoming messages ------------------------------------------------------------------------
 
@@ -199,13 +199,24 @@ class CoordinatorLink(ReconnectingConnection):
                     self._lose_lease("the coordinator refused this worker for now")
                 self._disconnect(message.reason, REFUSED_S)
             case _ if getattr(message, "generation", self._lease.generation) == self._lease.generation:
-                self._owner.take(message)
+                self._deliver(message)
 
     def _lose_lease(self, reason: str) -> None:
         self._is_registered = False
         self._lease.give_up()
         self._pending.clear()
         self._owner.link_changed(f"stopping all attempts: {reason}", None)
+        self._abort_attempts()
+
+    # ---- the owner's attempts: a subclass may hold some back until they can begin -------------------
+
+    def _running(self) -> Sequence[RunningAttempt]:
+        return self._owner.running()
+
+    def _deliver(self, message: wire.FromCoordinator) -> None:
+        self._owner.take(message)
+
+    def _abort_attempts(self) -> None:
         self._owner.lose_lease()
 
     # ---- connections ------------------------------------------------------------------------------

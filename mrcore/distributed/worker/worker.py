@@ -67,8 +67,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.distributed.worker.claim import Claim
-    from mrcore.distributed.worker.coordinator_link import LinkOwner
-    from mrcore.distributed.worker.worker_link import WorkerLink
+    from mrcore.distributed.worker.coordinator_link import CoordinatorLink, LinkOwner
     from mrcore.net.event_loop import EventLoop
     from mrcore.transfer.segment_server import SegmentServer
     from mrcore.wire.cluster_fields import RunningAttempt
@@ -118,7 +117,7 @@ class Worker:
 
     def __init__(
         self, options: WorkerOptions, claimed: Claim, server: SegmentServer, tls: ssl.SSLContext | None,
-        make_link: Callable[[EventLoop, Facts, LinkOwner], WorkerLink],
+        make_link: Callable[[EventLoop, Facts, LinkOwner], CoordinatorLink],
     ) -> None:  # fmt: skip
         self._options, self._server = options, server
         self._claimed, self.name = claimed, claimed.name
@@ -131,7 +130,7 @@ class Worker:
         self._pool.loop.soon(lambda: self._pool.loop.add(self))
 
     def _assemble(
-        self, tls: ssl.SSLContext | None, make_link: Callable[[EventLoop, Facts, LinkOwner], WorkerLink]
+        self, tls: ssl.SSLContext | None, make_link: Callable[[EventLoop, Facts, LinkOwner], CoordinatorLink]
     ) -> None:
         """Makes the parts that know of each other."""
         options, server = self._options, self._server
