@@ -7,16 +7,13 @@ reported to all coordinators.
 from __future__ import annotations
 
 import collections
-import contextlib
-import functools
-import select
 import time
 from typing import Protocol
 
 from mrcore.cluster.pbft.messages import decode_request
 from mrcore.distributed.pbft.clients import key_of_client, listening
-from mrcore.errors import AuthenticationError, ProtocolError
-from mrcore.net.process_clock import process_clock
+from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError
+from mrcore.net.incoming import IncomingConnection
 from mrcore.net.tcp import End
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.greetings import Role
@@ -33,7 +30,6 @@ from mrcore.wire.ordered_messages import (
 )
 from mrcore.wire.payloads import UnknownMessage
 from mrcore.wire.peer_messages import OfferBlobs
-from mrcore.wire.stamped_frames import StampedFrames
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -43,7 +39,7 @@ if TYPE_CHECKING:
     from mrcore.net.event_loop import EventLoop
     from mrcore.net.greeting import Known
     from mrcore.net.signatures import SignatureVerifier
-    from mrcore.wire.ordered_messages import FromClient, ReplicaStatus, ToClient
+    from mrcore.wire.ordered_messages import ReplicaStatus, ToClient
 
 GONE_S = 30.0
 """A client whose connection broke has this time to come back."""
@@ -80,23 +76,11 @@ class _Client:
     """What is known of one client."""
 
     def __init__(self) -> None:
-        self.link: _ClientConnection | None = None
+        self.link: IncomingConnection | None = None
         self.gone_at = time.monotonic()
         self.number = self.have = 0  # its connection to the cluster, and the last piece of it that the client has
         self.pieces: collections.deque[Said] = collections.deque()
         self.held = 0  # bytes of these
-
-
-class _ClientConnection:
-    """A connection of a client to this coordinator."""
-
-    def __init__(self, known: Known) -> None:
-        self.connection, self.client, self.role = known.connection, "", known.peer.role
-        self.frames = StampedFrames(process_clock(), FROM_CLIENT.size_max)
-
-    def send(self, message: ToClient) -> None:
-        with contextlib.suppress(OSError):  # its end is noticed where it is read
-            self.connection.send(self.frames.encode(TO_CLIENT.encode(message)))
 
 
 class ClientSessions:
@@ -115,87 +99,70 @@ class ClientSessions:
     ) -> None:
         self._loop, self._binding, self._signatures, self._me, self._owner = loop, binding, signatures, me, owner
         self._clients: dict[str, _Client] = {}
-        self._links: dict[_ClientConnection, None] = {}
+        self._links: dict[IncomingConnection, None] = {}
 
     # ---- connections ----------------------------------------------------------------------------------
 
     def admit(self, known: Known) -> None:
         """Takes a connection of a worker or a driver."""
-        link = _ClientConnection(known)
+        link = IncomingConnection(known, FROM_CLIENT.size_max, self._take, self._end)
         self._links[link] = None
-        self._loop.watch(known.connection.fd, select.POLLIN, functools.partial(self._stir, link))
-        link.send(self._me)
-        self._feed(link, known.rest)
+        link.send(TO_CLIENT.encode(self._me))
+        link.start(self._loop)
 
-    def _stir(self, link: _ClientConnection, mask: int) -> None:
-        connection = link.connection
-        if mask & select.POLLOUT:
-            connection.go_on()
-        if not mask & ~select.POLLOUT or (data := connection.receive()) is None:
-            return
-        if data:
-            self._feed(link, data)
-        else:
-            self._end(link)
-
-    def _feed(self, link: _ClientConnection, data: bytes) -> None:
-        try:
-            for payload in link.frames.feed(data):
-                message = FROM_CLIENT.decode(payload)
-                assert not isinstance(message, UnknownMessage)
-                self._take(link, message)
-        except (AuthenticationError, ProtocolError) as error:
-            self._owner.note(f"refused a client: {error}")
-            self._end(link)
-
-    def _take(self, link: _ClientConnection, message: FromClient) -> None:
+    def _take(self, link: IncomingConnection, payload: memoryview) -> None:
+        message = FROM_CLIENT.decode(payload)
+        assert not isinstance(message, UnknownMessage)
         match message:
             case Listen():
                 self._listen(link, message)
             case Order():
                 request = decode_request(message.request)
-                if request.client != link.client:  # a client has one request at a time, whatever it calls itself
+                if request.client != link.name:  # a client has one request at a time, whatever it calls itself
                     raise ProtocolError("it sent a request in another client's name")
                 self._owner.take_request(request)
             case AskProof():
                 if signature := self._owner.prove(message.step):
-                    link.send(StepProof(message.step, signature))
+                    link.send(TO_CLIENT.encode(StepProof(message.step, signature)))
             case AskReplicaStatus():
-                link.send(self._owner.replica_status)
-            case AskPiece() if link.client and link.connection.waiting < ASKED_BYTES_MAX:
-                self._owner.take_blobs(link.client, message)
-            case OfferBlobs() | BlobPiece() if link.client and link.role is Role.DRIVER:  # others could fill the disk
-                self._owner.take_blobs(link.client, message)
+                link.send(TO_CLIENT.encode(self._owner.replica_status))
+            case AskPiece() if link.name and link.connection.waiting < ASKED_BYTES_MAX:
+                self._owner.take_blobs(link.name, message)
+            case OfferBlobs() | BlobPiece() if link.name and link.peer.role is Role.DRIVER:
+                # Others could fill the disk.
+                self._owner.take_blobs(link.name, message)
 
-    def _listen(self, link: _ClientConnection, message: Listen) -> None:
+    def _listen(self, link: IncomingConnection, message: Listen) -> None:
         public = key_of_client(message.client)
         if not self._signatures.holds(public, listening(self._binding), message.proof):
             raise AuthenticationError("it subscribed in another client's name")
-        if link.client not in ("", message.client):
+        if link.name not in ("", message.client):
             raise ProtocolError("it uses two names")
         client = self._clients.setdefault(message.client, _Client())
         if client.link is not link:
             self._owner.meet(message.client)
         is_new = client.link is not link or client.number != message.connection
-        link.client = message.client
+        link.name = message.client
         client.link, client.number, client.have = link, message.connection, message.number
         while client.pieces and (client.pieces[0].connection, client.pieces[0].number) <= (client.number, client.have):
             client.held -= len(client.pieces.popleft().data)
         if is_new:
             for piece in client.pieces:
                 if piece.connection == client.number:
-                    link.send(piece)
+                    link.send(TO_CLIENT.encode(piece))
 
-    def _end(self, link: _ClientConnection) -> None:
+    def _end(self, link: IncomingConnection, error: MrcoreError | None = None) -> None:
+        if error is not None:
+            self._owner.note(f"refused a client: {error}")
         self._links.pop(link, None)
         is_orderly = link.connection.end is End.ORDERLY
         link.connection.abort()
-        client = self._clients.get(link.client)
+        client = self._clients.get(link.name)
         if client is None or client.link is not link:
             return
         client.link, client.gone_at = None, time.monotonic()
         if is_orderly:
-            self._lose(link.client, client, is_broken=False)
+            self._lose(link.name, client, is_broken=False)
 
     def _lose(self, name: str, client: _Client, *, is_broken: bool) -> None:
         del self._clients[name]
@@ -229,7 +196,7 @@ class ClientSessions:
         """Sends a client a message, if it is here."""
         client = self._clients.get(name)
         if client is not None and client.link is not None:
-            client.link.send(message)
+            client.link.send(TO_CLIENT.encode(message))
 
     def say(self, name: str, piece: Said) -> None:
         """Tells a client what the cluster says, now or when it comes back."""
@@ -241,7 +208,7 @@ class ClientSessions:
         while client.held > HELD_BYTES_MAX:
             client.held -= len(client.pieces.popleft().data)
         if client.link is not None and piece.connection == client.number:
-            client.link.send(piece)
+            client.link.send(TO_CLIENT.encode(piece))
 
     def forget(self) -> None:
         """Hears that all will be said again."""

@@ -13,8 +13,6 @@ The state directory is that of :mod:`mrcore.distributed.coordinator.server`, wit
 
 from __future__ import annotations
 
-import functools
-import select
 import time
 from typing import Any
 
@@ -31,10 +29,10 @@ from mrcore.distributed.pbft.cluster_machine import AWAY_NS, ClusterMachine, Fac
 from mrcore.distributed.pbft.pbft_disk import PbftDisk, open_disk
 from mrcore.distributed.pbft.pbft_runner import Identity, PbftRunner
 from mrcore.distributed.pbft.receipts import statement
-from mrcore.errors import AuthenticationError, ProtocolError
+from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError
 from mrcore.net.addresses import parse_addresses
 from mrcore.net.certificates import own_certificate
-from mrcore.net.process_clock import process_clock
+from mrcore.net.incoming import IncomingConnection
 from mrcore.net.reconnecting import ReplicaConnection
 from mrcore.net.signatures import SignatureVerifier, SigningKey
 from mrcore.version import __version__
@@ -44,7 +42,6 @@ from mrcore.wire.greetings import Role
 from mrcore.wire.ordered_messages import Answered, Identify, ReplicaStatus, Said
 from mrcore.wire.payloads import decode_payload
 from mrcore.wire.peer_messages import HaveBlobs, Introduce, OfferBlobs
-from mrcore.wire.stamped_frames import StampedFrames
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -56,7 +53,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.coordinator.server import ServerOptions
     from mrcore.distributed.driver.submissions import TaskBlob
     from mrcore.distributed.pbft.membership import Membership
-    from mrcore.net.greeting import Known, PeerConnection
+    from mrcore.net.greeting import Known
 
 TICK_S = 1.0
 
@@ -114,7 +111,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
             number: ReplicaConnection(self.loop, parse_addresses(members.addresses[number], 0)[0], me, tokens, self)
             for number in others
         }
-        self._incoming: dict[PeerConnection, str] = {}  # and the numbers of those who have introduced themselves
+        self._incoming: dict[IncomingConnection, None] = {}  # of other coordinators
         self._next_tick_ns, self._was_behind = 0, False
 
     def tell_metrics(self, told: Callable[[str], None]) -> None:
@@ -238,29 +235,15 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         if known.peer.role is not Role.PEER:
             self._client_sessions.admit(known)
             return
-        frames = StampedFrames(process_clock(), FRAME_MAX)
-        self._incoming[known.connection] = ""
-        hear = functools.partial(self._hear, known.connection, frames)
-        self.loop.watch(known.connection.fd, select.POLLIN, hear)
-        if known.rest:
-            hear(0, known.rest)
+        link = IncomingConnection(known, FRAME_MAX, self._take, self._end)
+        self._incoming[link] = None
+        link.start(self.loop)
 
-    def _hear(self, connection: PeerConnection, frames: StampedFrames, mask: int, data: bytes | None = None) -> None:
-        if mask & select.POLLOUT:
-            connection.go_on()
-        data = connection.receive() if data is None else data
-        try:
-            for payload in frames.feed(data or b""):
-                message = decode_payload(_DECODER, payload)
-                if not self._incoming[connection]:
-                    self._incoming[connection] = self._meet(message)
-                self._take(self._incoming[connection], message)
-        except (AuthenticationError, ProtocolError) as error:
+    def _end(self, link: IncomingConnection, error: MrcoreError | None) -> None:
+        if error is not None:
             self._note(f"refused a coordinator: {error}")
-            data = b""
-        if data == b"":
-            self._incoming.pop(connection, None)
-            connection.abort()
+        self._incoming.pop(link, None)
+        link.connection.abort()
 
     def _meet(self, message: object) -> str:
         """Checks an introduction, and returns the number of the peer.
@@ -277,12 +260,14 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
             raise ProtocolError("it has another list of coordinators: use the files of one 'coordinator keys' run")
         return message.name
 
-    def _take(self, name: str, message: Introduce | Ordered | Copying) -> None:
+    def _take(self, link: IncomingConnection, payload: memoryview) -> None:
+        message = decode_payload(_DECODER, payload)
+        link.name = link.name or self._meet(message)
         match message:
             case Ordered():
                 self.runner.receive(message.message)
             case AskPiece() | BlobPiece():  # drivers alone offer files: a coordinator could fill the disks of others
-                self._files.soon(lambda: self._copies.take(name, message))
+                self._files.soon(lambda: self._copies.take(link.name, message))
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ---------------------------------------
 
@@ -311,8 +296,8 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
     def _close_connections(self) -> None:
         for link in self._links.values():
             link.close()
-        for connection in list(self._incoming):
-            connection.close()
+        for incoming in list(self._incoming):
+            incoming.connection.close()
         self._client_sessions.close()
 
     def _close_log(self) -> None:

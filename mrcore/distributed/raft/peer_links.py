@@ -9,9 +9,7 @@ whose votes might count twice (:mod:`mrcore.distributed.raft.known_peers`).
 
 from __future__ import annotations
 
-import functools
 import os
-import select
 from typing import Any
 
 import msgspec
@@ -19,8 +17,8 @@ import msgspec
 from mrcore.cluster.raft.messages import Append, Appended, AskVote, ChunkTaken, Message, SendChunk, Vote
 from mrcore.distributed.raft.group_changes import number_of
 from mrcore.distributed.raft.known_peers import KnownPeers
-from mrcore.errors import AuthenticationError, ProtocolError, UsageError
-from mrcore.net.process_clock import process_clock
+from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, UsageError
+from mrcore.net.incoming import IncomingConnection
 from mrcore.net.reconnecting import ReplicaConnection
 from mrcore.version import __version__
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
@@ -28,7 +26,6 @@ from mrcore.wire.frames import FRAME_MAX
 from mrcore.wire.greetings import Role
 from mrcore.wire.payloads import decode_payload
 from mrcore.wire.peer_messages import HaveBlobs, Introduce, OfferBlobs
-from mrcore.wire.stamped_frames import StampedFrames
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,7 +33,7 @@ if TYPE_CHECKING:
 
     from mrcore.net.addresses import Address
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known, PeerConnection
+    from mrcore.net.greeting import Known
     from mrcore.net.tokens import TokenSource
 
 Said = Message | Introduce | OfferBlobs | HaveBlobs | AskPiece | BlobPiece
@@ -97,15 +94,16 @@ class PeerLinks:
     ) -> None:  # fmt: skip
         self._group, self._take, self._lost, self._note, self._tokens = group, take, lost, note, tokens
         self._loop = loop
+        self._met = met
         self.known = KnownPeers(folder, group.me, joins=group.joins)
         self.me, self._process = self.known.name, os.urandom(8).hex()
         self._processes: dict[str, str] = {}  # by name in the log, that of the last connection
         self._others = {
-            name: _Outward(self, loop, name, address, met) for name, address in group.addresses.items()
-            if name != group.me
+            number: ReplicaConnection(loop, address, (Role.PEER, group.me), tokens, self)
+            for number, address in group.addresses.items() if number != group.me
         }  # fmt: skip
         self._said = dict[str, str]()  # the last complaint about each coordinator
-        self._inward: dict[PeerConnection, str] = {}  # and the names in the log of those who have made them
+        self._inward: dict[IncomingConnection, None] = {}  # each is named as its coordinator is in the log
 
     def introduction(self, to: str) -> Introduce:
         """Returns who this coordinator is, for another one."""
@@ -118,16 +116,17 @@ class PeerLinks:
     def send(self, to: str, message: Said) -> None:
         """Sends a message if there is a connection."""
         if (number := number_of(to)) in self._others:
-            self._others[number].send(message)
+            self._others[number].send(_encode(message))
 
     def is_here(self, name: str) -> bool:
         """Whether a coordinator has a connection to this one. If its process dies, it has none at once."""
-        return bool(name) and name in self._inward.values()
+        return bool(name) and any(link.name == name for link in self._inward)
 
     @property
     def here(self) -> dict[str, str]:
         """The names in the log of those who are here, by their numbers."""
-        return {number_of(name): name for name in (self.me, *self._inward.values()) if name}
+        names = [self.me, *(link.name for link in self._inward)]
+        return {number_of(name): name for name in names if name}
 
     def complain(self, name: str, text: str) -> None:
         """Writes into the log what is wrong with a coordinator, once."""
@@ -139,8 +138,27 @@ class PeerLinks:
         """Ends all connections."""
         for other in self._others.values():
             other.close()
-        for connection in list(self._inward):
-            connection.close()
+        for link in list(self._inward):
+            link.connection.close()
+
+    # ---- connections that this one has made: see mrcore.net.reconnecting.ReplicaHandler -------------------
+
+    def on_connected(self, link: ReplicaConnection) -> None:
+        """Introduces this coordinator."""
+        number = self._number_at(link)
+        link.send(_encode(self.introduction(number)))
+        self._met(number)
+
+    def on_message(self, link: ReplicaConnection, payload: memoryview) -> None:
+        """Raises ProtocolError: a peer sends only on its own outgoing connections."""
+        raise ProtocolError("unexpected message on an outgoing peer connection")
+
+    def on_auth_failed(self, link: ReplicaConnection, error: AuthenticationError) -> None:
+        """Logs the rejected token."""
+        self.complain(self._number_at(link), str(error))
+
+    def _number_at(self, link: ReplicaConnection) -> str:
+        return next(number for number, other in self._others.items() if other is link)
 
     # ---- connections that others have made ----------------------------------------------------------------
 
@@ -151,33 +169,22 @@ class PeerLinks:
             self.complain(name, "refused, because it claims this coordinator's number: check its --id and --peers")
             known.connection.close()
             return
-        frames = StampedFrames(process_clock(), FRAME_MAX)
-        listen = functools.partial(self._hear, name, known.connection, frames)
-        self._inward[known.connection] = ""
-        self._loop.watch(known.connection.fd, select.POLLIN, listen)
-        if known.rest:
-            listen(0, known.rest)
+        link = IncomingConnection(known, FRAME_MAX, self._hear, self._end)
+        self._inward[link] = None
+        link.start(self._loop)
 
-    def _hear(
-        self, number: str, connection: PeerConnection, frames: StampedFrames, mask: int, data: bytes | None = None
-    ) -> None:
-        if mask & select.POLLOUT:
-            connection.go_on()
-        data = connection.receive() if data is None else data
-        try:
-            for payload in frames.feed(data or b""):
-                message = decode_payload(_DECODER, payload)
-                if not (name := self._inward[connection]):
-                    name = self._inward[connection] = self._meet(number, message)
-                self._take(name, message)
-        except (AuthenticationError, ProtocolError) as error:
-            self.complain(number, str(error))
-            data = b""
-        if data == b"":
-            name = self._inward.pop(connection, "")
-            connection.abort()
-            if name and not self.is_here(name):
-                self._lost(name)
+    def _hear(self, link: IncomingConnection, payload: memoryview) -> None:
+        message = decode_payload(_DECODER, payload)
+        link.name = link.name or self._meet(link.peer.identity, message)
+        self._take(link.name, message)
+
+    def _end(self, link: IncomingConnection, error: MrcoreError | None) -> None:
+        if error is not None:
+            self.complain(link.peer.identity, str(error))
+        self._inward.pop(link, None)
+        link.connection.abort()
+        if link.name and not self.is_here(link.name):
+            self._lost(link.name)
 
     def _meet(self, number: str, message: Said) -> str:
         """Looks who speaks; returns his name in the log.
@@ -207,29 +214,3 @@ class PeerLinks:
         if message.tokens != mine.tokens:
             self.complain(number, "its tokens differ from this coordinator's: copy the file to all coordinators")
         return message.name
-
-
-class _Outward:
-    """The connection to one other coordinator: see :class:`mrcore.net.reconnecting.ReplicaHandler`."""
-
-    def __init__(
-        self, links: PeerLinks, loop: EventLoop, name: str, address: Address, met: Callable[[str], None]
-    ) -> None:
-        self._links, self._name, self._met = links, name, met
-        self._link = ReplicaConnection(loop, address, (Role.PEER, links._group.me), links._tokens, self)
-
-    def send(self, message: Said) -> None:
-        self._link.send(_encode(message))
-
-    def close(self) -> None:
-        self._link.close()
-
-    def on_connected(self, link: ReplicaConnection) -> None:
-        self.send(self._links.introduction(self._name))
-        self._met(self._name)
-
-    def on_message(self, link: ReplicaConnection, payload: memoryview) -> None:
-        raise ProtocolError("unexpected message on an outgoing peer connection")
-
-    def on_auth_failed(self, link: ReplicaConnection, error: AuthenticationError) -> None:
-        self._links.complain(self._name, str(error))
