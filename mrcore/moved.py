@@ -69,6 +69,8 @@ RENAMED_MODULES: dict[str, str] = {
 }
 """Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
 MERGED_MODULES = {
+    "mrcore.distributed.pbft.start": "mrcore.distributed.pbft.pbft_coordinator",
+    "mrcore.distributed.worker.placed_input": "mrcore.distributed.sent_tasks",
     "mrcore.distributed.worker.worker_link": "mrcore.distributed.worker.coordinator_link",
     "mrcore.distributed.known_holders": "mrcore.distributed.coordinator.cluster_members",
     "mrcore.distributed.datasets.told_datasets": "mrcore.distributed.datasets.dataset_catalog",

@@ -27,8 +27,7 @@ from mrcore.cluster.pbft.messages import Message, decode, encode, make_request
 from mrcore.distributed.coordinator.server import ServerOptions
 from mrcore.distributed.pbft.clients import name_of_client
 from mrcore.distributed.pbft.key_files import coordinator_file, make_keys
-from mrcore.distributed.pbft.pbft_coordinator import PbftCoordinator
-from mrcore.distributed.pbft.start import start_coordinator
+from mrcore.distributed.pbft.pbft_coordinator import PbftCoordinator, start_coordinator
 from mrcore.net.signatures import SignatureVerifier, SigningKey
 from mrcore.net.tokens import TokenSource
 from tests.distributed.raft.small_group import free_addresses

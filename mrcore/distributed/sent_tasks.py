@@ -25,8 +25,9 @@ from mrcore.storage.mapped import SAMPLED_BYTES, open_input, prefix_checksum, st
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     import mmap
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
+    from mrcore.engine.spec import Span
     from mrcore.storage.mapped import FileState
 
 _NUMBER = struct.Struct("<Q")
@@ -160,6 +161,28 @@ def state_here(sent: SentInput) -> FileState | None:
     except (OSError, InputError):
         return None
     return state_of(status)._replace(size=sent.size) if is_same else None
+
+
+def placed(span: Span, sent: SentInput | None, host: str, folder: bytes, nearer: Callable[[bytes], bytes]) -> Span:
+    """Returns a span with the place of its file on this machine.
+
+    Args:
+        sent: what the driver has seen of the file; None: it is a pipe that this machine sees.
+        host: of the driver.
+        folder: has files that the driver has sent.
+        nearer: returns a reference to a remote file by which it can be read best from here.
+
+    Raises:
+        InputError: the file is not here, or it is not the one that the driver has seen.
+    """
+    if sent is None:
+        return span
+    if (state := state_here(sent)) is not None:
+        return msgspec.structs.replace(span, copy=sent.place, state=state)
+    if sent.remote or sent.blob:
+        copy = nearer(sent.remote) if sent.remote else os.path.join(folder, name_here(sent))
+        return msgspec.structs.replace(span, copy=copy, state=None)
+    raise no_such_input(sent, host)
 
 
 def no_such_input(sent: SentInput, host: str) -> InputError:

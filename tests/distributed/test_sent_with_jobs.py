@@ -128,7 +128,7 @@ def test_workers_read_a_growing_log_as_it_was_planned(cluster, tmp_path, monkeyp
     log, executor = tmp_path / "app.log", on(cluster, tmp_path)
     if way != "shared":  # as if the file were on another machine than the tasks
         monkeypatch.setattr(job_here, "state_here", lambda sent: None)
-        monkeypatch.setattr("mrcore.distributed.worker.placed_input.state_here", lambda sent: None)
+        monkeypatch.setattr("mrcore.distributed.sent_tasks.state_here", lambda sent: None)
     options_of(executor)
 
     def grow(line):

@@ -105,7 +105,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
             state, addresses, tokens, lambda text: note(_with_own_remedy(text)), has_members=True, advertised=advertised
         )
         if arguments.log == "pbft":
-            from mrcore.distributed.pbft.start import start_coordinator
+            from mrcore.distributed.pbft.pbft_coordinator import start_coordinator
 
             listen, peers = [
                 parse_addresses(one, COORDINATOR_PORT) if one else () for one in (arguments.listen, arguments.peers)

@@ -26,15 +26,17 @@ from mrcore.distributed.coordinator.state_folder import PBFT
 from mrcore.distributed.pbft.client_sessions import ClientSessions
 from mrcore.distributed.pbft.clients import is_coordinator, key_of_client, number_of_coordinator, speaking
 from mrcore.distributed.pbft.cluster_machine import AWAY_NS, ClusterMachine, Facts
+from mrcore.distributed.pbft.membership import decode_membership
 from mrcore.distributed.pbft.pbft_disk import PbftDisk, open_disk
 from mrcore.distributed.pbft.pbft_runner import Identity, PbftRunner
 from mrcore.distributed.pbft.receipts import statement
-from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError
+from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, UsageError
 from mrcore.net.addresses import parse_addresses
 from mrcore.net.certificates import own_certificate
 from mrcore.net.incoming import IncomingConnection
 from mrcore.net.reconnecting import ReplicaConnection
 from mrcore.net.signatures import SignatureVerifier, SigningKey
+from mrcore.net.tokens import GROUP, SIGN, STATE
 from mrcore.version import __version__
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.frames import FRAME_MAX
@@ -53,6 +55,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.coordinator.server import ServerOptions
     from mrcore.distributed.driver.submissions import TaskBlob
     from mrcore.distributed.pbft.membership import Membership
+    from mrcore.net.addresses import Address
     from mrcore.net.greeting import Known
 
 TICK_S = 1.0
@@ -302,3 +305,33 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
 
     def _close_log(self) -> None:
         self.runner.close()
+
+
+def start_coordinator(
+    options: ServerOptions, config: PbftConfig | None = None, *, peers: Sequence[Address] = (),
+    number: int | None = None,
+) -> PbftCoordinator:  # fmt: skip
+    """Starts a coordinator. It listens at its address in the list of coordinators, if the options name none.
+
+    Args:
+        peers: all coordinators, if the user has named them, too.
+        number: the same for the number of this one, from 1.
+
+    Raises:
+        UsageError: the token file is not that of a coordinator.
+        MrcoreError: see :class:`PbftCoordinator`.
+    """
+    tokens = options.tokens
+    group, seed, state = tokens.secret(GROUP), tokens.secret(SIGN), tokens.secret(STATE)
+    members = decode_membership(group, tokens.where) if group else None
+    key = SigningKey(seed) if seed else None
+    if members is None or key is None or not state or key.public not in members.coordinators:
+        how = "create the files with 'mrcore coordinator keys', and give each coordinator its own"
+        raise UsageError(f"no coordinator keys: {tokens.where}: {how}")
+    place = members.coordinators.index(key.public)
+    if (peers and tuple(map(str, peers)) != members.addresses) or number not in (None, place + 1):
+        known = ",".join(members.addresses)
+        raise UsageError(f"{tokens.where} is for --id {place + 1} of --peers {known}: remove these options")
+    own = members.addresses[place]
+    options = options._replace(addresses=options.addresses or parse_addresses(own, 0))
+    return PbftCoordinator(options, members, key, state, config)

@@ -17,9 +17,8 @@ import msgspec
 
 from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.distributed.sent_modules import place_modules
-from mrcore.distributed.sent_tasks import name_here, state_here
+from mrcore.distributed.sent_tasks import name_here, placed, state_here
 from mrcore.distributed.worker.attempt_times import AttemptTimes
-from mrcore.distributed.worker.placed_input import placed
 from mrcore.distributed.worker.removal import remove_counted
 from mrcore.distributed.worker.waiting_attempt import WaitingAttempt, missing_in
 from mrcore.engine.environment import name_apart, slice_name, traceparent_of

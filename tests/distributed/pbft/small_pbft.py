@@ -8,7 +8,7 @@ from mrcore.distributed.driver.driver_job import Cluster
 from mrcore.distributed.driver.executor import ClusterExecutor
 from mrcore.distributed.pbft import driver_link, worker_link
 from mrcore.distributed.pbft.key_files import DRIVER, WORKER, coordinator_file, make_keys
-from mrcore.distributed.pbft.start import start_coordinator
+from mrcore.distributed.pbft.pbft_coordinator import start_coordinator
 from mrcore.executors.local.executor import JobFiles
 from mrcore.net.port_tls import dialler_context
 from mrcore.net.tokens import TokenSource

@@ -11,9 +11,9 @@ from xxhash import xxh3_64_intdigest
 from mrcore.distributed.coordinator.server import ServerOptions
 from mrcore.distributed.pbft.key_files import DRIVER, OWNER, WORKER, coordinator_file, make_keys
 from mrcore.distributed.pbft.membership import decode_membership
+from mrcore.distributed.pbft.pbft_coordinator import start_coordinator
 from mrcore.distributed.pbft.quorum_link import party_at
 from mrcore.distributed.pbft.receipts import Output, SignedStep, check_receipt, statement, write_receipts
-from mrcore.distributed.pbft.start import start_coordinator
 from mrcore.errors import CorruptionError, InputError, MrcoreError, UsageError
 from mrcore.net.addresses import Address
 from mrcore.net.signatures import SigningKey

@@ -7,7 +7,7 @@ import pytest
 
 from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
 from mrcore.distributed.pbft.key_files import coordinator_file, make_keys
-from mrcore.distributed.pbft.start import start_coordinator
+from mrcore.distributed.pbft.pbft_coordinator import start_coordinator
 from mrcore.distributed.raft.peer_links import Group
 from mrcore.distributed.raft.raft_coordinator import RaftCoordinator
 from mrcore.errors import CorruptionError, UsageError
