@@ -47,6 +47,12 @@ class Caller(NamedTuple):
         """Whether the token has this scope, or a higher one."""
         return SCOPES.index(self.scope) >= SCOPES.index(scope)
 
+    def check_owns(self, what: str, owner: str) -> None:
+        """Raises Refusal if a job or a stream is another's, unless the caller is an admin."""
+        if owner != self.name and not self.may("admin"):
+            whose = owner or "the user of the service's machine"
+            raise Refusal(403, "not_owner", f"{what} belongs to {whose}: ask them, or an admin")
+
 
 def hash_of(secret: str) -> bytes:
     """Returns what the database has of a secret."""

@@ -202,9 +202,7 @@ class JobController:
 
     def _check_owner(self, who: Caller, identity: str) -> Job:
         job = self.job(identity)
-        if job.owner != who.name and not who.may("admin"):
-            whose = job.owner or "the user of the service's machine"
-            raise Refusal(403, "not_owner", f"job {identity} belongs to {whose}: ask them, or an admin")
+        who.check_owns(f"job {identity}", job.owner)
         return job
 
 

@@ -225,9 +225,7 @@ def _forget(identity: str) -> None:
 
 
 def _check_owner(who: Caller, stream: StreamDetail) -> StreamDetail:
-    if stream.owner != who.name and not who.may("admin"):
-        whose = stream.owner or "the user of the service's machine"
-        raise Refusal(403, "not_owner", f"stream {stream.id} belongs to {whose}: ask them, or an admin")
+    who.check_owns(f"stream {stream.id}", stream.owner)
     return stream
 
 

@@ -45,9 +45,6 @@ class Fetching:
         in_flight_max: bytes, 1024 or more.
         holders_max: how many holders have a turn at a time.
         hedges: decides about second requests for the same files.
-
-    Attributes:
-        unsettled: how many files are neither stored nor lost.
     """
 
     def __init__(
@@ -56,7 +53,6 @@ class Fetching:
         self._sizes = RequestSizes(in_flight_max)
         self._asking = Asking(self._sizes, hedges or Hedges(), holders_max, self._release)
         self._files: dict[tuple[str, int], File] = {}
-        self.unsettled = 0
 
     @property
     def deadline_ns(self) -> int | None:
@@ -101,7 +97,6 @@ class Fetching:
             case FileStored():
                 connection.holder.thank()
                 self._pass(connection).state = FileState.STORED
-                self.unsettled -= 1
             case FileRefused(reason=reason):
                 connection.holder.thank()
                 self._spoil(self._pass(connection), connection.holder, reason)
@@ -118,11 +113,9 @@ class Fetching:
         file = self._files.get(told.key)
         if file is None:
             file = self._files[told.key] = File(told)
-            self.unsettled += 1
         elif file.state is FileState.STORED:
             return  # all attempts of a task write the same bytes
         elif file.state is FileState.LOST or told.name != file.input.name:
-            self.unsettled += file.state is FileState.LOST
             self._begin_again(file, told)
         else:
             file.input, file.holders = told, [place.holder for place in told.places]
@@ -133,7 +126,6 @@ class Fetching:
         """Tries the holders of a lost file again, each of them once after a pause."""
         for holder in [one for name in file.holders if (one := self._asking.holders[name]).is_given_up]:
             self._asking.try_again(holder)
-        self.unsettled += 1
         self._begin_again(file, file.input)
         self._release(file)
 
@@ -176,7 +168,6 @@ class Fetching:
         file.leave_queue()
         self._discard(file)
         file.state, file.connection = FileState.LOST, None
-        self.unsettled -= 1
         self._asking.actions.append(ReportLost(file.input, reason, holder.name))
 
     def _discard(self, file: File) -> None:

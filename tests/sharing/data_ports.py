@@ -18,7 +18,9 @@ from mrcore.net.port_tls import dialler_context
 from mrcore.storage.budget import DiskBudget
 from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
 from mrcore.transfer.fetch_events import Input, Place, ReportLost
+from mrcore.transfer.fetch_ledger import FileState
 from mrcore.transfer.fetcher import Fetched, Fetcher
+from mrcore.transfer.fetching import Fetching
 from mrcore.transfer.segment_server import SegmentServer
 
 JOB, KEY = "means", bytes(range(32))
@@ -126,3 +128,8 @@ def relay(port: int, *limits: int, then: Callable[[], object] = lambda: None) ->
 def _quietly(work: Callable[..., None], *arguments: object) -> None:
     with contextlib.suppress(OSError):
         work(*arguments)
+
+
+def is_unsettled(core: Fetching) -> bool:
+    """Whether the policy of fetches has a file that is neither stored nor lost."""
+    return any(file.state in (FileState.WAITING, FileState.ASKED) for file in core._files.values())

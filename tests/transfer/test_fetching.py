@@ -4,6 +4,7 @@ import random
 from collections import deque
 
 import pytest
+from data_ports import is_unsettled
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -115,7 +116,7 @@ class World:
 
     def run(self, until=lambda: False, steps_max=20_000):
         """Plays until all files are settled."""
-        while self.core.unsettled and not until():
+        while is_unsettled(self.core) and not until():
             self.steps += 1
             assert self.steps < steps_max, "it does not end"
             ready = {number: state[3] for number, state in self.connections.items() if self.can_speak(*state[:3])}
@@ -284,7 +285,7 @@ def test_a_holder_whose_large_packets_get_lost_is_asked_for_small_ones():
 def test_each_try_takes_the_next_address():
     core, number, tried = Fetching(), 0, []
     actions = core.handle(InputsAdded((wanted("p0.0.0.1", "a"),)), 0)
-    while core.unsettled:
+    while is_unsettled(core):
         tried += [action.address for action in actions if isinstance(action, Connect)]
         number += any(isinstance(action, Connect) for action in actions)
         event = ConnectionBroke(number) if actions else TimePassed()
@@ -335,7 +336,7 @@ def test_of_two_outputs_of_one_task_the_later_one_counts():
     told(world, wanted("p0.0.0.2", "b")).run()
     assert set(world.stored_at) == {"p0.0.0.2", "p0.0.1.1"}
     told(world, wanted("p0.0.0.3", "b"))
-    assert not world.core.unsettled  # all attempts of a task write the same bytes
+    assert not is_unsettled(world.core)  # all attempts of a task write the same bytes
 
 
 def test_a_file_that_its_reader_has_removed_can_be_fetched_again():

@@ -159,7 +159,6 @@ class ClusterMachine:
     def __init__(self, facts: Facts, outside: Outside) -> None:
         self._facts, self._outside = facts, outside
         self._signatures = SignatureVerifier()
-        self._server: ClusterServer | None = None
         self._begin(_Life(b"", 0, 0, b""))
 
     def _begin(self, life: _Life) -> None:
@@ -179,17 +178,14 @@ class ClusterMachine:
 
     def _begin_again(self) -> None:
         """Closes this life, and begins the next one with what it has come to."""
-        server = self._server
-        assert server is not None
-        ledger = server.coordinator.scheduler.snapshot()
-        server.close()
+        ledger = self._server.coordinator.scheduler.snapshot()
+        self._server.close()
         self._speak()
         self._begin(_Life(ledger, self._time.now_ns, self._clock.last, self.said))
 
     @property
     def pause_ns(self) -> int:
         """After so much time without a request, one is needed that tells the time; 0: none is."""
-        assert self._server is not None
         if any(not job.outcome for job in self._server.coordinator.scheduler.ledger.jobs.values()):
             return BUSY_NS
         return QUIET_NS if self._callers else 0
@@ -201,12 +197,10 @@ class ClusterMachine:
 
     def metrics(self) -> str:
         """Returns the metrics of the cluster. That changes nothing, so a replica may ask by itself."""
-        assert self._server is not None
         return self._server.metrics.text()
 
     def outputs(self, step: str) -> tuple[Output, ...]:
         """Returns what the tasks of a step have come to; nothing if they are not all done."""
-        assert self._server is not None
         job = self._server.coordinator.scheduler.ledger.jobs.get(step)
         if job is None or job.outcome or any(attempt < 0 for attempt in job.stages[-1].attempts):
             return ()

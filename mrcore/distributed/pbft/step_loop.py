@@ -68,12 +68,6 @@ class StepLoop(EventLoop):
                 return
         raise MrcoreError("a step of the coordinators has no end")
 
-    @property
-    def timeout_s(self) -> float | None:
-        """Seconds until there is something to do, even if nothing happens; None: there is not."""
-        waits = [one.timeout_s for one in self._clients]
-        return min([one for one in waits if one is not None], default=None)
-
     def close(self) -> None:
         """Does what was to be done soon, and nothing more."""
         while self._calls:

@@ -74,22 +74,19 @@ class OutputCopies:
         """Ends the connections for steps of which nothing is coming. It may be called several times a second."""
         idle = {step for step in self._fetchers if not self._coming[step]}
         for step in sorted(idle & self._idle):
-            self._end(step)
+            self.forget(step)
         self._idle = idle
 
-    def _end(self, step: str) -> None:
+    def forget(self, step: str) -> None:
+        """Makes no more copies of a step's outputs. Those that are there are in the folder of its job."""
         if (fetcher := self._fetchers.pop(step, None)) is not None:
             del self._coming[step]
             fetcher.cancel()
 
-    def forget(self, step: str) -> None:
-        """Makes no more copies of a step's outputs. Those that are there are in the folder of its job."""
-        self._end(step)
-
     def close(self) -> None:
         """Fetches nothing any more. Copies that are there stay."""
         for step in list(self._fetchers):
-            self._end(step)
+            self.forget(step)
 
     def _path(self, step: str, name: str) -> bytes:
         return os.path.join(self._folder_of(step), name.encode() + COPY)
@@ -108,7 +105,7 @@ class OutputCopies:
         if isinstance(news, Fetched | ReportLost):
             self._coming[step].discard(news.input.name)
         else:  # the disk is full, for example
-            self._end(step)
+            self.forget(step)
         if isinstance(news, Fetched):
             path = self._path(step, news.input.name)
             fetcher.forget([news])
