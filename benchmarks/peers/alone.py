@@ -6,7 +6,6 @@ import shutil
 import statistics
 import subprocess
 import sys
-import tempfile
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -47,21 +46,6 @@ def play_zcat(bench: Bench, corpus: Corpus) -> dict[str, Any]:
     return {"comparisons": [compare(bench, subjects.to_stdout(task)(mrcore, corpus.path), piped, bench.options.idle)]}
 
 
-SMALL_QUERY = """
-import sys
-import mrcore as mr
-mr.read_parquet(sys.argv[1]).filter(mr.col("v") > 5).group_by("k").agg(s=mr.col("v").sum()).collect()
-"""
-
-
-def small_table(mrcore: str, folder: Path) -> Path:
-    """Writes the 1,000 rows of Parquet that SMALL_QUERY reads."""
-    text, table = folder / "small.csv", folder / "small.parquet"
-    text.write_text("k,v\n" + "".join(f"k{number % 7},{number}\n" for number in range(1000)))
-    subprocess.run([mrcore, "convert", "--quiet", "-o", table, text], check=True)
-    return table
-
-
 def play_startup(bench: Bench, corpus: Corpus) -> dict[str, Any]:
     """Short runs in turn. Nothing is touched before them: their memory is a few megabytes."""
     mrcore, room = bench.options.mrcore, bench.laboratory
@@ -71,25 +55,16 @@ def play_startup(bench: Bench, corpus: Corpus) -> dict[str, Any]:
         "mrcore --help": [mrcore, "--help"],
         f"mrcore wordcount, {corpus.size_bytes} bytes": [mrcore, "wordcount", str(corpus.path)],
     }
-    milliseconds: dict[str, list[float]] = {}
-    cpu_milliseconds: dict[str, list[float]] = {}
-    with tempfile.TemporaryDirectory(dir=room.work) as folder:
-        table = small_table(mrcore, Path(folder))
-        programs["filter and group-by, 1,000 rows of Parquet"] = [python, "-P", "-c", SMALL_QUERY, str(table)]
-        for _ in range(STARTUP_RUNS):
-            for name, command in programs.items():
-                run = room.time(subjects.fixed(name, command))
-                milliseconds.setdefault(name, []).append(run.seconds * 1000)
-                cpu_milliseconds.setdefault(name, []).append(run.cpu_s * 1000)
+    milliseconds: dict[str, list[float]] = {name: [] for name in programs}
+    for _ in range(STARTUP_RUNS):
+        for name, command in programs.items():
+            milliseconds[name].append(room.time(subjects.fixed(name, command)).seconds * 1000)
     medians = {name: statistics.median(values) for name, values in milliseconds.items()}
-    print_header(
-        "program", f"ms, median of {STARTUP_RUNS} (range)", "over the bare interpreter, ms", "multiple of it", "CPU, ms"
-    )
+    print_header("program", f"ms, median of {STARTUP_RUNS} (range)", "over the bare interpreter, ms", "multiple of it")
     bare = medians["python -c pass"]
     for name, values in milliseconds.items():
-        over_bare = f"{medians[name] - bare:.0f}"
-        print_row(name, spread(values), over_bare, f"**{medians[name] / bare:.1f}**", spread(cpu_milliseconds[name]))
-    return {"milliseconds": milliseconds, "cpu_milliseconds": cpu_milliseconds}
+        print_row(name, spread(values), f"{medians[name] - bare:.0f}", f"**{medians[name] / bare:.1f}**")
+    return {"milliseconds": milliseconds}
 
 
 def python_of(mrcore: str) -> str:
