@@ -99,6 +99,9 @@ def _load_msgspec() -> None:
 
 
 def _get_ready(arguments: argparse.Namespace) -> None:
+    from mrcore.importing import install_finder
+
+    install_finder()  # which loads the modules of the job faster
     if arguments.requests.is_installed and "paths" in arguments and "job_arguments" not in arguments:
         _load_msgspec()
     if getattr(arguments, "executor", "") == "cluster":

@@ -5,8 +5,6 @@ The parts of an output folder need none of this: readers know them by their mani
 
 from __future__ import annotations
 
-from mrcore.formats.csv_header import DELIMITERS, encode_row, quoted
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -14,6 +12,10 @@ if TYPE_CHECKING:
 
 def single_header(names: Sequence[str], delimiter: bytes) -> bytes:
     """Returns the header line, with quotes around each name that a reader could take for something else."""
+    if all(name[:1].isalpha() and name.isidentifier() for name in names):  # the usual names need no CSV encoder
+        return delimiter.join([name.encode() for name in names]) + b"\n"
+    from mrcore.formats.csv_header import DELIMITERS, encode_row, quoted
+
     numbers = _numbers_among(names)
     fields = []
     for index, name in enumerate(names):

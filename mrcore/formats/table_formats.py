@@ -8,7 +8,6 @@ import re
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.compressed import has_packed_name
 from mrcore.formats.content import READABLE
-from mrcore.formats.decompression import open_start
 from mrcore.formats.inputs import find_inputs, sampled
 from mrcore.formats.paths import like
 from mrcore.formats.registry import COLUMNAR, FORMATS, SUFFIXES
@@ -88,8 +87,8 @@ def _format_of(source: Input) -> str:
         raise InputError(f"{COLUMNAR[known].title} inside compressed data: {shown(source.path)}: decompress it first")
     if known or source.size == 0:
         return known
-    view, size = memoryview(bytearray(_START_BYTES)), 0
+    from mrcore.formats.decompression import open_start
+    from mrcore.formats.json_documents import read_up_to
+
     with open_start(source, _START_BYTES) as read:
-        while size < len(view) and (count := read(view[size:])):
-            size += count
-    return "jsonl" if re.match(_JSON, view[:size]) else "csv"
+        return "jsonl" if re.match(_JSON, read_up_to(read, _START_BYTES)) else "csv"

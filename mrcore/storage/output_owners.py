@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-import json
 import os
 import re
 
@@ -47,12 +46,18 @@ def act_for(who: Submitter) -> None:
     """Makes the outputs of this process and its children those of a submitter."""
     from mrcore.storage.history_files import service_folder
 
+    import json
+
     os.environ[SUBMITTER_VARIABLE] = json.dumps([os.fsdecode(service_folder()), *who])
 
 
 def current_submitter() -> Submitter | None:
     """Returns the argument of :func:`act_for`; None: the service has not started this process."""
-    return Submitter(*json.loads(value)[1:]) if (value := os.environ.get(SUBMITTER_VARIABLE)) else None
+    if not (value := os.environ.get(SUBMITTER_VARIABLE)):
+        return None
+    import json  # which jobs outside the service need not load
+
+    return Submitter(*json.loads(value)[1:])
 
 
 def place_of(path: bytes) -> bytes:
@@ -70,6 +75,8 @@ class Owners:
     """
 
     def __init__(self, folder: str | None = None) -> None:
+        import json
+
         self.path = os.path.join(os.fsencode(folder or json.loads(os.environ[SUBMITTER_VARIABLE])[0]), NAME)
 
     def check(self, place: bytes, who: Submitter) -> None:
