@@ -44,9 +44,9 @@ class Submitter(NamedTuple):
 
 def act_for(who: Submitter) -> None:
     """Makes the outputs of this process and its children those of a submitter."""
-    from mrcore.storage.history_files import service_folder
-
     import json
+
+    from mrcore.storage.history_files import service_folder
 
     os.environ[SUBMITTER_VARIABLE] = json.dumps([os.fsdecode(service_folder()), *who])
 
