@@ -27,6 +27,7 @@ from mrcore.dataflow.row_methods import (
     in_input_order,
     join_equal,
     new_name,
+    per_partition,
     restored,
 )
 from mrcore.dataflow.selection import column_names, expressions_of, is_bool
@@ -190,7 +191,7 @@ def _beside_rows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict
     before = column_names(found[0].method, rows.plan)
     names = {one: new_name(rows, f"aggregate {at}", *expressions) for at, one in enumerate(found, 1)}
 
-    def joined(numbered: Rows, number: str) -> Rows:
+    def joined(rows: Rows, numbered: Rows, number: str) -> Rows:
         left, whole = numbered, [one for one in found if not isinstance(one, Ordered)]
         for ordered in [one for one in found if isinstance(one, Ordered)]:
             from mrcore.dataflow.ordered_functions import computed
@@ -208,7 +209,13 @@ def _beside_rows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict
         return Col(names[leaf]) if isinstance(leaf, Aggregated) else leaf
 
     made = {name: one if callable(one) else Expr(with_leaves(one, change)) for name, one in expressions.items()}
-    return in_input_order(rows, joined), made, before
+    # A window inside another one may span several partitions of the outer one.
+    is_nested = any(aggregates_in(argument) for window in found for argument in window.arguments)
+    common_keys = [key for key in found[0].keys if not is_nested and all(key in window.keys for window in found)]
+    with_results = per_partition(
+        rows, common_keys, tuple(names.items()), lambda part: in_input_order(part, functools.partial(joined, part))
+    )
+    return with_results, made, before
 
 
 class _Parts:

@@ -10,12 +10,13 @@ from mrcore.dataflow.selection import column_names, existing_names, expressions_
 from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
+from mrcore.plan.partition_wise import partition_wise
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, unused_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from mrcore.dataflow.dataset import Dataset
     from mrcore.formats.row_form import Column
@@ -122,6 +123,12 @@ def numbered(rows: Rows) -> tuple[Rows, str]:
     return rows.with_row_index(name), name
 
 
+def per_partition(rows: Rows, keys: Iterable[str], purpose: object, change: Callable[[Rows], Rows]) -> Rows:
+    """Applies steps that treat each partition of rows alone; see :func:`mrcore.plan.partition_wise.partition_wise`."""
+    dataset = type(rows)
+    return dataset(partition_wise(rows.plan, keys, purpose, lambda begin: change(dataset(begin)).plan))
+
+
 def in_input_order(rows: Rows, change: Callable[[Rows, str], Rows]) -> Rows:
     """Applies steps that keep all columns but not the order of rows, and restores that. They get :func:`numbered`."""
     rows, number = numbered(rows)
@@ -143,6 +150,12 @@ def unique_rows(rows: Rows, subset: Any, keep: str, *, maintain_order: bool) -> 
             raise UsageError("unique() of a stream takes neither keep='none' nor maintain_order: remove that")
         ends = [column(name).last() if keep == "last" else column(name).first() for name in names if name not in keys]
         return restored(rows.group_by(*keys).agg(ends), names)
+    purpose = ("unique", tuple(keys), keep, maintain_order)
+    return per_partition(rows, keys, purpose, lambda part: _one_per_key(part, keys, keep, maintain_order))
+
+
+def _one_per_key(rows: Rows, keys: Sequence[str], keep: str, maintain_order: bool) -> Rows:
+    names = column_names("unique", rows.plan)
     order = keys[0]  # in which the rows of a group tie, so the first one is taken
     if keep == "last" or maintain_order:
         rows, order = numbered(rows)

@@ -15,7 +15,6 @@ from mrcore import col
 from mrcore.engine.expr.predicates import count_calls
 from mrcore.findings import Findings
 from mrcore.plan.nodes import Collect, Join, Table, Where, walk
-from mrcore.plan.partition_wise import partition_wise
 from mrcore.plan.rewrite import broadcast_joins, predicate_pushdown, prepare, projection_pushdown
 
 HERE = mr.Inline()
@@ -87,13 +86,6 @@ def test_a_random_plan_keeps_its_rows_errors_and_counters(tables, monkeypatch, f
 # ---- what a filter passes
 
 
-def max_over_day(rows):
-    def add_steps(begin):
-        return type(rows)(begin).with_columns(most=col("k").max().over("day"), last=col("k").shift().over("day")).plan
-
-    return type(rows)(partition_wise(rows.plan, ["day"], "windows", add_steps))
-
-
 PASSED = {
     "rename": lambda rows: rows.rename({"day": "d", "k": "day"}).rename({"d": "day", "day": "k"}),
     "drop": lambda rows: rows.drop("s"),
@@ -112,7 +104,8 @@ PASSED = {
     "unique": lambda rows: rows.unique("day"),
     "concat": lambda rows: mr.concat([rows, rows]),
     "other filter": lambda rows: rows.filter((col("k") * 2 < 9) & (col("f") < col("day") + 1)),
-    "partitions": lambda rows: max_over_day(rows.drop("tags")),
+    "over": lambda rows: rows.drop("tags").with_columns(x=col("k").max().over("day"), y=col("k").shift().over("day")),
+    "last of each key": lambda rows: rows.drop("tags").unique("day", keep="last", maintain_order=True),
 }
 
 
@@ -135,6 +128,9 @@ STOPPING = {
     "a function": lambda rows: rows.filter(bool),
     "a cache": lambda rows: rows.cache(),
     "other partitions": lambda rows: rows.group_by("k").top(1, "f"),
+    "a wider window": lambda rows: rows.with_columns(x=col("k").max().over("day"), y=col("k").max().over("k")),
+    "a nested window": lambda rows: rows.with_columns(x=(col("f") - col("f").mean()).max().over("day")),
+    "an overflow in a window": lambda rows: rows.with_columns(x=(col("big") * 2).max().over("day")),
     "two lists": lambda rows: rows.with_columns(more=col("tags")).explode("tags", "more"),
 }
 
