@@ -74,7 +74,7 @@ def small_jobs(python: str, source: Path) -> list[Subject]:
 
 
 def installation(commit: str) -> Subject:
-    pip = [sys.executable, "-m", "pip", "install", "--quiet", "--no-cache-dir", f"git+file://{ROOT}@{commit}"]
+    pip = [sys.executable, "-P", "-m", "pip", "install", "--quiet", "--no-cache-dir", f"git+file://{ROOT}@{commit}"]
     return Subject("pip install", lambda output: [*pip, "--target", str(output)], None, None)
 
 
