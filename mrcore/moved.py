@@ -66,6 +66,8 @@ RENAMED_MODULES: dict[str, str] = {
     "mrcore.service.view_shelf": "mrcore.service.view_catalog",
     "mrcore.testing.stories.stranger": "mrcore.testing.stories.unauthenticated_peer",
     "mrcore.transfer.idle_lines": "mrcore.transfer.connection_pool",
+    "mrcore.engine.python.python_map": "mrcore.engine.operators.map_task",
+    "mrcore.engine.python.python_reduce": "mrcore.engine.operators.reduce_task",
 }
 """Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
 MERGED_MODULES = {

@@ -15,11 +15,11 @@ import msgspec
 
 from mrcore.engine.spec import (
     NO_DOCUMENT,
-    CallFunctions,
     CorpusTask,
     ElementSource,
     IndexKeys,
     RowSource,
+    RunOperators,
     RunSource,
     TextSource,
 )
@@ -70,7 +70,7 @@ def names_in(specs: Iterable[TaskSpec]) -> list[bytes]:
 def _file_lists(spec: TaskSpec) -> Iterator[tuple[FileList, int]]:
     """Yields each list of files in a spec, and the partition that the task reads of them."""
     for operator in spec.operators:
-        if isinstance(operator, CallFunctions):
+        if isinstance(operator, RunOperators):
             yield (operator.code.name,), WHOLE
         elif isinstance(operator, IndexKeys) and operator.documents:
             yield (operator.documents,), WHOLE
@@ -124,7 +124,7 @@ def with_spans(spec: TaskSpec, change: Callable[[Span], Span]) -> TaskSpec:
 def with_modules(spec: TaskSpec, place: Callable[[tuple[bytes, ...]], tuple[bytes, ...]]) -> TaskSpec:
     """Returns a spec whose functions import their modules from the places that ``place`` returns for the program's."""
     first, *others = spec.operators
-    if not isinstance(first, CallFunctions) or not first.code.places:
+    if not isinstance(first, RunOperators) or not first.code.places:
         return spec
     code = msgspec.structs.replace(first.code, places=place(first.code.places))
     return msgspec.structs.replace(spec, operators=(msgspec.structs.replace(first, code=code), *others))

@@ -291,8 +291,8 @@ class FindSessions(msgspec.Struct, frozen=True, array_like=True, tag="sessions")
     gap: int
 
 
-class CallFunctions(msgspec.Struct, frozen=True, array_like=True, tag="functions"):
-    """Calls users' functions: those that ``code`` has for map tasks, or with a :class:`RunSource` for reduce tasks."""
+class RunOperators(msgspec.Struct, frozen=True, array_like=True, tag="functions"):
+    """Runs the operators of the plan in ``code``: those of map tasks, or with a :class:`RunSource` of reduce tasks."""
 
     code: Code
 
@@ -489,7 +489,7 @@ class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
 
 Source = TextSource | ElementSource | RowSource | RunSource
 Operator = (
-    CountKeys | IndexKeys | SortLines | GroupRows | FindSessions | FindRows | CallFunctions | CopyText | MergeLines
+    CountKeys | IndexKeys | SortLines | GroupRows | FindSessions | FindRows | RunOperators | CopyText | MergeLines
     | WriteRows | BuildTable | GroupPartitions | CorpusTask
 )  # fmt: skip
 Target = ShuffleWrite | PartWrite | SketchWrite | NumberOnly
@@ -547,7 +547,7 @@ class TaskSpec(msgspec.Struct, frozen=True):
     @property
     def code(self) -> Code | None:
         """The users' functions that the task calls; None if it calls none."""
-        return self.operator.code if isinstance(self.operator, CallFunctions) else None
+        return self.operator.code if isinstance(self.operator, RunOperators) else None
 
 
 class RowRange(msgspec.Struct, frozen=True, array_like=True):

@@ -11,7 +11,6 @@ from mrcore.engine.skipped_rows import SkipLog
 from mrcore.engine.spec import (
     NO_KEYS,
     BuildTable,
-    CallFunctions,
     CopyText,
     CorpusTask,
     CountKeys,
@@ -21,6 +20,7 @@ from mrcore.engine.spec import (
     GroupRows,
     IndexKeys,
     MergeLines,
+    RunOperators,
     RunSource,
     SortLines,
     TaskResult,
@@ -45,7 +45,7 @@ RUNNERS: dict[tuple[object, ...], str] = {
     ("map", SortLines): "mrcore.engine.text.sort_map.run_sort_map",
     ("map", GroupRows): "mrcore.engine.rows.group_tasks.run_group_map",
     ("map", GroupPartitions, GroupRows): "mrcore.engine.rows.partition_groups.run_partition_groups",
-    ("map", CallFunctions): "mrcore.engine.python.python_map.run_python_map",
+    ("map", RunOperators): "mrcore.engine.operators.map_task.run_operator_map",
     ("map", WriteRows): "mrcore.engine.rows.join_tasks.run_write_rows",
     ("map", BuildTable): "mrcore.engine.rows.join_tasks.run_build_table",
     ("map", CopyText): "mrcore.engine.copy_task.run_copy",
@@ -57,8 +57,8 @@ RUNNERS: dict[tuple[object, ...], str] = {
     ("reduce", MergeLines): "mrcore.engine.shuffle.line_merge.run_line_merge",
     ("reduce", GroupRows): "mrcore.engine.rows.group_tasks.run_group_reduce",
     ("reduce", GroupRows, FindSessions): "mrcore.engine.rows.session_merge.run_session_merge",
-    ("reduce", CallFunctions): "mrcore.engine.python.python_reduce.run_python_reduce",
-    ("reduce", CallFunctions, GroupRows): "mrcore.engine.rows.grouped_merge.run_grouped_merge",
+    ("reduce", RunOperators): "mrcore.engine.operators.reduce_task.run_operator_reduce",
+    ("reduce", RunOperators, GroupRows): "mrcore.engine.rows.grouped_merge.run_grouped_merge",
 }
 """The function that runs a task, by the task's phase and the types of its operators.
 

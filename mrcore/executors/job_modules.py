@@ -29,7 +29,7 @@ ROWS = (
 COLUMNAR = (*ROWS, "engine.scan.parquet_rows", "engine.scan.pushdown", "engine.expr.expression_types")
 BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet")
 FUNCTIONS = (
-    "engine.python.python_map", "engine.python.python_reduce", "engine.shuffle.line_merge", "storage.run_index",
+    "engine.operators.map_task", "engine.operators.reduce_task", "engine.shuffle.line_merge", "storage.run_index",
     "engine.parts.run_part", "engine.python.text_records", "engine.shuffle.collector", "engine.python.literals",
 )  # fmt: skip
 ROW_STAGES = (

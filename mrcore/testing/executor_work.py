@@ -12,10 +12,10 @@ from collections import Counter
 from mrcore.engine.operators.task_plan import TaskPlan, write_plan
 from mrcore.engine.operators.user_functions import PythonFunction, UserObject
 from mrcore.engine.spec import (
-    CallFunctions,
     CountKeys,
     KeyExtraction,
     PartWrite,
+    RunOperators,
     RunSource,
     ShuffleWrite,
     Span,
@@ -125,7 +125,7 @@ class Work:
         size = len(self.text)
         source = TextSource((Span(self.path, 0, size, size),))
         return [
-            TaskSpec(task, source, (CallFunctions(code),), PartWrite(), MEMORY, sync=False) for task in range(count)
+            TaskSpec(task, source, (RunOperators(code),), PartWrite(), MEMORY, sync=False) for task in range(count)
         ]
 
 

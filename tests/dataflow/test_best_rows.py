@@ -8,7 +8,7 @@ from rows_reference import best
 from task_programs import force_python
 
 import mrcore as mr
-from mrcore.engine.python import python_reduce
+from mrcore.engine.operators import reduce_task
 
 HERE = mr.Inline()
 NAMES = ("g", "v", "t", "n")
@@ -46,13 +46,13 @@ def test_each_tier_finds_the_same(rows, by, order, limit, monkeypatch):
 
 
 def test_native_code_writes_them(rows, monkeypatch):
-    done, write = [], python_reduce.write_merged
+    done, write = [], reduce_task.write_merged
 
     def noted(*arguments):
         write(*arguments)
         done.append(True)
 
-    monkeypatch.setattr(python_reduce, "write_merged", noted)
+    monkeypatch.setattr(reduce_task, "write_merged", noted)
     latest = mr.read_jsonl("rows.jsonl").group_by("g").top(1, "n").where(mr.col("n") > 0).select("g", m=mr.col("n") + 1)
     result = latest.write_jsonl("out", reducers=2, executor=HERE)
     assert done == [True] * 2

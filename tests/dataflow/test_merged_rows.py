@@ -7,7 +7,8 @@ from each import some
 from task_programs import force_python
 
 import mrcore as mr
-from mrcore.engine.python import program_input, python_reduce
+from mrcore.engine.operators import reduce_task
+from mrcore.engine.python import program_input
 from mrcore.engine.rows.spilled_rows import SpilledRows
 from mrcore.plan.joins import HOWS
 
@@ -29,14 +30,14 @@ def tables(tmp_path_factory):
 @pytest.fixture
 def merged(monkeypatch):
     """For each reduce task, whether native code wrote all of its rows."""
-    found, write = [], python_reduce.write_merged
+    found, write = [], reduce_task.write_merged
 
     def noted(*arguments):
         found.append(False)
         write(*arguments)
         found[-1] = True
 
-    monkeypatch.setattr(python_reduce, "write_merged", noted)
+    monkeypatch.setattr(reduce_task, "write_merged", noted)
     return found
 
 

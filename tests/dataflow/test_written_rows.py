@@ -5,7 +5,7 @@ from each import thinned
 from task_programs import force_python
 
 import mrcore as mr
-from mrcore.engine.python import python_reduce
+from mrcore.engine.operators import reduce_task
 from mrcore.engine.rows.row_output import RowTaker, write_merged
 from mrcore.plan.physical import partitions
 
@@ -85,7 +85,7 @@ def test_a_batch_with_a_key_that_no_column_has_is_left_to_functions(tmp_path, od
 def test_native_code_merges_large_sorted_rows_into_one_file(tmp_path, monkeypatch):
     merged = []
     monkeypatch.setattr(partitions, "ROWS_PART_BYTES", 1000)
-    monkeypatch.setattr(python_reduce, "write_merged", lambda *given: merged.append(given) or write_merged(*given))
+    monkeypatch.setattr(reduce_task, "write_merged", lambda *given: merged.append(given) or write_merged(*given))
     values = [number * 7919 % 4001 for number in range(4001)]
     (tmp_path / "in.csv").write_text("k,t\n" + "".join(f"{value},{value % 7}\n" for value in values))
     mr.read_csv(tmp_path / "in.csv").sort_by("k").write_csv(tmp_path / "out.csv", single=True, executor=mr.Inline())

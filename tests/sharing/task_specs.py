@@ -7,13 +7,13 @@ from typing import NamedTuple
 
 from mrcore.engine.environment import TaskEnv
 from mrcore.engine.spec import (
-    CallFunctions,
     CountKeys,
     ElementSource,
     IndexKeys,
     KeyExtraction,
     NumberOnly,
     PartWrite,
+    RunOperators,
     RunSource,
     ShuffleWrite,
     SketchWrite,
@@ -59,14 +59,14 @@ def python_map_spec(
     """Calls functions on text, or on elements; with ``partitions`` for a shuffle."""
     source: Source = ElementSource(elements) if elements else TextSource(spans, keys)
     target: Target = PartWrite(form, limit=limit) if partitions is None else ShuffleWrite(partitions)
-    return TaskSpec(task, source, (CallFunctions(code),), target, memory, sync=False)
+    return TaskSpec(task, source, (RunOperators(code),), target, memory, sync=False)
 
 
 def python_reduce_spec(
     code: Code, key_type: str, *, task: int = 0, form: str = "lines", memory: int = MEMORY
 ) -> TaskSpec:
     """Calls functions on a partition of a shuffle."""
-    return TaskSpec(task, RunSource(key_type), (CallFunctions(code),), PartWrite(form), memory, sync=False)
+    return TaskSpec(task, RunSource(key_type), (RunOperators(code),), PartWrite(form), memory, sync=False)
 
 
 class Placed(NamedTuple):

@@ -19,9 +19,9 @@ if TYPE_CHECKING:
 
     from mrcore.engine.context import Context
     from mrcore.engine.operators import Step
+    from mrcore.engine.operators.map_task import MapTask
     from mrcore.engine.python.batches import BatchFeed
     from mrcore.engine.python.program import Program
-    from mrcore.engine.python.python_map import MapTask
     from mrcore.engine.python.record_progress import RecordProgress
     from mrcore.engine.spec import KeyExtraction, Span, TextSource
     from mrcore.engine.text.keys import KeySink

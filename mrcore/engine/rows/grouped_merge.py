@@ -10,9 +10,9 @@ import os
 import msgspec
 
 from mrcore.engine.least_memory import GROUPS_SHARE
+from mrcore.engine.operators.reduce_task import write_rows
 from mrcore.engine.operators.task_plan import read_plan
 from mrcore.engine.python.program_input import open_input
-from mrcore.engine.python.python_reduce import write_rows
 from mrcore.engine.row_spec import columns_after, selection_of
 from mrcore.engine.rows.group_layout import overlap_of
 from mrcore.engine.rows.group_tasks import open_runs, run_group_map, take_grouper

@@ -7,7 +7,7 @@ import os
 
 from msgspec.structs import replace
 
-from mrcore.engine.spec import CallFunctions, ElementSource, PartWrite, RunSource, ShuffleWrite, TaskSpec
+from mrcore.engine.spec import ElementSource, PartWrite, RunOperators, RunSource, ShuffleWrite, TaskSpec
 from mrcore.errors import UserCodeError
 from mrcore.executors.base import Merge, Step
 from mrcore.formats.row_form import ColumnFiles
@@ -158,7 +158,7 @@ class OperatorTasks(StageTasks):
             for read in self._reads(number):
                 if number in self._rewritten:
                     self._recounted.add(len(specs))
-                specs.append(TaskSpec(len(specs), read, (CallFunctions(code),), target, memory, grant.survives))
+                specs.append(TaskSpec(len(specs), read, (RunOperators(code),), target, memory, grant.survives))
         return specs
 
     def _prepare_advice(self, specs: Sequence[TaskSpec]) -> None:
@@ -218,7 +218,7 @@ class OperatorTasks(StageTasks):
         steps = self.steps
         names = tuple([os.path.basename(run.path) for run in runs])
         source = RunSource(names=names) if isinstance(self.stage.sources[0].read, Shuffled) else RunSource(behind=names)
-        operators: tuple[Operator, ...] = (CallFunctions(self._codes[0]),)
+        operators: tuple[Operator, ...] = (RunOperators(self._codes[0]),)
         if self.stage.lines is not None and self.stage.lines.grouped is not None:
             operators = (*operators, self.stage.lines.grouped)
         memory = steps.grant.memory - self.stage.writer_bytes

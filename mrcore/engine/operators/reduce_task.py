@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 GROUPS_A_CALL = 1000
 
 
-def run_python_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+def run_operator_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a reduce task with users' functions; see :func:`mrcore.engine.task.run_task`."""
     env.drop()
     assert spec.code is not None and isinstance(spec.target, PartWrite)

@@ -133,7 +133,7 @@ class MapTask:
                 self.env.left_out.add(SkippedRow(path, at, at, -1, "row", "", "a function failed on it", b""))
 
 
-def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+def run_operator_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a map task with users' functions; see :func:`mrcore.engine.task.run_task`."""
     task = MapTask(spec, env)
     try:
