@@ -32,6 +32,22 @@ SPLIT_PACKAGES = {
         "mrcore.cli.text",
         "mrcore.cli.tools",
     ),
+    "mrcore.kernels": (
+        "mrcore.kernels.aggregates",
+        "mrcore.kernels.base",
+        "mrcore.kernels.corpus",
+        "mrcore.kernels.expr",
+        "mrcore.kernels.formats",
+        "mrcore.kernels.groupby",
+        "mrcore.kernels.join",
+        "mrcore.kernels.python",
+        "mrcore.kernels.shuffle",
+        "mrcore.kernels.streaming",
+        "mrcore.kernels.strings",
+        "mrcore.kernels.system",
+        "mrcore.kernels.text",
+        "mrcore.kernels.values",
+    ),
 }
 """Packages, and the packages to which their modules have moved under the same names."""
 RENAMED_MODULES: dict[str, str] = {

@@ -55,7 +55,7 @@ def work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     monkeypatch.setattr(native, "call", call)
     monkeypatch.setattr(native, "translate", translate)
     Path("fold.pyx").write_text("from kernels.table cimport Table\ncdef extern from 'mr_key.h': pass\ndef fold(): pass")
-    Path("mr_fold.c").write_text('#include "mr_key.h"\nint fold;')
+    Path("mr_fold.c").write_text('#include "base/mr_key.h"\nint fold;')
     return done
 
 

@@ -6,11 +6,11 @@ import random
 
 import pytest
 
-from mrcore.kernels.adder import AccumulatorTable, FloatAdder
-from mrcore.kernels.chain import Chain
-from mrcore.kernels.codec import TAG_INT, KeyCodec, ValueCodec
-from mrcore.kernels.pairs import PairWriter
-from mrcore.kernels.radix import SortBuffer
+from mrcore.kernels.python.adder import AccumulatorTable, FloatAdder
+from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec
+from mrcore.kernels.python.pairs import PairWriter
+from mrcore.kernels.shuffle.radix import SortBuffer
 
 PAIRS = 200_000
 

@@ -6,8 +6,8 @@ import numpy as np
 import pytest
 import xxhash
 
-from mrcore.kernels.arrow import ArrowReader
-from mrcore.kernels.columns import Columns
+from mrcore.kernels.values.arrow import ArrowReader
+from mrcore.kernels.values.columns import Columns
 
 ROWS = 65_536
 

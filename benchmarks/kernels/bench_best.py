@@ -7,8 +7,8 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels.best import BestRows
-from mrcore.kernels.codec import ValueCodec, encode_values
+from mrcore.kernels.python.best import BestRows
+from mrcore.kernels.python.codec import ValueCodec, encode_values
 
 VALUES = 200_000
 

@@ -6,8 +6,8 @@ import collections
 
 import xxhash
 
-from mrcore.kernels.chain import Chain
-from mrcore.kernels.output import Output
+from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.output import Output
 
 COUNT = 200_000
 

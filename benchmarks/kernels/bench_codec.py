@@ -7,7 +7,7 @@ import pickle
 import pytest
 import xxhash
 
-from mrcore.kernels.codec import decode_values, encode_key, encode_values
+from mrcore.kernels.python.codec import decode_values, encode_key, encode_values
 
 COUNT = 50_000
 VALUES = {"int": 7, "float": 0.5, "str": "word", "bytes": b"word", "tuple": ("word", 1)}

@@ -7,8 +7,8 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels.columns import BATCH, FORMS, Columns, LineWriter
-from mrcore.kernels.csv import CsvReader
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.values.columns import BATCH, FORMS, Columns, LineWriter
 
 TIMES = 200
 

@@ -9,8 +9,8 @@ from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.row_spec import Select, Where
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.formats.row_form import Column
-from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.csv import CsvReader
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.values.columns import BATCH, Columns
 
 COLUMNS = (Column("i", "int"), Column("f", "float"), Column("s", "string"))
 STEPS = {

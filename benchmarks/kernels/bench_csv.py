@@ -7,9 +7,9 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels import cpu
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.csv import CsvReader
+from mrcore.kernels.base import cpu
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.values.columns import Columns
 
 ROWS = 200_000
 

@@ -7,11 +7,11 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.dense import DenseTable
-from mrcore.kernels.gather import GroupReader
-from mrcore.kernels.grouping import States
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.groupby.gather import GroupReader
+from mrcore.kernels.groupby.grouping import States
+from mrcore.kernels.streaming.dense import DenseTable
+from mrcore.kernels.values.columns import BATCH, Columns
 
 ROWS = 100 * BATCH
 STATES = States([("rows", "int", 0), ("nulls", "int", 1), ("sum", "int", 1)])

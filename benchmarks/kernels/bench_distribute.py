@@ -10,9 +10,9 @@ import xxhash
 
 from mrcore.engine.spec import Buckets
 from mrcore.formats.line_order import LineOrder
-from mrcore.kernels.bucket_sort import BucketSorter
-from mrcore.kernels.distribute import Distributor
-from mrcore.kernels.line_key import LineKeys
+from mrcore.kernels.shuffle.bucket_sort import BucketSorter
+from mrcore.kernels.shuffle.distribute import Distributor
+from mrcore.kernels.shuffle.line_key import LineKeys
 
 TEXT_BYTES, MEMORY = 8 << 20, 64 << 20
 KEYS = {"tokens": (b"", 4), "tokens with one prefix": (b"session-id-", 4), "lines": (b"", 50)}  # prefix, random bytes

@@ -8,8 +8,8 @@ import pytest
 import reference
 import xxhash
 
-from mrcore.kernels.codec import ValueCodec, encode_values
-from mrcore.kernels.fold import KINDS, Folder, fold_blocks
+from mrcore.kernels.python.codec import ValueCodec, encode_values
+from mrcore.kernels.python.fold import KINDS, Folder, fold_blocks
 
 GROUPS, EACH = 2_000, 20
 

@@ -11,10 +11,10 @@ import xxhash
 from mrcore.engine.row_spec import Grouping, RowAggregate
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.formats.row_form import Column
-from mrcore.kernels.columns import encode_key
-from mrcore.kernels.gather import GroupReader
-from mrcore.kernels.grouping import States
-from mrcore.kernels.merge import encode_bytes_record
+from mrcore.kernels.groupby.gather import GroupReader
+from mrcore.kernels.groupby.grouping import States
+from mrcore.kernels.shuffle.merge import encode_bytes_record
+from mrcore.kernels.values.columns import encode_key
 
 GROUPS, VALUES = 100, 1000  # values of a group
 ONCE = b"\x00\x01"

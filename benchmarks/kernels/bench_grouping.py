@@ -8,10 +8,10 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.grouping import GroupTable, SeriesTable, States
-from mrcore.kernels.radix import SortBuffer
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.groupby.grouping import GroupTable, SeriesTable, States
+from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.values.columns import BATCH, Columns
 
 ROWS = 100 * BATCH
 STATES = [("rows", "int", 0), ("sum", "int", 2), ("sum", "float", 1), ("nulls", "int", 2), ("nulls", "float", 1)]

@@ -4,8 +4,8 @@ Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_grou
 """
 import reference
 
-from mrcore.kernels.codec import encode_values
-from mrcore.kernels.groups import read_groups
+from mrcore.kernels.python.codec import encode_values
+from mrcore.kernels.python.groups import read_groups
 
 GROUPS, EACH = 5_000, 20
 

@@ -10,7 +10,7 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels.hash import xxh3_64
+from mrcore.kernels.base.hash import xxh3_64
 
 CALLS = 2000
 FUNCTIONS = {"mrcore": xxh3_64, "xxhash": xxhash.xxh3_64_intdigest}

@@ -10,8 +10,8 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels import cpu
-from mrcore.kernels.hyperloglog import HyperLogLog
+from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
+from mrcore.kernels.base import cpu
 
 TEXT_BYTES = 8 << 20
 

@@ -7,9 +7,9 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels import cpu
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.json import JsonReader
+from mrcore.kernels.base import cpu
+from mrcore.kernels.formats.json import JsonReader
+from mrcore.kernels.values.columns import Columns
 
 ROWS = 200_000
 

@@ -10,8 +10,8 @@ import pytest
 import xxhash
 
 from mrcore.formats.sort_options import line_order
-from mrcore.kernels.line_key import LineKeys
-from mrcore.kernels.line_merge import first_disorder, merge_streams
+from mrcore.kernels.shuffle.line_key import LineKeys
+from mrcore.kernels.shuffle.line_merge import first_disorder, merge_streams
 
 LINES = 50_000
 KEYS = ["1,1", "1,1f", "1,1V", "2,2n", "2,2g", "3,3h", "4,4M"]

@@ -7,9 +7,9 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.lookup import Lookup, build_table
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.join.lookup import Lookup, build_table
+from mrcore.kernels.values.columns import BATCH, Columns
 
 HELD = 100_000
 KEYS = {"int": str, "string": "id{:010}".format}

@@ -10,7 +10,7 @@ import pytest
 import reference
 import xxhash
 
-from mrcore.kernels.merge import EMITS, Merge, divide
+from mrcore.kernels.shuffle.merge import EMITS, Merge, divide
 
 RUNS = 8
 RECORDS = 15_000  # a run

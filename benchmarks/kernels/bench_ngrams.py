@@ -11,8 +11,8 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels import cpu
-from mrcore.kernels.ngrams import NgramExpander
+from mrcore.kernels.base import cpu
+from mrcore.kernels.text.ngrams import NgramExpander
 
 TEXT_BYTES = 4 << 20
 VOCABULARY = 30_000

@@ -12,7 +12,7 @@ from array import array
 import pytest
 import xxhash
 
-from mrcore.kernels.number import BEFORE, format_float, format_int, parse_floats, parse_ints
+from mrcore.kernels.values.number import BEFORE, format_float, format_int, parse_floats, parse_ints
 
 ROWS = 100_000
 DRAWN = {

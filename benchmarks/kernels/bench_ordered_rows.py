@@ -4,9 +4,9 @@ Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_orde
 """
 import xxhash
 
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.ordered_rows import OrderedRows
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.streaming.ordered_rows import OrderedRows
+from mrcore.kernels.values.columns import Columns
 
 ROWS = 100_000
 

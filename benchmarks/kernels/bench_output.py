@@ -6,8 +6,8 @@ import pytest
 import xxhash
 
 from mrcore.engine.python.literals import literal
-from mrcore.kernels.chain import Chain
-from mrcore.kernels.output import Output
+from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.output import Output
 
 COUNT = 50_000
 VALUES = {"int": 7, "float": 0.5, "str": "word", "list": [1, 2]}

@@ -8,11 +8,11 @@ import random
 
 import pytest
 
-from mrcore.kernels.chain import Chain
-from mrcore.kernels.codec import TAG_INT, KeyCodec, ValueCodec
-from mrcore.kernels.pairs import PairWriter, RecordFeed
-from mrcore.kernels.radix import SortBuffer
-from mrcore.kernels.table import CountTable
+from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec
+from mrcore.kernels.python.pairs import PairWriter, RecordFeed
+from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.table import CountTable
 
 WORDS, LINES = 100_000, 10_000
 

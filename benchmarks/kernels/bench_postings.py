@@ -11,7 +11,7 @@ import pytest
 import reference
 import xxhash
 
-from mrcore.kernels.postings import PostingsText, encode, pack
+from mrcore.kernels.text.postings import PostingsText, encode, pack
 
 DOCUMENTS = 20_000
 WORDS = {"long lists": (300, DOCUMENTS // 10), "lists of 1-5": (100_000, 5)}  # words, postings at most

@@ -11,9 +11,9 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels import cpu
-from mrcore.kernels.radix import SortBuffer
-from mrcore.kernels.table import CountTable
+from mrcore.kernels.base import cpu
+from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.table import CountTable
 
 TOKENS = 700_000
 BUFFER_BYTES = 64 << 20

@@ -6,11 +6,11 @@ import pytest
 import reference
 import xxhash
 
-from mrcore.kernels.chain import Chain
-from mrcore.kernels.codec import KeyCodec, ValueCodec, encode_values
-from mrcore.kernels.fold import Folder
-from mrcore.kernels.output import Output
-from mrcore.kernels.reduce import Reducer
+from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.codec import KeyCodec, ValueCodec, encode_values
+from mrcore.kernels.python.fold import Folder
+from mrcore.kernels.python.output import Output
+from mrcore.kernels.python.reduce import Reducer
 
 KEYS = 50_000
 

@@ -5,10 +5,10 @@ Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_rows
 import pytest
 import xxhash
 
-from mrcore.kernels.buckets import BucketReader, BucketWriter
-from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.flat_rows import RowLayout, RowPacker, ShuffledRows
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.shuffle.buckets import BucketReader, BucketWriter
+from mrcore.kernels.shuffle.flat_rows import RowLayout, RowPacker, ShuffledRows
+from mrcore.kernels.values.columns import BATCH, Columns
 
 TYPES = ("int", "float", "string")
 TIMES = 64

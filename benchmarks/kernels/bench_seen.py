@@ -7,10 +7,10 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.seen import SeenIds
-from mrcore.kernels.windows import Clock
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.streaming.seen import SeenIds
+from mrcore.kernels.streaming.windows import Clock
+from mrcore.kernels.values.columns import BATCH, Columns
 
 HOUR = 3600_000_000
 SIZE = BATCH // 2  # rows of a batch, because the reader takes 2,048 fields at a time

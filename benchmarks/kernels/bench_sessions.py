@@ -7,12 +7,12 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.grouping import GroupTable, States
-from mrcore.kernels.merge import Merge
-from mrcore.kernels.radix import SortBuffer
-from mrcore.kernels.sessions import Pieces, SessionWriter
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.groupby.grouping import GroupTable, States
+from mrcore.kernels.shuffle.merge import Merge
+from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.streaming.sessions import Pieces, SessionWriter
+from mrcore.kernels.values.columns import BATCH, Columns
 
 S = 1_000_000
 ROWS = 256 * BATCH

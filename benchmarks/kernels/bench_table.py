@@ -12,9 +12,9 @@ import pytest
 import reference
 import xxhash
 
-from mrcore.kernels import cpu
-from mrcore.kernels.table import CountTable
-from mrcore.kernels.tokenize import TOKENIZERS
+from mrcore.kernels.base import cpu
+from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.text.tokenize import TOKENIZERS
 
 TEXT_BYTES = 8 << 20
 VOCABULARY = 30_000

@@ -10,7 +10,8 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels import cpu, tokenize
+from mrcore.kernels.base import cpu
+from mrcore.kernels.text import tokenize
 
 TEXT_BYTES_MAX = 64 << 20
 SYNTHETIC_BYTES = 16 << 20

@@ -7,7 +7,7 @@ import random
 import reference
 import xxhash
 
-from mrcore.kernels.totals import Totals
+from mrcore.kernels.streaming.totals import Totals
 
 WORDS, CHANGED = 1_000_000, 100_000
 

@@ -10,7 +10,7 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels.unicode import UnicodeExpander
+from mrcore.kernels.text.unicode import UnicodeExpander
 
 TEXT_BYTES = 4 << 20
 OUT_BYTES = 1 << 20

@@ -16,9 +16,9 @@ from decimal import Decimal
 import pytest
 import xxhash
 
-from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.json import JsonReader
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.formats.json import JsonReader
+from mrcore.kernels.values.columns import BATCH, Columns
 
 START = datetime.datetime(2026, 1, 1)
 DRAWN = {

@@ -7,9 +7,9 @@ import random
 import pytest
 import xxhash
 
-from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.windows import Clock, Windows
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.streaming.windows import Clock, Windows
+from mrcore.kernels.values.columns import BATCH, Columns
 
 S = 1_000_000
 WINDOWS = {"tumbling 10 s": (10 * S, 10 * S), "sliding 60 s every 10 s": (60 * S, 10 * S)}

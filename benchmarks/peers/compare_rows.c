@@ -8,7 +8,7 @@
  *
  * Prints the number of rows, and by how much a number was off at most.
  */
-#include "mr_hash.h"
+#include "base/mr_hash.h"
 
 #include <fcntl.h>
 #include <math.h>

@@ -15,11 +15,11 @@ from collections.abc import Callable, Iterator
 from itertools import chain, repeat
 
 from mrcore.engine.text.combiner import BUFFER_BYTES, TABLE_BYTES
-from mrcore.kernels.chain import Chain
-from mrcore.kernels.codec import TAG_INT, KeyCodec, ValueCodec
-from mrcore.kernels.pairs import PairWriter, RecordFeed
-from mrcore.kernels.radix import SortBuffer
-from mrcore.kernels.table import CountTable
+from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec
+from mrcore.kernels.python.pairs import PairWriter, RecordFeed
+from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.table import CountTable
 
 ROUNDS = 3  # of which the fastest counts
 

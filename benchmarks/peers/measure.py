@@ -177,9 +177,9 @@ def laboratory(parent: Path | None, touch_mib: int, timeout_s: float) -> Iterato
         folder = Path(name).resolve()
         programs = folder / "programs"
         programs.mkdir()
-        compile_c(programs / "sum_lines", HERE / "sum_lines.c", CSRC / "mr_hash.c")
+        compile_c(programs / "sum_lines", HERE / "sum_lines.c", CSRC / "base" / "mr_hash.c")
         compile_c(programs / "check_groups", HERE / "check_groups.c")
-        compile_c(programs / "compare_rows", HERE / "compare_rows.c", CSRC / "mr_hash.c")
+        compile_c(programs / "compare_rows", HERE / "compare_rows.c", CSRC / "base" / "mr_hash.c")
         yield Laboratory(folder, programs, touch_mib, timeout_s)
 
 

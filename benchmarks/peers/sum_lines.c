@@ -7,7 +7,7 @@
  * A path counts from behind FOLDER/, so that it may be absolute or not. answers.py calls this: an answer of 60 million
  * lines takes half a second; in Python it would take longer than the run.
  */
-#include "mr_hash.h"
+#include "base/mr_hash.h"
 
 #include <fcntl.h>
 #include <stdio.h>

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import mrcore.streaming.worker.worker
-from mrcore.kernels.columns import Columns
+from mrcore.kernels.values.columns import Columns
 from mrcore.streaming.program import NativeProgram
 
 SOURCE = Path(__file__).with_name("events.c")

@@ -16,7 +16,7 @@ from mrcore.bench.report import Setting
 from mrcore.bench.sweep import checked_options, run_sweep
 from mrcore.errors import SerializationError, shown
 from mrcore.formats.paths import copied_paths
-from mrcore.kernels.process import memfd_create
+from mrcore.kernels.system.process import memfd_create
 from mrcore.notes import note
 
 if TYPE_CHECKING:

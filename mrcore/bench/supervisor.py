@@ -17,7 +17,7 @@ import time
 from contextlib import suppress
 
 from mrcore.bench.footprint import folder_bytes, memory_below, peak_of
-from mrcore.kernels.process import adopt_orphans, end_children
+from mrcore.kernels.system.process import adopt_orphans, end_children
 
 _TICK_S = 1 / os.sysconf("SC_CLK_TCK")
 

@@ -9,8 +9,8 @@ import msgspec
 
 from mrcore.corpus.quality_rules import QualityFilter
 from mrcore.corpus.steps import Decontaminate, Dedup, Filter, Quality, Sample, Where
-from mrcore.kernels.documents import Arena
-from mrcore.kernels.hash import drawn
+from mrcore.kernels.base.hash import drawn
+from mrcore.kernels.corpus.documents import Arena
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.corpus.job import CorpusJob
     from mrcore.corpus.report import Report
     from mrcore.engine.spec import TaskResult
-    from mrcore.kernels.documents import Places
+    from mrcore.kernels.corpus.documents import Places
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Span
     from mrcore.formats.row_form import RowForm
-    from mrcore.kernels.documents import Documents
+    from mrcore.kernels.corpus.documents import Documents
 
 WINDOW, LINE_MAX = 256 << 10, 1 << 30
 NO_TEXT = 6

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from mrcore.corpus.report import Report
     from mrcore.corpus.tables import Layout
     from mrcore.engine.parts import Part
-    from mrcore.kernels.documents import Places
+    from mrcore.kernels.corpus.documents import Places
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 _REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED = REPORTS

@@ -27,7 +27,7 @@ from mrcore.engine.spec import CorpusTask, ElementSource, PartWrite, RowSource, 
 from mrcore.errors import BudgetError, DiskFullError, InputError, UsageError, shown
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import Columnar, TextLines
-from mrcore.kernels.documents import POSITION_BITS, Places
+from mrcore.kernels.corpus.documents import POSITION_BITS, Places
 from mrcore.notes import note
 from mrcore.plan.physical.describe import describe_inputs
 from mrcore.runtime.stages.delivery import listed_parts

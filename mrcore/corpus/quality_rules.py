@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from mrcore.errors import UsageError, did_you_mean
-from mrcore.kernels.quality import QualityJudge
+from mrcore.kernels.corpus.quality import QualityJudge
 
 if TYPE_CHECKING:
     from typing_extensions import Buffer

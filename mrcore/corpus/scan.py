@@ -25,9 +25,9 @@ from mrcore.formats.compression import MEMORY
 from mrcore.formats.folders import columns_in
 from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.row_form import Columnar, JsonLines, TextLines
-from mrcore.kernels import contamination, dedup
-from mrcore.kernels.documents import FIELDS_MAX, SKIPPED, Documents
-from mrcore.kernels.normalization import FORMS
+from mrcore.kernels.corpus import contamination, dedup
+from mrcore.kernels.corpus.documents import FIELDS_MAX, SKIPPED, Documents
+from mrcore.kernels.strings.normalization import FORMS
 from mrcore.storage.mapped import changed, open_input
 
 TYPE_CHECKING = False

@@ -12,14 +12,14 @@ import msgspec
 from mrcore.corpus.values import order_of, value_of
 from mrcore.errors import BudgetError
 from mrcore.formats.token_counts import counter_of
-from mrcore.kernels.hyperloglog import HyperLogLog
+from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.corpus.steps import Stats
-    from mrcore.kernels.documents import Documents
+    from mrcore.kernels.corpus.documents import Documents
 
 SUMS = ("documents", "bytes", "characters", "words", "empty")
 PERCENTILES = (10, 50, 90, 99)

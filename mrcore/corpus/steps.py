@@ -13,7 +13,7 @@ from mrcore.engine.expr.expressions import Expression, show
 from mrcore.engine.row_spec import Sampling
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import Column
-from mrcore.kernels.normalization import FORMS
+from mrcore.kernels.strings.normalization import FORMS
 from mrcore.plan.options import check_number
 
 TYPE_CHECKING = False

@@ -19,7 +19,7 @@ from mrcore.formats.arrow_types import without_views
 from mrcore.formats.parquet import ParquetFile, array_at
 from mrcore.formats.parquet_intervals import parquet_writer
 from mrcore.formats.row_form import Arrow, Column, Parquet
-from mrcore.kernels.documents import BATCH
+from mrcore.kernels.corpus.documents import BATCH
 from mrcore.storage.remote_files import read_at
 
 TYPE_CHECKING = False
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from mrcore.corpus.job import CorpusJob
     from mrcore.engine.spec import Span
     from mrcore.formats.row_form import RowForm
-    from mrcore.kernels.documents import Documents, Records
+    from mrcore.kernels.corpus.documents import Documents, Records
 
 BATCH_BYTES, GROUP_BYTES = 1 << 20, 8 << 20
 _encode = msgspec.json.Encoder(enc_hook=str, decimal_format="number").encode

@@ -18,8 +18,8 @@ from mrcore.engine.shuffle.merging import Limits, Merging
 from mrcore.engine.shuffle.reduce_input import DESCRIPTORS_KEPT
 from mrcore.engine.spec import CorpusTask, PartWrite, ShuffleWrite, TaskResult
 from mrcore.errors import CorruptionError, shown
-from mrcore.kernels.buckets import BucketWriter
-from mrcore.kernels.documents import Places, Records
+from mrcore.kernels.corpus.documents import Places, Records
+from mrcore.kernels.shuffle.buckets import BucketWriter
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import FileState
 from mrcore.storage.mapping import map_read_only

@@ -7,7 +7,7 @@ from typing import Any
 from mrcore.dataflow.arguments import explains_calls, whole_number
 from mrcore.dataflow.guesses import CallError
 from mrcore.errors import UsageError
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.values.value import DECIMALS
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

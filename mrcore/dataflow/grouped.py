@@ -12,7 +12,7 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import RowAggregate
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan.nodes import GroupBy
 from mrcore.plan.properties import columns_of, fields_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA

@@ -62,13 +62,13 @@ class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
     @property
     def is_long_top(self) -> bool:
         """Whether so many of the largest values are wanted that a state cannot have them."""
-        from mrcore.kernels.grouping import TOP_MAX
+        from mrcore.kernels.groupby.grouping import TOP_MAX
 
         return self.definition.native.result == "top" and int(self.argument) > TOP_MAX
 
     @property
     def needs_series(self) -> bool:
-        """Whether it needs the values of each group in an order (``csrc/mr_series.h``)."""
+        """Whether it needs the values of each group in an order (``csrc/aggregates/mr_series.h``)."""
         return bool(self.definition.native.series) or self.is_long_top
 
     @property
@@ -149,7 +149,7 @@ class Sampling(msgspec.Struct, frozen=True, array_like=True):
     seed: int
 
     def salt(self, path: bytes) -> int:
-        """Returns what :func:`mrcore.kernels.hash.draw` needs for the records of a file."""
+        """Returns what :func:`mrcore.kernels.base.hash.draw` needs for the records of a file."""
         return xxh3_64_intdigest(path.rpartition(HELD)[2].removeprefix(INTERMEDIATE), self.seed)
 
 
@@ -283,7 +283,7 @@ class Lookup(Operator, msgspec.Struct, frozen=True, array_like=True, tag="lookup
         side: where these rows come from: an index of :attr:`mrcore.engine.spec.RowSource.sides`.
         columns: theirs.
         on: for each column of the key, its names here and there.
-        how: one of :data:`mrcore.kernels.lookup.HOWS`, or :data:`mrcore.kernels.lookup.FILTER`.
+        how: one of :data:`mrcore.kernels.join.lookup.HOWS`, or :data:`mrcore.kernels.join.lookup.FILTER`.
         taken: new and old names of the columns that come from them.
     """
 
@@ -309,7 +309,7 @@ class Lookup(Operator, msgspec.Struct, frozen=True, array_like=True, tag="lookup
 
     def python_step(self) -> Step:
         from mrcore.engine.functions.operator_functions import native_only, unfiltered
-        from mrcore.kernels.lookup import FILTER
+        from mrcore.kernels.join.lookup import FILTER
 
         return ("filter", unfiltered) if self.how == FILTER else ("flat_map", native_only)
 

@@ -203,7 +203,7 @@ KeySample = tuple[int, bytes, int]
 class RunSource(msgspec.Struct, frozen=True, array_like=True, tag="runs"):
     """The partition with the task's number, from every run file that the step's map tasks wrote."""
 
-    key_type: str = ""  # type of the keys in a shuffle of Python pairs, in the letters of mrcore.kernels.codec
+    key_type: str = ""  # type of the keys in a shuffle of Python pairs, in the letters of mrcore.kernels.python.codec
     names: tuple[bytes, ...] = ()  # further run files in the job's folder, which come before those of the map tasks
     behind: tuple[bytes, ...] = ()  # others, which come after those
     whole: int = 0  # number of partitions, if a single task reads them all; 0: each task reads its own
@@ -355,7 +355,8 @@ class CorpusTask(msgspec.Struct, frozen=True, array_like=True, tag="corpus"):
 
 
 class Buckets(msgspec.Struct, frozen=True, array_like=True):
-    """The buckets of a distribution shuffle: the same key ranges in each hash partition (``csrc/mr_distribute.h``).
+    """The buckets of a distribution shuffle: the same key ranges in each hash partition
+    (``csrc/shuffle/mr_distribute.h``).
 
     Attributes:
         hashed: the number of hash partitions.
@@ -416,8 +417,8 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
 
     Attributes:
         form: ``lines``: text; ``keyed lines`` or ``elements``: a run file, which can be merged with others by key;
-            ``csv``, ``tabs``, ``jsonl`` or ``typed lines``: rows, as :mod:`mrcore.kernels.columns` writes them;
-            ``records``: merged counts or states of groups (``csrc/mr_record.h``), one after the other;
+            ``csv``, ``tabs``, ``jsonl`` or ``typed lines``: rows, as :mod:`mrcore.kernels.values.columns` writes them;
+            ``records``: merged counts or states of groups (``csrc/shuffle/mr_record.h``), one after the other;
             ``files``: a list of the files of a corpus task.
         head: text before the first row.
         is_result: the file is a part of the job's result, not an intermediate file.

@@ -28,7 +28,7 @@ from mrcore.engine.spec import (
 )
 from mrcore.errors import BudgetError
 from mrcore.findings import Findings
-from mrcore.kernels.memory import TASK_MEMORY
+from mrcore.kernels.base.memory import TASK_MEMORY
 from mrcore.storage.files import write_error
 from mrcore.storage.remote_files import is_object
 

@@ -13,7 +13,7 @@ import resource
 import sys
 
 from mrcore import resources
-from mrcore.kernels.memory import limit_others, mapped_bytes
+from mrcore.kernels.base.memory import limit_others, mapped_bytes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -99,7 +99,7 @@ def modules_of(
     if any(isinstance(read, Text) and read.keys.tokenizer.startswith(REGEX) for read in graph.inputs):
         names += ["engine.text.regex"]
     if any(isinstance(read, Text) and read.keys.ngrams for read in graph.inputs):
-        names += ["kernels.ngrams"]
+        names += ["kernels.text.ngrams"]
     if any(map(is_index, graph.stages)):
         names += ["engine.text.indexer", "storage.documents"]
     if any(stage.is_fused and stage.is_sketched for stage in graph.stages):

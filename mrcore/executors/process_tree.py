@@ -84,7 +84,7 @@ def adopt_all() -> Callable[[], None]:
     Raises:
         OSError: the system refused.
     """
-    from mrcore.kernels.process import adopt_orphans
+    from mrcore.kernels.system.process import adopt_orphans
 
     own = os.getpid()
     others = below(own)

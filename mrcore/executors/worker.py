@@ -40,7 +40,7 @@ from mrcore.executors.worker_shutdown import depart
 from mrcore.executors.worker_startup import bind_to, take_no_requests
 from mrcore.formats.arrow_library import NumPy
 from mrcore.ids import FileKind, kind_of_file
-from mrcore.kernels.process import clone, die_with_parent, end_children, mark_process
+from mrcore.kernels.system.process import clone, die_with_parent, end_children, mark_process
 from mrcore.net.unix_socket import connect, receive_with_descriptors
 from mrcore.storage import standard_input
 from mrcore.storage.budget import DiskQuota

@@ -23,7 +23,7 @@ from mrcore.engine.python.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.errors import MrcoreError, UsageError
 from mrcore.executors import process_tree
 from mrcore.executors.attach import Attach, encode_attach
-from mrcore.kernels.process import memfd_create, pidfd_open
+from mrcore.kernels.system.process import memfd_create, pidfd_open
 from mrcore.storage import standard_input
 from mrcore.wire.frames import encode_frame
 

@@ -6,7 +6,7 @@ import contextlib
 import os
 
 from mrcore import resources
-from mrcore.kernels.process import end_children
+from mrcore.kernels.system.process import end_children
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

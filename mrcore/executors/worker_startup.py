@@ -6,7 +6,7 @@ import os
 import signal
 
 from mrcore.engine.interruption import ASKING, take_no_notice
-from mrcore.kernels.process import adopt_orphans, end_with_parent
+from mrcore.kernels.system.process import adopt_orphans, end_with_parent
 
 
 def take_no_requests() -> None:

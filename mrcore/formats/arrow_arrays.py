@@ -12,9 +12,9 @@ from mrcore.formats.arrow_types import DECIMAL_DIGITS, arrow_type, changed, sche
 from mrcore.formats.csv_header import text_of
 from mrcore.formats.json_text import json_of
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
-from mrcore.kernels.arrow import LAYOUTS, ArrowReader
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.values.arrow import LAYOUTS, ArrowReader
+from mrcore.kernels.values.columns import Columns
+from mrcore.kernels.values.value import DECIMALS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -130,7 +130,7 @@ def _texts_of_objects(arrow: Any, array: Any) -> Any:
 
 def _json_texts(arrow: Any, array: Any) -> Any:
     """Returns what :func:`_texts_of_objects` does, in large strings. Only rare types become Python objects."""
-    from mrcore.kernels.list_text import texts_of
+    from mrcore.kernels.expr.list_text import texts_of
 
     text, count, bits = arrow.large_string(), len(array), array.offset % 8
     if count and _is_list(arrow, array):
@@ -178,7 +178,7 @@ def native_array(array: Any, kind: str) -> Any:
 
 
 def addresses_of(arrays: list[Any]) -> list[tuple[int, ...]]:
-    """Returns where the values of arrays are, for :class:`mrcore.kernels.arrow.ArrowReader`.
+    """Returns where the values of arrays are, for :class:`mrcore.kernels.values.arrow.ArrowReader`.
 
     Args:
         arrays: as of :func:`typed_array`. The list must live as long as the addresses are used: arrays that must be
@@ -208,7 +208,7 @@ def batch_of(rows: int, columns: Sequence[tuple[bytes | None, bytes, bytes | Non
     """Returns a record batch.
 
     Args:
-        columns: their buffers, as :func:`mrcore.kernels.arrow.buffers_of` returns them.
+        columns: their buffers, as :func:`mrcore.kernels.values.arrow.buffers_of` returns them.
     """
     arrow, made = import_pyarrow(), []
     for field, (valid, values, text) in zip(schema, columns, strict=True):

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 _COMPANIONS = ("numpy", "cloudpickle")
 _THREAD = "JE_ARROW_MALLOC_CONF"
 """The settings of jemalloc in pyarrow, which would start a thread as it is loaded. Only a process with one thread can
-make clones of itself (:func:`mrcore.kernels.process.clone`)."""
+make clones of itself (:func:`mrcore.kernels.system.process.clone`)."""
 
 
 class NeedsArrow(Exception):

@@ -16,7 +16,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.kernels.matcher import Answer
+    from mrcore.kernels.expr.matcher import Answer
 
 
 def is_loaded() -> bool:

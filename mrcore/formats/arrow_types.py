@@ -19,7 +19,7 @@ from typing import Any
 
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.row_form import WIDE_DECIMALS
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.values.value import DECIMALS
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

@@ -8,7 +8,7 @@ import msgspec
 
 from mrcore.formats.decompression import open_head, open_start
 from mrcore.formats.row_form import BOM, Csv
-from mrcore.kernels.columns import Columns
+from mrcore.kernels.values.columns import Columns
 from mrcore.storage.files import reading
 from mrcore.storage.remote_files import read_at
 

@@ -21,7 +21,7 @@ from mrcore.formats.csv_layout import Delimiters, Layout, find_delimiter, find_l
 from mrcore.formats.csv_records import first_lines
 from mrcore.formats.decompression import CR_LINES
 from mrcore.formats.row_form import BOM, Csv
-from mrcore.kernels.columns import Columns
+from mrcore.kernels.values.columns import Columns
 from mrcore.notes import note
 from mrcore.tuples import NamedTuple
 

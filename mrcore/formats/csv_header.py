@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.json_text import json_encoder, text_in_json
 from mrcore.formats.row_form import BOM
-from mrcore.kernels.csv import CsvReader
+from mrcore.kernels.formats.csv import CsvReader
 from mrcore.storage.remote_files import read_at
 from mrcore.tuples import NamedTuple
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
     from mrcore.formats.row_form import Column, Csv
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
 
 _PAGE = 4 << 10  # bytes that are read at first, because planning checks the header of every file
 HEADER_BYTES = 64 << 10  # read unless the first line is the header
@@ -268,7 +268,7 @@ def fill_row(row: bytes | bytearray, missing: int, form: Csv) -> bytes:
 
 
 def encode_row(values: Iterable[Any], delimiter: bytes = b",") -> bytes:
-    """Returns a line of CSV, as native code writes it (``csrc/mr_lines.h``); the delimiter may also be TAB."""
+    """Returns a line of CSV, as native code writes it (``csrc/values/mr_lines.h``); the delimiter may also be TAB."""
     special = _SPECIAL[delimiter]
     return delimiter.join([_encode(value, special) for value in values]) + b"\n"
 

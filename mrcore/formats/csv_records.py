@@ -13,7 +13,7 @@ import re
 from collections import Counter
 
 from mrcore.formats.csv_header import Split, split_rows
-from mrcore.kernels.csv import is_missing
+from mrcore.kernels.formats.csv import is_missing
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

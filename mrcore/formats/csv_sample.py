@@ -14,8 +14,8 @@ import re
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.csv_header import Header, fill_row, hint, reader_of
 from mrcore.formats.row_form import Column, check_type
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.csv import IS_CODE, IS_FLOAT, IS_INT, IS_LONG, IS_MISSING, IS_NOT_FINITE, IS_PADDED, IS_TEXT
+from mrcore.kernels.formats.csv import IS_CODE, IS_FLOAT, IS_INT, IS_LONG, IS_MISSING, IS_NOT_FINITE, IS_PADDED, IS_TEXT
+from mrcore.kernels.values.columns import Columns
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

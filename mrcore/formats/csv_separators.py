@@ -13,7 +13,7 @@ import msgspec
 
 from mrcore.formats.csv_header import header_in
 from mrcore.formats.csv_sample import LIKE_NUMBER, ODD_CELLS_MAX, Sample
-from mrcore.kernels.csv import IS_FLOAT
+from mrcore.kernels.formats.csv import IS_FLOAT
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

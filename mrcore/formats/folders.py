@@ -10,7 +10,7 @@ import re
 from typing import Any
 
 from mrcore.errors import UsageError
-from mrcore.kernels.value import read_value
+from mrcore.kernels.values.value import read_value
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

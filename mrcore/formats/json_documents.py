@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from mrcore.errors import BadRecordError
 from mrcore.formats.row_form import BOM
-from mrcore.kernels.json import JsonPass
+from mrcore.kernels.formats.json import JsonPass
 from mrcore.storage.mapped import show_input
 
 TYPE_CHECKING = False

@@ -24,8 +24,8 @@ from mrcore.formats.decompression import expect_heads, open_head, open_start
 from mrcore.formats.inputs import find_inputs, sampled
 from mrcore.formats.json_documents import LOOK_BYTES, LinesOfDocuments, is_document, read_up_to
 from mrcore.formats.row_form import BOM, Column, check_type
-from mrcore.kernels.csv import is_missing
-from mrcore.kernels.json import JsonPass, shapes_of
+from mrcore.kernels.formats.csv import is_missing
+from mrcore.kernels.formats.json import JsonPass, shapes_of
 from mrcore.storage import streams
 from mrcore.storage.mapped import STDIN, show_input
 

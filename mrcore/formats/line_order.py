@@ -1,7 +1,7 @@
 """The order of a sort of lines, as plain data that travels in task specs.
 
 The meanings are those of GNU sort 9.1 with ``LC_ALL=C``. :mod:`mrcore.formats.sort_options` builds an order from
-options, and :mod:`mrcore.kernels.line_key` applies it.
+options, and :mod:`mrcore.kernels.shuffle.line_key` applies it.
 """
 
 from __future__ import annotations

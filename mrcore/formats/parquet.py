@@ -27,7 +27,7 @@ from mrcore.formats.parquet_schema import BYTE_ARRAY, INT96
 from mrcore.formats.row_form import WIDE_DECIMALS
 from mrcore.formats.spark_calendar import Calendar, without_marks
 from mrcore.formats.time_corrections import CLIP, OUT_OF_RANGE, corrected_times, is_time
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.values.value import DECIMALS
 from mrcore.storage.remote_files import object_of
 
 TYPE_CHECKING = False
@@ -315,7 +315,8 @@ class TableFile:
         return values
 
     def buffers_of(self, arrays: Sequence[Any], columns: Sequence[Column]) -> tuple[list[tuple[int, ...]], object]:
-        """Returns where the values of arrays are, and what owns them, for :class:`mrcore.kernels.arrow.ArrowReader`.
+        """Returns where the values of arrays are, and what owns them, for
+        :class:`mrcore.kernels.values.arrow.ArrowReader`.
 
         Raises:
             BadRecordError: a number does not fit the column's type.

@@ -1,4 +1,4 @@
-"""The compression codecs of Parquet pages, for :mod:`mrcore.kernels.parquet_pages`.
+"""The compression codecs of Parquet pages, for :mod:`mrcore.kernels.formats.parquet_pages`.
 
 A library is imported when the first file needs it. Files with any other codec are read by pyarrow.
 """

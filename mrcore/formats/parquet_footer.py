@@ -22,7 +22,7 @@ from mrcore.formats.parquet_statistics import DAY_UNITS, FIRST_DAY, LAST_DAY, St
 from mrcore.formats.parquet_writers import Trust, ends_of, trust_in, writer_of
 from mrcore.formats.row_form import PLAIN_TYPES, Parquet
 from mrcore.formats.spark_calendar import Calendar, first_unchanged_day, legacy_marks
-from mrcore.kernels.thrift import BINARY, INT, INT_SET, STRUCTS, read_struct
+from mrcore.kernels.formats.thrift import BINARY, INT, INT_SET, STRUCTS, read_struct
 from mrcore.storage.byte_ranges import ranges_of
 from mrcore.storage.remote_files import expect_samples
 from mrcore.tuples import NamedTuple

@@ -21,7 +21,7 @@ from mrcore.formats.arrow_leaves import changed_batch, changed_schema, leaf_type
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import interval_type
 from mrcore.formats.parquet_schema import CONVERTED_INTERVAL
-from mrcore.kernels.thrift import INT, STRUCTS, read_struct
+from mrcore.kernels.formats.thrift import INT, STRUCTS, read_struct
 
 _STORED = struct.Struct("<III")
 _TEXT = r"(?:(\d+) years? ?)?(?:(\d+) months? ?)?(?:(\d+) days? ?)?(?:(\d+):(\d\d):(\d\d)(?:\.(\d{1,3}))?)?"

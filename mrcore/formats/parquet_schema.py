@@ -15,8 +15,8 @@ from typing import Any
 from mrcore.formats import flatbuffers
 from mrcore.formats.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, FieldType
 from mrcore.formats.row_form import WIDE_DECIMALS
-from mrcore.kernels.thrift import BINARY, BOOL, INT, read_struct
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.formats.thrift import BINARY, BOOL, INT, read_struct
+from mrcore.kernels.values.value import DECIMALS
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

@@ -13,7 +13,7 @@ from typing import Any
 
 from mrcore.formats.column_ranges import Range
 from mrcore.formats.parquet_schema import BOOLEAN, BYTE_ARRAY, DOUBLE, FIXED_LEN_BYTE_ARRAY, FLOAT, INT32, INT64
-from mrcore.kernels.value import DECIMALS, value_of
+from mrcore.kernels.values.value import DECIMALS, value_of
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

@@ -20,7 +20,7 @@ _READ = {
     **{letter: letter for letter in "YmdHMSfbBaAIpjGVuwUWs"}, **dict.fromkeys(_OFFSETS, "z"), "P": "p", "y": "o",
     "Z": "N", ".f": ".", ".3f": "J", ".6f": "K", ".9f": "L", "3f": "3", "6f": "6", "9f": "9",
 }  # fmt: skip
-"""The letter of each directive in ``csrc/mr_time_text.c``."""
+"""The letter of each directive in ``csrc/values/mr_time_text.c``."""
 _WRITTEN = {
     **{letter: f"0{letter}" for letter in "bBaApP"}, ".f": "0.", **{f"{count}f": f"0{count}" for count in "369"},
     **{f".{count}f": f"=.0{count}" for count in "369"},

@@ -8,7 +8,7 @@ import msgspec
 
 from mrcore.errors import UsageError
 from mrcore.formats.registry import FORMATS, FileFormat
-from mrcore.kernels.value import TYPES
+from mrcore.kernels.values.value import TYPES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     """A column of rows.
 
     Attributes:
-        type: one of :data:`mrcore.kernels.value.TYPES`; of type ``json`` are values that may be anything, as
+        type: one of :data:`mrcore.kernels.values.value.TYPES`; of type ``json`` are values that may be anything, as
             objects and arrays.
         guessed: the type was chosen by a look at the first rows, and not by the user.
         unseen: the sample had no value of it, and there may be some behind it.

@@ -6,7 +6,8 @@ each day the date that Spark meant (SPARK-26651).
 
 For timestamps, Spark converts the local time of its session, and Java's old and new time classes disagree on the
 offsets of zones before 1900. Reversing that takes the writer's copy of the time zone database, so timestamps before
-1900 are rebased only if the zone is UTC, and refused otherwise. ``csrc/mr_parquet_values.c`` does the same natively.
+1900 are rebased only if the zone is UTC, and refused otherwise. ``csrc/formats/mr_parquet_values.c`` does the same
+natively.
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ from mrcore.formats.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, common_type,
 from mrcore.formats.parquet_footer import expect_footers
 from mrcore.formats.parquet_schema import plain_name
 from mrcore.formats.row_form import WIDE_DECIMALS, Column
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.values.value import DECIMALS
 from mrcore.storage.mapped import open_input
 from mrcore.tuples import NamedTuple
 

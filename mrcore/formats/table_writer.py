@@ -139,7 +139,8 @@ class TableWriter:
         """Appends rows.
 
         Args:
-            columns: their buffers, as :func:`mrcore.kernels.arrow.buffers_of` returns them, of :func:`cell_type`.
+            columns: their buffers, as :func:`mrcore.kernels.values.arrow.buffers_of` returns them, of
+                :func:`cell_type`.
         """
         batch = batch_of(rows, columns, self._given)
         for one in (batch,) if self.fixed is None else self.fixed.add(batch):

@@ -1,6 +1,6 @@
 """Rebases and clips the dates and timestamps that pyarrow has read, and words the errors for those that cannot be read.
 
-``csrc/mr_parquet_values.c`` does the same for the native scan.
+``csrc/formats/mr_parquet_values.c`` does the same for the native scan.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """The formats of dates and timestamps in text: what users may state, and what the values of a column show.
 
 A format is one of ``strptime``, or one of the :data:`ORDERS`, which stand for the common spellings together with dates
-of three numbers in that order. An empty one stands for the common spellings alone. ``csrc/mr_time.h`` reads all three.
+of three numbers in that order. An empty one stands for the common spellings alone. ``csrc/values/mr_time.h`` reads all
+three.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 import re
 
 from mrcore.errors import UsageError
-from mrcore.kernels.value import read_time
+from mrcore.kernels.values.value import read_time
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

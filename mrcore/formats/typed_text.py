@@ -1,4 +1,6 @@
-"""Reads the lines of a Python job, as :mod:`mrcore.kernels.output` writes them, back into objects of their types."""
+"""Reads the lines of a Python job, as :mod:`mrcore.kernels.python.output` writes them, back into objects of their
+types.
+"""
 
 from __future__ import annotations
 

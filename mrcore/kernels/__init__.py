@@ -4,6 +4,9 @@ Each module is about one noun. A wrapper checks and converts its arguments, rele
 function below it works on (pointer, length) and returns a status. Kernels open no files, know nothing of tasks, and
 do not import NumPy.
 
+Each subject is a package here, and a folder of the same name in ``csrc/``; only ``python`` has no C of its own. The
+``_c.pxd`` of a package declares its folder's C, and includes that of ``base``.
+
 All kernels are linked into one shared object, ``_library``. Each is still a module that starts when it is imported.
 """
 

@@ -17,7 +17,7 @@ cdef extern from "Python.h":
     void PyErr_Clear()
     PyObject *PyExc_StopIteration
 
-cdef extern from "mr_status.h" nogil:
+cdef extern from "base/mr_status.h" nogil:
     ctypedef enum mr_status:
         MR_OK
         MR_NEED_ROOM
@@ -27,7 +27,7 @@ cdef extern from "mr_status.h" nogil:
         MR_OVERFLOW
         MR_FAULT
 
-cdef extern from "mr_sum.h" nogil:
+cdef extern from "aggregates/mr_sum.h" nogil:
     enum:
         MR_SUM_LIMBS
         MR_SUM_HAS_PLUS_INFINITY
@@ -41,7 +41,7 @@ cdef extern from "mr_sum.h" nogil:
     int mr_sum_take(mr_sum *sum, uint64_t *bits)
     mr_status mr_sum_divide(const mr_sum *sum, uint64_t count, uint64_t *bits)
 
-cdef extern from "mr_accumulate.h" nogil:
+cdef extern from "aggregates/mr_accumulate.h" nogil:
     ctypedef struct mr_accumulate_entry:
         mr_sum sum
         uint64_t count
@@ -60,7 +60,7 @@ cdef extern from "mr_accumulate.h" nogil:
                                 const double *values, size_t count, size_t *next)
     void mr_accumulate_rehash(mr_accumulate_table *table, mr_accumulate_slot *slots, unsigned bits)
 
-cdef extern from "mr_cpu.h" nogil:
+cdef extern from "base/mr_cpu.h" nogil:
     ctypedef enum mr_cpu_level:
         MR_CPU_SCALAR
         MR_CPU_NEON
@@ -68,7 +68,7 @@ cdef extern from "mr_cpu.h" nogil:
         MR_CPU_AVX512
     uint32_t mr_cpu_available()
 
-cdef extern from "mr_tokenize.h" nogil:
+cdef extern from "text/mr_tokenize.h" nogil:
     const int MR_TOKEN_BLOCK
     ctypedef enum mr_tokenizer:
         MR_TOKENIZER_WHITESPACE
@@ -84,7 +84,7 @@ cdef extern from "mr_tokenize.h" nogil:
     int mr_tokenize_is_token(mr_tokenizer tokenizer, uint8_t byte)
     size_t mr_tokenize_skip(mr_tokenize_fn tokenize, const uint8_t *text, size_t size)
 
-cdef extern from "mr_mask.h" nogil:
+cdef extern from "base/mr_mask.h" nogil:
     enum:
         MR_MASK_LANE
         MR_MASK_BYTES
@@ -93,7 +93,7 @@ cdef extern from "mr_mask.h" nogil:
 
     ctypedef void (*mr_json_mask_fn)(const uint8_t *text, size_t lanes, uint64_t *masks) noexcept nogil
 
-cdef extern from "mr_dispatch.h" nogil:
+cdef extern from "base/mr_dispatch.h" nogil:
     ctypedef void (*mr_csv_ends_fn)(const uint64_t *masks, size_t lanes, uint32_t at, uint32_t *ends, uint32_t *lines,
                                     uint32_t *counts) noexcept
     ctypedef struct mr_csv_numbers
@@ -112,7 +112,7 @@ cdef extern from "mr_dispatch.h" nogil:
         const void *vector
     const mr_dispatch *mr_dispatch_at(mr_cpu_level level)
 
-cdef extern from "mr_bloom.h" nogil:
+cdef extern from "base/mr_bloom.h" nogil:
     enum:
         MR_BLOOM_WORDS
         MR_BLOOM_KEYS
@@ -123,18 +123,18 @@ cdef extern from "mr_bloom.h" nogil:
     void mr_bloom_add(const mr_bloom *set, uint64_t hash)
     bint mr_bloom_has(const mr_bloom *set, uint64_t hash)
 
-cdef extern from "mr_bytes.h" nogil:
+cdef extern from "base/mr_bytes.h" nogil:
     void mr_bytes_copy(uint8_t *to, const uint8_t *source, size_t size)
     bint mr_bytes_same(const uint8_t *a, const uint8_t *b, size_t size)
     void mr_bytes_prefetch(const void *at)
 
-cdef extern from "mr_hash.h" nogil:
+cdef extern from "base/mr_hash.h" nogil:
     uint64_t mr_hash_xxh3(const uint8_t *data, size_t size, uint64_t seed)
     ctypedef struct mr_hash128:
         uint64_t low, high
     mr_hash128 mr_hash_xxh3_128(const uint8_t *data, size_t size)
 
-cdef extern from "mr_hyperloglog.h" nogil:
+cdef extern from "aggregates/mr_hyperloglog.h" nogil:
     enum:
         MR_HYPERLOGLOG_PRECISION_MIN
         MR_HYPERLOGLOG_PRECISION_MAX
@@ -154,7 +154,7 @@ cdef extern from "mr_hyperloglog.h" nogil:
     void mr_hyperloglog_count(const uint8_t *registers, unsigned precision, uint32_t *counts)
     double mr_hyperloglog_estimate(const uint32_t *counts, unsigned precision)
 
-cdef extern from "mr_key.h" nogil:
+cdef extern from "base/mr_key.h" nogil:
     enum:
         MR_WORD_BYTES
     uint64_t mr_load64_be(const uint8_t *at)
@@ -168,7 +168,7 @@ cdef extern from "mr_key.h" nogil:
     void mr_word_store(uint64_t word, uint8_t *out)
     mr_entry mr_entry_of(const uint8_t *key, size_t size, int64_t value)
 
-cdef extern from "mr_number.h" nogil:
+cdef extern from "values/mr_number.h" nogil:
     enum:
         MR_INT64_CHARS
         MR_FLOAT64_CHARS
@@ -181,13 +181,13 @@ cdef extern from "mr_number.h" nogil:
     size_t mr_int64_format(int64_t value, uint8_t *out)
     size_t mr_float64_format(double value, uint8_t *out)
 
-cdef extern from "mr_partition.h" nogil:
+cdef extern from "shuffle/mr_partition.h" nogil:
     ctypedef struct mr_partitioner:
         uint32_t count
         const mr_entry *splitters
     size_t mr_partition_end(const mr_partitioner *partitioner, uint32_t p, const mr_entry *entries, size_t n)
 
-cdef extern from "mr_table.h" nogil:
+cdef extern from "shuffle/mr_table.h" nogil:
     const int MR_TABLE_BITS_MIN
     ctypedef enum mr_table_part:
         MR_PART_SHORT
@@ -224,10 +224,10 @@ cdef extern from "mr_table.h" nogil:
     size_t mr_table_sample(const mr_table *table, uint64_t *words, size_t n)
     void mr_table_clear(mr_table *table)
 
-cdef extern from "mr_sort.h" nogil:
+cdef extern from "shuffle/mr_sort.h" nogil:
     void mr_sort_entries(mr_entry *entries, size_t n, mr_entry *scratch)
 
-cdef extern from "mr_record.h" nogil:
+cdef extern from "shuffle/mr_record.h" nogil:
     ctypedef enum mr_value_kind:
         MR_VALUE_SUM
         MR_VALUE_POSTING
@@ -252,7 +252,7 @@ cdef extern from "mr_record.h" nogil:
     const uint8_t *mr_record_decode_bytes(const uint8_t *next, const uint8_t *end, const uint8_t **key, size_t *size,
                                           const uint8_t **value, size_t *value_size)
 
-cdef extern from "mr_radix.h" nogil:
+cdef extern from "shuffle/mr_radix.h" nogil:
     const int MR_RADIX_CHUNK
     const int MR_RADIX_SLACK
     const int MR_RADIX_RANGES_MAX
@@ -292,7 +292,7 @@ cdef extern from "mr_radix.h" nogil:
     int mr_radix_at_end(const mr_radix *radix, uint32_t bucket, const mr_radix_cursor *cursor)
     uint64_t mr_radix_size(const mr_radix *radix, uint32_t bucket)
 
-cdef extern from "mr_column.h" nogil:
+cdef extern from "base/mr_column.h" nogil:
     const int MR_BATCH
     ctypedef enum mr_type:
         MR_TYPE_INT
@@ -325,7 +325,7 @@ cdef extern from "mr_column.h" nogil:
         const mr_dictionary *dictionary
         uint32_t *codes
 
-cdef extern from "mr_rows.h" nogil:
+cdef extern from "shuffle/mr_rows.h" nogil:
     ctypedef enum mr_rows_use:
         MR_ROWS_RIGHT
         MR_ROWS_LEFT
@@ -341,7 +341,7 @@ cdef extern from "mr_rows.h" nogil:
     uint8_t *mr_rows_put_key(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row, uint8_t *out)
     const uint8_t *mr_rows_order(const uint8_t *at, const uint8_t *end, const uint8_t **key, size_t *size)
 
-cdef extern from "mr_convert.h" nogil:
+cdef extern from "expr/mr_convert.h" nogil:
     ctypedef enum mr_conversion:
         MR_SPLIT_PART
         MR_STRIP
@@ -357,7 +357,7 @@ cdef extern from "mr_convert.h" nogil:
         size_t room
         size_t used
 
-cdef extern from "mr_compute.h" nogil:
+cdef extern from "expr/mr_compute.h" nogil:
     ctypedef enum mr_operation:
         MR_ADD_INT
         MR_SUBTRACT_INT
@@ -439,13 +439,13 @@ cdef extern from "mr_compute.h" nogil:
     mr_column mr_dictionary_column(const mr_dictionary *dictionary, mr_type type, size_t first)
     mr_status mr_compute(mr_computer *computer, const mr_step *steps, size_t count, size_t *failed)
 
-cdef extern from "mr_selection.h" nogil:
+cdef extern from "formats/mr_selection.h" nogil:
     size_t mr_selection_by_code(const uint32_t *codes, const uint8_t *passes, const uint16_t *selection, size_t count,
                                 uint16_t *to)
     size_t mr_selection_by_value(const void *vector, const uint64_t *values, const uint16_t *selection, size_t count,
                                  uint16_t *to)
 
-cdef extern from "mr_value.h" nogil:
+cdef extern from "values/mr_value.h" nogil:
     ctypedef struct mr_date:
         int64_t year
         unsigned month
@@ -464,7 +464,7 @@ cdef extern from "mr_value.h" nogil:
     mr_status mr_time_parse(const uint8_t *at, size_t len, const char *format, mr_time_kind kind, int64_t *value)
     mr_status mr_time_parse_spelled(const uint8_t *at, size_t len, char first, mr_time_kind kind, int64_t *value)
 
-cdef extern from "mr_windows.h" nogil:
+cdef extern from "streaming/mr_windows.h" nogil:
     const int64_t MR_TIME_NONE
     ctypedef struct mr_clock:
         int64_t multiply, divide, disorder, future, greatest, ahead, floor, horizon, rows, future_rows, future_least
@@ -487,7 +487,7 @@ cdef extern from "mr_windows.h" nogil:
     size_t mr_days_run(const mr_days *days, const uint64_t *times, const uint64_t *watermarks, size_t rows,
                        mr_windows_at *at, uint32_t *taken, uint64_t *starts, uint64_t *ends)
 
-cdef extern from "mr_seen.h" nogil:
+cdef extern from "streaming/mr_seen.h" nogil:
     ctypedef struct mr_seen_id:
         mr_hash128 hash
         int64_t time
@@ -505,7 +505,7 @@ cdef extern from "mr_seen.h" nogil:
     void mr_seen_fetch(mr_seen *seen, const mr_seen *older, const mr_bloom *known, const mr_seen_id *ids, size_t rows)
     void mr_seen_forget(mr_seen *seen, int64_t watermark, uint64_t slots)
 
-cdef extern from "mr_places.h" nogil:
+cdef extern from "streaming/mr_places.h" nogil:
     const size_t MR_PLACES
     ctypedef struct mr_places:
         int64_t last
@@ -519,7 +519,7 @@ cdef extern from "mr_places.h" nogil:
     int mr_places_near(const mr_near *near, mr_clock *clock, const mr_column *time, size_t rows, int64_t *border)
     size_t mr_places_divide(const mr_column *time, size_t rows, int64_t border, uint32_t *taken)
 
-cdef extern from "mr_lookup.h" nogil:
+cdef extern from "join/mr_lookup.h" nogil:
     enum:
         MR_LOOKUP_DIRECT
         MR_LOOKUP_RANKED
@@ -576,7 +576,7 @@ cdef extern from "mr_lookup.h" nogil:
                        mr_column *into)
     void mr_lookup_take(const mr_column *from_, const uint32_t *rows, size_t count, mr_column *into)
 
-cdef extern from "mr_ordered.h" nogil:
+cdef extern from "values/mr_ordered.h" nogil:
     const int MR_ORDERED_NULL
     const int MR_ORDERED_INT
     const int MR_ORDERED_STRING
@@ -585,7 +585,7 @@ cdef extern from "mr_ordered.h" nogil:
     uint8_t *mr_ordered_put_float(uint8_t *out, uint64_t bits)
     const uint8_t *mr_ordered_skip(const uint8_t *at, const uint8_t *end)
 
-cdef extern from "mr_lines.h" nogil:
+cdef extern from "values/mr_lines.h" nogil:
     ctypedef enum mr_lines_form:
         MR_LINES_JSON
     ctypedef struct mr_lines_style:
@@ -596,7 +596,7 @@ cdef extern from "mr_lines.h" nogil:
     mr_status mr_lines_write(const mr_lines_style *style, const mr_column *columns, uint32_t count, size_t rows,
                              size_t *next, uint8_t *out, size_t room, size_t *written, size_t *want)
 
-cdef extern from "mr_csv.h" nogil:
+cdef extern from "formats/mr_csv.h" nogil:
     const int MR_CSV_SCAN
     const uint32_t MR_CSV_ROW
     size_t mr_csv_ends "MR_CSV_ENDS"(uint32_t fields)
@@ -661,14 +661,14 @@ cdef extern from "mr_csv.h" nogil:
     size_t mr_csv_row_end(const mr_csv *csv)
     unsigned mr_csv_classify(mr_csv_separators separators, mr_string text)
 
-cdef extern from "mr_missing.h" nogil:
+cdef extern from "values/mr_missing.h" nogil:
     int mr_is_missing(mr_string text)
 
-cdef extern from "mr_utf8.h" nogil:
+cdef extern from "base/mr_utf8.h" nogil:
     size_t mr_utf8_valid(const uint8_t *text, size_t len)
 
 
-cdef extern from "mr_json_marks.h" nogil:
+cdef extern from "formats/mr_json_marks.h" nogil:
     const int MR_JSON_SCAN
     const int MR_JSON_MASKS
     ctypedef struct mr_json_marks:
@@ -679,7 +679,7 @@ cdef extern from "mr_json_marks.h" nogil:
         uint64_t *masks
 
 
-cdef extern from "mr_json.h" nogil:
+cdef extern from "formats/mr_json.h" nogil:
     const uint32_t MR_JSON_NONE
     ctypedef enum mr_json_fault:
         MR_JSON_SOUND
@@ -737,7 +737,7 @@ cdef extern from "mr_json.h" nogil:
     mr_status mr_json_read(mr_json *json, const uint8_t *text, size_t size, size_t stop, int final, size_t *rows)
     size_t mr_json_row_end(const mr_json *json)
 
-cdef extern from "mr_state.h" nogil:
+cdef extern from "aggregates/mr_state.h" nogil:
     ctypedef enum mr_state_kind:
         MR_STATE_ROWS
     ctypedef struct mr_state:
@@ -764,7 +764,7 @@ cdef extern from "mr_state.h" nogil:
     void mr_states_place(mr_states *states)
     int mr_states_can_join(const mr_states *states)
 
-cdef extern from "mr_sessions.h" nogil:
+cdef extern from "streaming/mr_sessions.h" nogil:
     ctypedef struct mr_session:
         int64_t start, end
     ctypedef struct mr_shown:
@@ -782,7 +782,7 @@ cdef extern from "mr_sessions.h" nogil:
         size_t want_held, want_bytes, want_open, want_values, want_shown
         uint64_t late
 
-cdef extern from "mr_pieces.h" nogil:
+cdef extern from "streaming/mr_pieces.h" nogil:
     const int MR_PIECES_TIMES
     ctypedef struct mr_piece_columns:
         uint64_t *cell
@@ -813,7 +813,7 @@ cdef extern from "mr_pieces.h" nogil:
                                      mr_radix *radix)
     mr_status mr_session_writer_finish(mr_session_writer *writer, mr_radix *radix)
 
-cdef extern from "mr_series.h" nogil:
+cdef extern from "aggregates/mr_series.h" nogil:
     ctypedef enum mr_series_kind:
         MR_SERIES_SORTED
     ctypedef struct mr_series:
@@ -824,10 +824,10 @@ cdef extern from "mr_series.h" nogil:
         uint64_t row
         uint32_t numbers
 
-cdef extern from "mr_top.h" nogil:
+cdef extern from "aggregates/mr_top.h" nogil:
     const int MR_TOP_MAX
 
-cdef extern from "mr_grouping.h" nogil:
+cdef extern from "groupby/mr_grouping.h" nogil:
     const int MR_GROUPING_SERIES_WORDS
     ctypedef struct mr_grouping_table:
         const uint32_t *by
@@ -858,7 +858,7 @@ cdef extern from "mr_grouping.h" nogil:
     mr_status mr_grouping_take(mr_grouping_table *table, mr_radix *radix, uint64_t *group, uint64_t stop, uint8_t *out,
                                size_t room, uint32_t *want, size_t *want_bytes)
 
-cdef extern from "mr_result.h" nogil:
+cdef extern from "groupby/mr_result.h" nogil:
     ctypedef enum mr_result_kind:
         MR_RESULT_KEY
     ctypedef struct mr_result:
@@ -885,7 +885,7 @@ cdef extern from "mr_result.h" nogil:
     mr_status mr_result_entries(mr_result_table *table, const mr_states *states, const int64_t *bounds,
                                 const mr_entry *entries, size_t count, size_t *next, size_t room, size_t *rows)
 
-cdef extern from "mr_dense.h" nogil:
+cdef extern from "streaming/mr_dense.h" nogil:
     ctypedef struct mr_dense:
         uint32_t by
         int64_t first
@@ -901,7 +901,7 @@ cdef extern from "mr_dense.h" nogil:
     mr_status mr_dense_results(const mr_dense *table, uint64_t *next, const int64_t *bounds, mr_result_table *results,
                                size_t *rows)
 
-cdef extern from "mr_list.h" nogil:
+cdef extern from "values/mr_list.h" nogil:
     ctypedef enum mr_list_style:
         MR_LIST_NULLS
         MR_LIST_NAMES
@@ -911,7 +911,7 @@ cdef extern from "mr_list.h" nogil:
         size_t room
         size_t want
 
-cdef extern from "mr_select.h" nogil:
+cdef extern from "aggregates/mr_select.h" nogil:
     const int MR_SELECT_BITS
     ctypedef struct mr_selection:
         uint64_t *words
@@ -921,7 +921,7 @@ cdef extern from "mr_select.h" nogil:
         int (*write)(void *file, uint64_t offset, size_t count) noexcept nogil
         int (*read)(void *file, uint64_t offset, size_t count) noexcept nogil
 
-cdef extern from "mr_gather.h" nogil:
+cdef extern from "groupby/mr_gather.h" nogil:
     ctypedef struct mr_gathered:
         size_t start
     ctypedef struct mr_gather:
@@ -934,7 +934,7 @@ cdef extern from "mr_gather.h" nogil:
     mr_status mr_gather_read(mr_gather *gather, const uint8_t *block, size_t size, size_t *at, size_t *rows)
     mr_status mr_gather_finish(mr_gather *gather, size_t *rows)
 
-cdef extern from "mr_merge.h" nogil:
+cdef extern from "shuffle/mr_merge.h" nogil:
     ctypedef enum mr_emit:
         MR_EMIT_LINES
         MR_EMIT_RECORDS
@@ -966,7 +966,7 @@ cdef extern from "mr_merge.h" nogil:
     size_t mr_merge_pending(const mr_merge *merge)
     mr_status mr_merge_run(mr_merge *merge, uint64_t records)
 
-cdef extern from "mr_totals.h" nogil:
+cdef extern from "streaming/mr_totals.h" nogil:
     ctypedef struct mr_totals:
         mr_value_kind kind
         const mr_state_folder *folder
@@ -998,7 +998,7 @@ cdef extern from "mr_totals.h" nogil:
     size_t mr_totals_seek(mr_value_kind kind, const uint8_t *block, size_t size, size_t at, const uint8_t *key,
                           size_t length)
 
-cdef extern from "mr_postings.h" nogil:
+cdef extern from "text/mr_postings.h" nogil:
     const int MR_POSTINGS_ONE_MAX
     const int MR_POSTINGS_HEAD
     const int MR_POSTINGS_SPARE
@@ -1023,7 +1023,7 @@ cdef extern from "mr_postings.h" nogil:
     mr_status mr_postings_format(mr_postings_text *text, const uint8_t *block, size_t size, uint8_t *out, size_t room,
                                  size_t *written)
 
-cdef extern from "mr_ngrams.h" nogil:
+cdef extern from "text/mr_ngrams.h" nogil:
     const int MR_NGRAMS_MAX
     ctypedef struct mr_ngrams_rule:
         uint32_t n_min
@@ -1033,11 +1033,11 @@ cdef extern from "mr_ngrams.h" nogil:
                                const mr_ngrams_rule *rule, uint8_t *out, size_t room, size_t *consumed,
                                size_t *written, size_t *want)
 
-cdef extern from "mr_fault.h" nogil:
+cdef extern from "base/mr_fault.h" nogil:
     int mr_fault_install()
     mr_status mr_fault_call(mr_status (*kernel)(void *) noexcept nogil, void *context, const void *base, size_t size)
 
-cdef extern from "mr_shared.h" nogil:
+cdef extern from "system/mr_shared.h" nogil:
     int64_t mr_shared_add(int64_t *counter, int64_t delta)
     int64_t mr_shared_add_below(int64_t *counter, int64_t delta, int64_t limit)
     void mr_shared_max(int64_t *counter, int64_t value)
@@ -1046,7 +1046,7 @@ cdef extern from "<stdatomic.h>" nogil:
     const int memory_order_seq_cst
     void atomic_signal_fence(int order)
 
-cdef extern from "mr_unicode.h" nogil:
+cdef extern from "text/mr_unicode.h" nogil:
     int mr_unicode_is_token(uint32_t point)
     uint32_t mr_unicode_fold(uint32_t point)
     mr_status mr_unicode_expand(const uint8_t *text, size_t size, int final, int fold, int mark_lines, uint8_t *out,
@@ -1088,7 +1088,7 @@ cdef extern from "sys/inotify.h" nogil:
     int inotify_add_watch(int fd, const char *path, uint32_t events)
     int inotify_rm_watch(int fd, int watch)
 
-cdef extern from "mr_file_status.h" nogil:
+cdef extern from "system/mr_file_status.h" nogil:
     ctypedef struct mr_file_status:
         uint64_t device
         uint64_t inode
@@ -1100,25 +1100,25 @@ cdef extern from "mr_file_status.h" nogil:
         uint32_t links
     int mr_file_status_get(int fd, const char *path, mr_file_status *status)
 
-cdef extern from "mr_children.h" nogil:
+cdef extern from "system/mr_children.h" nogil:
     int mr_children_adopt()
     int mr_children_end()
     int mr_children_end_with(int parent)
 
-cdef extern from "mr_descriptors.h" nogil:
+cdef extern from "system/mr_descriptors.h" nogil:
     int mr_memfd_create(const char *name)
     int mr_pidfd_open(int pid)
     int mr_pidfd_send_signal(int fd, int number)
 
-cdef extern from "mr_clone.h" nogil:
+cdef extern from "system/mr_clone.h" nogil:
     int mr_clone()
     int mr_clone_mark(const char *entry)
 
-cdef extern from "mr_case.h" nogil:
+cdef extern from "strings/mr_case.h" nogil:
     size_t MR_CASE_ROOM(size_t size)
     size_t mr_case_change(uint8_t *out, const uint8_t *text, size_t size, int is_upper)
 
-cdef extern from "mr_line_key.h" nogil:
+cdef extern from "shuffle/mr_line_key.h" nogil:
     ctypedef enum mr_ordering:
         pass
     ctypedef enum mr_ignore:
@@ -1138,14 +1138,14 @@ cdef extern from "mr_line_key.h" nogil:
     size_t mr_line_key_room(const mr_line_order *order, const uint8_t *line, size_t len)
     size_t mr_line_key(const mr_line_order *order, const uint8_t *line, size_t len, uint8_t *out)
 
-cdef extern from "mr_line_record.h" nogil:
+cdef extern from "shuffle/mr_line_record.h" nogil:
     ctypedef struct mr_line_format:
         const mr_line_order *order
         int has_last_resort, reverse
     uint8_t *mr_line_of_record(const mr_line_format *format, const uint8_t *key, size_t key_len, const uint8_t *value,
                                size_t value_len, uint8_t *out)
 
-cdef extern from "mr_splitters.h" nogil:
+cdef extern from "shuffle/mr_splitters.h" nogil:
     const int MR_SPLITTER_LEVELS, MR_SPLITTER_TABLE, MR_SPLITTER_PAD
     ctypedef struct mr_splitter:
         const uint8_t *key
@@ -1162,7 +1162,7 @@ cdef extern from "mr_splitters.h" nogil:
     void mr_splitters_index(mr_splitters *splitters)
     uint32_t mr_splitters_find(const mr_splitters *splitters, const mr_splitter *key)
 
-cdef extern from "mr_distribute.h" nogil:
+cdef extern from "shuffle/mr_distribute.h" nogil:
     const int MR_CHUNK_HEAD, MR_CHUNK_MAX, MR_CHUNK_RECORDS, MR_DISTRIBUTE_SLACK
     ctypedef struct mr_chain_tail:
         uint16_t records
@@ -1190,7 +1190,7 @@ cdef extern from "mr_distribute.h" nogil:
     size_t mr_distribute_block(mr_distributor *to, uint32_t *bucket, uint32_t stop, uint8_t *out, size_t room,
                                size_t *want)
 
-cdef extern from "mr_bucket_sort.h" nogil:
+cdef extern from "shuffle/mr_bucket_sort.h" nogil:
     const int MR_BUCKET_SLACK
     ctypedef struct mr_bucket_entry:
         uint64_t word
@@ -1209,7 +1209,7 @@ cdef extern from "mr_bucket_sort.h" nogil:
     mr_status mr_bucket_write(mr_bucket_sorter *sorter, mr_emit emit, int64_t least, uint8_t *out, size_t room,
                               size_t *written, size_t *want)
 
-cdef extern from "mr_buckets.h" nogil:
+cdef extern from "shuffle/mr_buckets.h" nogil:
     const int MR_BUCKETS_ENTRY, MR_BUCKETS_WEIGHT, MR_BUCKETS_WEIGHT_MAX, MR_BUCKETS_RECORD_ROOM
     ctypedef struct mr_buckets_total:
         uint32_t end
@@ -1247,7 +1247,7 @@ cdef extern from "mr_buckets.h" nogil:
     size_t mr_buckets_put_records(mr_bucket_sorter *sorter, uint8_t *out, size_t room, size_t *want)
     const uint8_t *mr_buckets_value(const uint8_t *key_end, size_t *size)
 
-cdef extern from "mr_flat.h" nogil:
+cdef extern from "shuffle/mr_flat.h" nogil:
     const int MR_FLAT_TAG, MR_FLAT_LOSSY
     const uint32_t MR_FLAT_SKIP
     ctypedef struct mr_flat_part:
@@ -1279,7 +1279,7 @@ cdef extern from "mr_flat.h" nogil:
     mr_status mr_flat_get(const mr_flat_layout *layout, const mr_flat_record *records, size_t count,
                           const uint32_t *into, mr_column *columns)
 
-cdef extern from "mr_chunk.h" nogil:
+cdef extern from "formats/mr_chunk.h" nogil:
     ctypedef struct mr_chunk:
         uint8_t *text
         size_t text_size
@@ -1291,7 +1291,7 @@ cdef extern from "mr_chunk.h" nogil:
     mr_status mr_chunk_decode(const uint8_t *data, size_t size, size_t rows, uint64_t seed, mr_column *column,
                               uint8_t *text)
 
-cdef extern from "mr_thrift.h" nogil:
+cdef extern from "formats/mr_thrift.h" nogil:
     enum:
         MR_THRIFT_STRUCT
     ctypedef struct mr_thrift:
@@ -1308,10 +1308,10 @@ cdef extern from "mr_thrift.h" nogil:
     size_t mr_thrift_list(mr_thrift *stream, int type, int *item_type)
     void mr_thrift_skip(mr_thrift *stream, int type)
 
-cdef extern from "mr_snappy.h" nogil:
+cdef extern from "formats/mr_snappy.h" nogil:
     mr_status mr_snappy_decompress(const uint8_t *block, size_t block_size, uint8_t *out, size_t out_size)
 
-cdef extern from "mr_parquet_page.h" nogil:
+cdef extern from "formats/mr_parquet_page.h" nogil:
     enum:
         MR_PARQUET_INDEX_PAGE
         MR_PARQUET_DICTIONARY_PAGE
@@ -1359,7 +1359,7 @@ cdef extern from "mr_parquet_page.h" nogil:
     mr_status mr_parquet_page_fetch(mr_parquet_page *page, const uint16_t *selection, size_t count, mr_column *into,
                                     size_t at, uint32_t *codes, size_t *bad_row)
 
-cdef extern from "mr_value_log.h" nogil:
+cdef extern from "groupby/mr_value_log.h" nogil:
     const int MR_TALLY_SLOTS
     ctypedef struct mr_tally:
         pass
@@ -1371,7 +1371,7 @@ cdef extern from "mr_value_log.h" nogil:
     void mr_value_log_add(mr_value_log *log, const mr_column *column, const uint32_t *numbers, size_t first, size_t stop)
     void mr_value_log_sort(mr_value_log *log, size_t groups)
 
-cdef extern from "mr_group_records.h" nogil:
+cdef extern from "groupby/mr_group_records.h" nogil:
     const int MR_GROUP_SKETCH_PRECISION
     ctypedef struct mr_group_records:
         uint8_t *text
@@ -1389,7 +1389,7 @@ cdef extern from "mr_group_records.h" nogil:
                                     uint8_t *sketch)
     bint mr_group_records_distribute(mr_group_records *records, mr_buckets_buffer *buffer)
 
-cdef extern from "mr_group_blocks.h" nogil:
+cdef extern from "groupby/mr_group_blocks.h" nogil:
     ctypedef struct mr_group_blocks:
         const mr_state_folder *folder
         uint8_t *out
@@ -1397,7 +1397,7 @@ cdef extern from "mr_group_blocks.h" nogil:
     mr_status mr_group_blocks_add(mr_group_blocks *blocks, mr_bucket_sorter *sorter)
     mr_status mr_group_blocks_finish(mr_group_blocks *blocks)
 
-cdef extern from "mr_top_rows.h" nogil:
+cdef extern from "groupby/mr_top_rows.h" nogil:
     const uint32_t MR_TOP_ROWS_NO_GROUP
     const size_t MR_TOP_ROWS_RANK_BYTES
     ctypedef struct mr_top_bounds:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_DECIMALS
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan.nodes import Node, Order, Table, Write, rebuild
 
 TYPE_CHECKING = False

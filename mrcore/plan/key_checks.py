@@ -74,7 +74,7 @@ def check_keys(keys: KeyExtraction) -> None:
         check_words(keys.tokenizer)
     if type(keys.n_min) is type(keys.n_max) is int and keys.n_min == keys.n_max == 1:
         return
-    from mrcore.kernels.ngrams import NGRAMS_MAX
+    from mrcore.kernels.text.ngrams import NGRAMS_MAX
 
     if type(keys.n_min) is not int or type(keys.n_max) is not int or not 1 <= keys.n_min <= keys.n_max <= NGRAMS_MAX:
         raise UsageError(f"n-grams out of range: {keys.n_min} to {keys.n_max}: write 1 to {NGRAMS_MAX}, as in 2 or 1-3")

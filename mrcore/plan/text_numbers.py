@@ -28,8 +28,8 @@ from mrcore.engine.expr.expressions import (
 from mrcore.engine.row_spec import TypesOf
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import NUMBERS, JsonLines
-from mrcore.kernels.csv import is_missing
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.formats.csv import is_missing
+from mrcore.kernels.values.value import DECIMALS
 from mrcore.notes import note
 from mrcore.plan.nodes import Select, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of

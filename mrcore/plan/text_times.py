@@ -18,8 +18,8 @@ from mrcore.formats.growing import without_incomplete_lines
 from mrcore.formats.inputs import find_inputs, sampled
 from mrcore.formats.row_form import Csv, JsonLines
 from mrcore.formats.time_formats import ORDERS, TIMES, TimeSample, type_option
-from mrcore.kernels.csv import is_missing
-from mrcore.kernels.value import read_time
+from mrcore.kernels.formats.csv import is_missing
+from mrcore.kernels.values.value import read_time
 from mrcore.notes import note
 from mrcore.plan.nodes import Table, cached_in_nodes
 from mrcore.plan.properties import schema_of

@@ -12,7 +12,7 @@ from mrcore.engine.column_names import TIMES
 from mrcore.engine.expr.expressions import TIME_PARTS, Call, show
 from mrcore.errors import UsageError
 from mrcore.formats.polars_formats import has_zone
-from mrcore.kernels.dt_functions import PARTS
+from mrcore.kernels.expr.dt_functions import PARTS
 from mrcore.plan.logical_types import apply, literal_in
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS

@@ -10,7 +10,7 @@ import subprocess
 import sys
 import tempfile
 
-from mrcore.kernels.process import memfd_create, pidfd_open
+from mrcore.kernels.system.process import memfd_create, pidfd_open
 from mrcore.service.refusal import Refusal
 
 TYPE_CHECKING = False

@@ -12,7 +12,7 @@ import sqlite3
 import msgspec
 
 from mrcore.errors import MrcoreError
-from mrcore.kernels.process import signal_if
+from mrcore.kernels.system.process import signal_if
 from mrcore.service.access import audit
 from mrcore.service.job_index import decode_job, drop_job, put_job
 from mrcore.service.job_order import JobOrder

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from starlette.responses import Response, StreamingResponse
 
-from mrcore.kernels.process import memfd_create
+from mrcore.kernels.system.process import memfd_create
 from mrcore.service.refusal import Refusal
 
 TYPE_CHECKING = False

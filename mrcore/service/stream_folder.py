@@ -13,7 +13,7 @@ from typing import TypeVar
 
 import msgspec
 
-from mrcore.kernels.process import signal_if
+from mrcore.kernels.system.process import signal_if
 from mrcore.service.stream_messages import NewStream
 from mrcore.storage.files import PRIVATE, write_atomically
 from mrcore.storage.history_files import LOCK, is_locked, make_folders, service_folder

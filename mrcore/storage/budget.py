@@ -23,7 +23,7 @@ import threading
 from typing import TypeVar
 
 from mrcore.errors import BudgetError, DiskFullError, shown
-from mrcore.kernels.process import atomic_add, atomic_add_below, atomic_max
+from mrcore.kernels.system.process import atomic_add, atomic_add_below, atomic_max
 from mrcore.storage.files import closing_fd, reading, writing
 from mrcore.storage.locks import lock_file, unlock_file
 from mrcore.storage.mapping import map_shared

@@ -7,8 +7,8 @@
     schema  = MessagePack [[name, type], ...]
     trailer = batches:u64 schema_size:u64 check:u64     XXH3-64 of the entries, the schema and these two numbers
 
-:mod:`mrcore.kernels.chunks` has the layout of a batch. The bytes of a file with one partition depend only on its rows,
-and not on how they were handed to the writer.
+:mod:`mrcore.kernels.formats.chunks` has the layout of a batch. The bytes of a file with one partition depend only on
+its rows, and not on how they were handed to the writer.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ import msgspec
 from xxhash import xxh3_64_intdigest
 
 from mrcore.errors import CorruptionError, shown
-from mrcore.kernels.chunks import BatchDecoder, BatchEncoder
-from mrcore.kernels.columns import BATCH
+from mrcore.kernels.formats.chunks import BatchDecoder, BatchEncoder
+from mrcore.kernels.values.columns import BATCH
 from mrcore.storage.files import read_fully, reading
 from mrcore.storage.mapped import open_input
 from mrcore.storage.mapping import NoMappingError, map_read_only
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from types import TracebackType
     from typing import Self
 
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
     from mrcore.storage.budget import DiskBudget
 
 VERSION = 1

@@ -1,8 +1,8 @@
 """Writes and reads the list of the files of an index, with their names as the lines of the index show them.
 
 Files are numbered in the order of the bytes of their paths, so the files of a key come out in path order. The names are
-written once, escaped as lines need them (:func:`mrcore.kernels.postings.escape_path`), to a file of the work directory
-that reduce tasks read.
+written once, escaped as lines need them (:func:`mrcore.kernels.text.postings.escape_path`), to a file of the work
+directory that reduce tasks read.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _NAMES = {b"t": b"\t", b"n": b"\n", b"r": b"\r"}
 
 def write_documents(path: bytes, names: Iterable[bytes]) -> None:
     """Writes the names in the order of their numbers, each escaped and with an LF after it, and then a checksum."""
-    from mrcore.kernels.postings import escape_path
+    from mrcore.kernels.text.postings import escape_path
 
     check = xxh3_64()
     with writing(path), open(path, "xb") as file:

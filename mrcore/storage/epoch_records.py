@@ -11,7 +11,7 @@ import msgspec
 from mrcore.windowing.times import TIME_MIN
 
 Times = tuple[int, int, int]
-"""How far event time has come in a partition: how :attr:`mrcore.kernels.windows.Clock.state` begins."""
+"""How far event time has come in a partition: how :attr:`mrcore.kernels.streaming.windows.Clock.state` begins."""
 
 
 class FutureRows(msgspec.Struct, frozen=True, array_like=True):

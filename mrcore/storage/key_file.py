@@ -8,7 +8,7 @@ Grammar, all integers little-endian::
     file    := "mrckey" version:u16 kind:u64 block* entry* word* trailer
     version := 1 | 2 (kind 2, in whose states a sum may be stored as its limbs)
     kind    := 0 (values are sums) | 2 (values are bytes)
-    block   := record+       of csrc/mr_record.h; a block ends with the record that makes it 512 bytes or more
+    block   := record+       of csrc/shuffle/mr_record.h; a block ends with the record that makes it 512 bytes or more
     entry   := offset:u64 check:u64
                one for each block; check is XXH3-64 of the block, with the number of the block as the seed
     word    := byte[8]
@@ -28,8 +28,8 @@ import struct
 from xxhash import xxh3_64_intdigest
 
 from mrcore.errors import CorruptionError, shown
-from mrcore.kernels.key_index import COMMON_MAX, HEAD_SIZE, KeyIndex, index_blocks, whole_records
-from mrcore.kernels.totals import seek
+from mrcore.kernels.streaming.key_index import COMMON_MAX, HEAD_SIZE, KeyIndex, index_blocks, whole_records
+from mrcore.kernels.streaming.totals import seek
 from mrcore.storage.files import closing_fd, read_error
 from mrcore.storage.mapping import map_read_only
 from mrcore.storage.ownership import open_plain_file

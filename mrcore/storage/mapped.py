@@ -2,8 +2,8 @@
 
 The kernels read a mapped file in windows, directly from the page cache. If another process truncates the file
 meanwhile, a touch of the lost pages raises SIGBUS, which the kernels turn into
-:class:`~mrcore.kernels.table.TruncatedError`. So no Python code here or above may index a map. Small files are read
-whole, because a map costs more than it saves.
+:class:`~mrcore.kernels.shuffle.table.TruncatedError`. So no Python code here or above may index a map. Small files are
+read whole, because a map costs more than it saves.
 """
 
 from __future__ import annotations

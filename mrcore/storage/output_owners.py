@@ -17,7 +17,7 @@ import os
 import re
 
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, shown
-from mrcore.kernels.process import file_status
+from mrcore.kernels.system.process import file_status
 from mrcore.tuples import NamedTuple
 from mrcore.urls import canonical_url, is_url
 

@@ -7,7 +7,7 @@ import os
 from xxhash import xxh3_64
 
 from mrcore.errors import CorruptionError, shown
-from mrcore.kernels.process import finish_writeback, start_writeback
+from mrcore.kernels.system.process import finish_writeback, start_writeback
 from mrcore.storage.files import WRITEBACK_BYTES, is_sync_due, open_apart, reading, sync_output, write_error, writing
 from mrcore.storage.ownership import own_opener
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from xxhash import xxh3_64_intdigest
 
-from mrcore.kernels.merge import encode_record, key_at
+from mrcore.kernels.shuffle.merge import encode_record, key_at
 
 KEY_BYTES_MAX = 256  # longer keys are truncated, in indexes and samples alike
 ENTRIES_MAX = 2048  # of an index, which a reader holds: a longer segment has entries for only some of its blocks

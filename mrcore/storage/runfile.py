@@ -26,8 +26,8 @@ Grammar, all integers little-endian::
     trailer  := footer_offset:u64 segments:u64 partitions:u64 check:u64 "mrcend" version
                 check is XXH3-64 of the head and of the three numbers
 
-The blocks of kinds 4 and 5 hold chunks of records, which ascend only by key range (``csrc/mr_distribute.h``).
-Those of kind 6 hold chunks that ascend by a lower bound of their keys (``csrc/mr_buckets.h``).
+The blocks of kinds 4 and 5 hold chunks of records, which ascend only by key range (``csrc/shuffle/mr_distribute.h``).
+Those of kind 6 hold chunks that ascend by a lower bound of their keys (``csrc/shuffle/mr_buckets.h``).
 
 Invariants: the records of a sorted segment ascend by the bytes of their keys. No key occurs twice, except in kind 2,
 where the records of a key are in the order of its values. A block holds whole records, at least one. There are only
@@ -46,8 +46,8 @@ import lz4.block
 from xxhash import xxh3_64, xxh3_64_intdigest
 
 from mrcore.errors import CorruptionError, shown
-from mrcore.kernels.merge import decode
-from mrcore.kernels.process import start_writeback
+from mrcore.kernels.shuffle.merge import decode
+from mrcore.kernels.system.process import start_writeback
 from mrcore.storage.files import (
     WRITEBACK_BYTES,
     is_sync_due,

@@ -10,7 +10,7 @@ import io
 import os
 
 from mrcore.errors import InputError, shown
-from mrcore.kernels.process import memfd_create
+from mrcore.kernels.system.process import memfd_create
 from mrcore.storage import standard_input
 from mrcore.storage.files import open_apart, reading
 from mrcore.storage.mapped import STDIN

@@ -4,7 +4,7 @@
 
     file = "MRJOIN" version:u16 zero:u8[56] table check:u64      XXH3-64 of all bytes before it
 
-``csrc/mr_lookup.h`` has the layout of the table. The zeros align it to a cache line.
+``csrc/join/mr_lookup.h`` has the layout of the table. The zeros align it to a cache line.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import os
 from xxhash import xxh3_64_intdigest
 
 from mrcore.errors import CorruptionError, shown
-from mrcore.kernels.lookup import LookupTable
+from mrcore.kernels.join.lookup import LookupTable
 from mrcore.storage.files import reading
 from mrcore.storage.mapping import NoMappingError, map_read_only
 from mrcore.storage.ownership import own_opener

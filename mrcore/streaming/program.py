@@ -18,7 +18,7 @@ PANES = (Column("pane", "string"), Column("replaces", "json"))
 OF_OBJECTS = ("pairs", "elements")
 """Forms of lines that give back the same objects. An element that is no pair is the first column."""
 TYPED = ("bytes", "number")
-"""The types of the columns of these lines. Other values say what they are (:mod:`mrcore.kernels.output`)."""
+"""The types of the columns of these lines. Other values say what they are (:mod:`mrcore.kernels.python.output`)."""
 ADDED = ".added"
 """Ends the names of files that have what an epoch has added to keys (:mod:`mrcore.streaming.worker.staged_states`)."""
 

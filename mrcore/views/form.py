@@ -6,8 +6,8 @@ from typing import Literal
 
 import msgspec
 
-from mrcore.kernels.grouping import TOP_MAX
-from mrcore.kernels.value import TYPES
+from mrcore.kernels.groupby.grouping import TOP_MAX
+from mrcore.kernels.values.value import TYPES
 
 COLUMNS_MAX = 10_000
 _STATES_OF = {
@@ -30,9 +30,9 @@ class Form(msgspec.Struct, frozen=True, omit_defaults=True):
         columns: name and type of each column of rows.
         key: the columns that name a row.
         least: of counts, the least number that is shown.
-        states: of groups, kind and type of each state, and how many values it has (``csrc/mr_state.h``).
+        states: of groups, kind and type of each state, and how many values it has (``csrc/aggregates/mr_state.h``).
         results: of groups, how each column is made: kind, state, state of its nulls, and further states
-            (``csrc/mr_result.h``).
+            (``csrc/groupby/mr_result.h``).
 
     Raises:
         ValueError: the fields do not fit together. Native code relies on that.

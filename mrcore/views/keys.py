@@ -1,4 +1,4 @@
-"""The bytes of the keys of a view, which sort as the keys do (``csrc/mr_ordered.h``), and ranges of them."""
+"""The bytes of the keys of a view, which sort as the keys do (``csrc/values/mr_ordered.h``), and ranges of them."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from decimal import Context, Decimal, InvalidOperation
 from typing import Any, Protocol
 
 from mrcore.errors import UsageError
-from mrcore.kernels.columns import encode_key
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.values.columns import encode_key
+from mrcore.kernels.values.value import DECIMALS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

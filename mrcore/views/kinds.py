@@ -1,6 +1,6 @@
 """For each form of a view: how the records of one key in several files become one, and what that says.
 
-Records are those of ``csrc/mr_record.h``. Files are always given with the newest first.
+Records are those of ``csrc/shuffle/mr_record.h``. Files are always given with the newest first.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ import threading
 from typing import Any, Protocol
 
 from mrcore.errors import CorruptionError, MrcoreError, UsageError, did_you_mean
-from mrcore.kernels.gather import GroupReader
-from mrcore.kernels.grouping import States
-from mrcore.kernels.key_index import decode_bytes, encode_bytes, find_bytes, find_sum, first_of_keys
-from mrcore.kernels.merge import Merge, decode
+from mrcore.kernels.groupby.gather import GroupReader
+from mrcore.kernels.groupby.grouping import States
+from mrcore.kernels.shuffle.merge import Merge, decode
+from mrcore.kernels.streaming.key_index import decode_bytes, encode_bytes, find_bytes, find_sum, first_of_keys
 from mrcore.views.values import unpack
 
 TYPE_CHECKING = False
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.kernels.columns import Columns
-    from mrcore.kernels.key_index import KeyIndex
+    from mrcore.kernels.streaming.key_index import KeyIndex
+    from mrcore.kernels.values.columns import Columns
     from mrcore.views.form import Form
 
 MISSING: Any = object()

@@ -11,8 +11,8 @@ import operator
 from typing import Any, NamedTuple
 
 from mrcore.errors import UsageError
-from mrcore.kernels.key_index import decode_bytes
-from mrcore.kernels.merge import decode
+from mrcore.kernels.shuffle.merge import decode
+from mrcore.kernels.streaming.key_index import decode_bytes
 from mrcore.views.keys import PairKeys, behind, keys_of
 from mrcore.views.kinds import MISSING, kind_of, merge, ranking_column
 

@@ -11,7 +11,7 @@ from typing import Any, Literal, NamedTuple
 import msgspec
 
 from mrcore.errors import MrcoreError, UsageError, plain_text, shown
-from mrcore.kernels.value import counted
+from mrcore.kernels.values.value import counted
 from mrcore.storage.stream_records import is_stream_running
 from mrcore.views.documents import CURRENT, Current, read_document
 from mrcore.views.keys import behind

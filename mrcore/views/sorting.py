@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import os
 
-from mrcore.kernels.key_index import encode_bytes
-from mrcore.kernels.merge import encode_record
+from mrcore.kernels.shuffle.merge import encode_record
+from mrcore.kernels.streaming.key_index import encode_bytes
 from mrcore.storage.key_file import KeyFile, write_key_file
 from mrcore.views.kinds import merge
 

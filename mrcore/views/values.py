@@ -16,7 +16,7 @@ import msgspec
 from msgspec.msgpack import Ext
 
 from mrcore.errors import CorruptionError, SerializationError, UsageError, shown
-from mrcore.kernels.value import read_value
+from mrcore.kernels.values.value import read_value
 
 _TUPLE, _SET, _FROZEN, _DICT, _INT, _DECIMAL, _DATE, _TIME, _OTHER = range(9)
 _AS_THEY_ARE = frozenset({str, bytes, float, bool, type(None)})

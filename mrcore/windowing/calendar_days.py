@@ -152,7 +152,8 @@ class CalendarMonths(CalendarDays):
 
 
 class DayTable:
-    """The panes that native code knows (``mr_days`` in ``csrc/mr_windows.h``), which follow the times of the rows.
+    """The panes that native code knows (``mr_days`` in ``csrc/streaming/mr_windows.h``), which follow the times of the
+    rows.
 
     A row of 9999-12-31, by which many tables say "for ever", costs a block of days, and not all days until then. Only
     windows that overlap need all panes in between.

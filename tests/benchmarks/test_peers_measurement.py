@@ -26,7 +26,7 @@ def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("programs")
     flags = ["-std=gnu11", "-D_GNU_SOURCE", "-O2", "-I", ROOT / "csrc"]
     for sources in (
-        [PEERS / "sum_lines.c", ROOT / "csrc" / "mr_hash.c"],
+        [PEERS / "sum_lines.c", ROOT / "csrc" / "base" / "mr_hash.c"],
         [PEERS / "check_groups.c"],
         [ROOT / "benchmarks" / "corpora" / "rows.c"],
     ):

@@ -193,7 +193,7 @@ def test_other_rows_are_refused(
     rows = [f'"name{number}",{number},{number / 8}' for number in range(10)]
     for name, lines in (("right.csv", rows), ("found.csv", change(rows))):
         (tmp_path / name).write_text("\n".join(["a,b,c", *lines, ""]))
-    measure.compile_c(tmp_path / "compare_rows", PEERS / "compare_rows.c", ROOT / "csrc" / "mr_hash.c")
+    measure.compile_c(tmp_path / "compare_rows", PEERS / "compare_rows.c", ROOT / "csrc" / "base" / "mr_hash.c")
     command = [tmp_path / "compare_rows", keys, "0", "0", tmp_path / "right.csv", tmp_path / "found.csv"]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == bool(said)

@@ -14,8 +14,8 @@ import mrcore as mr
 from mrcore.bench.report import read_report
 from mrcore.cli.tools.inspect import journal_lines, run_lines
 from mrcore.formats.typed_text import read_typed
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.lookup import Lookup
+from mrcore.kernels.join.lookup import Lookup
+from mrcore.kernels.values.columns import Columns
 from mrcore.storage.column_file import read_batches
 from mrcore.storage.table_file import map_table
 from tests.compatibility import batch_cases as cases

@@ -11,7 +11,7 @@ import pytest
 import mrcore as mr
 from mrcore import col
 from mrcore.errors import BudgetError
-from mrcore.kernels import memory
+from mrcore.kernels.base import memory
 
 MIB = 1 << 20
 SMALL = mr.Local(workers=0, memory="40MiB")

@@ -10,7 +10,7 @@ import pytest
 from each import some
 
 import mrcore as mr
-from mrcore.kernels.memory import mapped_bytes
+from mrcore.kernels.base.memory import mapped_bytes
 
 MIB = 1 << 20
 BUDGET = 16 * MIB

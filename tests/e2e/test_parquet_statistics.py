@@ -11,7 +11,7 @@ from parquet_chunks import varint
 
 import mrcore as mr
 from mrcore.formats.parquet_footer import open_footer
-from mrcore.kernels.thrift import BINARY, STRUCTS, read_struct
+from mrcore.kernels.formats.thrift import BINARY, STRUCTS, read_struct
 
 HERE = mr.Inline()
 col = mr.col

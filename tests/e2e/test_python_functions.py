@@ -14,7 +14,7 @@ from each import some, thinned
 import mrcore as mr
 from mrcore.engine.context import RESERVED
 from mrcore.engine.shuffle import collector
-from mrcore.kernels.groups import Values
+from mrcore.kernels.python.groups import Values
 
 HERE = Path(__file__).parent
 PATHS = {  # constants that decide which way a pair takes

@@ -16,7 +16,7 @@ import shutil
 import pytest
 from random_lines import Options, gnu_sort, has_oracle, kept_seeds, random_lines, random_options, soak, text_of
 
-from mrcore.kernels.line_key import LineKeys
+from mrcore.kernels.shuffle.line_key import LineKeys
 
 pytestmark = pytest.mark.skipif(not has_oracle(), reason="needs sort of GNU Coreutils 9.1 on x86-64")
 

@@ -185,7 +185,7 @@ def serve(fd: int) -> None:
     gc.collect()
     gc.freeze()
     assert len(os.listdir("/proc/self/task")) == 1, "a fork would lose threads"
-    from mrcore.kernels.process import pidfd_open
+    from mrcore.kernels.system.process import pidfd_open
 
     asked = socket.socket(fileno=fd)
     news: dict[int, tuple[int, int]] = {}  # pidfd -> pid, pipe

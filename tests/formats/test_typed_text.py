@@ -13,7 +13,7 @@ from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.spec import PartWrite
 from mrcore.errors import CorruptionError, InputError
 from mrcore.formats.typed_text import parse_line, read_typed
-from mrcore.kernels.chain import Chain, YieldError
+from mrcore.kernels.python.chain import Chain, YieldError
 
 TEXTS = st.text(st.characters(exclude_categories=()), max_size=8)
 ODD = st.text(alphabet="\\\t\n\r:!tn\0\u2028é", max_size=8)

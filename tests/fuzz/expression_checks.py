@@ -10,8 +10,8 @@ from mrcore.engine.functions.row_functions import json_row
 from mrcore.engine.row_spec import Select
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.formats.row_form import Column
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.json import JsonReader
+from mrcore.kernels.formats.json import JsonReader
+from mrcore.kernels.values.columns import Columns
 
 
 def call(operation: str, *arguments: Any) -> Call:

@@ -14,8 +14,8 @@ from random_lines import gnu_sort, has_oracle, kept_seeds, random_lines, random_
 
 from mrcore.errors import UsageError
 from mrcore.formats.sort_options import line_order
-from mrcore.kernels.line_key import LineKeys
-from mrcore.kernels.line_merge import first_disorder, merge_streams
+from mrcore.kernels.shuffle.line_key import LineKeys
+from mrcore.kernels.shuffle.line_merge import first_disorder, merge_streams
 
 pytestmark = pytest.mark.skipif(not has_oracle(), reason="needs sort of GNU Coreutils 9.1 on x86-64")
 

@@ -22,7 +22,7 @@ from corpus_reference import (
 
 import mrcore as mr
 from mrcore.corpus import passes
-from mrcore.kernels import cpu
+from mrcore.kernels.base import cpu
 
 
 @pytest.fixture(autouse=True)

@@ -30,8 +30,8 @@ from mrcore.errors import BudgetError, InputError
 from mrcore.formats.arrow_library import NeedsArrow
 from mrcore.formats.parquet_footer import open_footer
 from mrcore.formats.row_form import Column, Parquet
-from mrcore.kernels import cpu
-from mrcore.kernels.parquet_pages import BadValueError, PagePool
+from mrcore.kernels.base import cpu
+from mrcore.kernels.formats.parquet_pages import BadValueError, PagePool
 
 pa, pq = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
 

@@ -19,9 +19,9 @@ import reference
 
 from mrcore.cli.tools.inspect import check_segment, read_records
 from mrcore.errors import CorruptionError, MrcoreError
-from mrcore.kernels.merge import Merge, decode
-from mrcore.kernels.postings import PostingsText, pack
-from mrcore.kernels.postings import decode as decode_postings
+from mrcore.kernels.shuffle.merge import Merge, decode
+from mrcore.kernels.text.postings import PostingsText, pack
+from mrcore.kernels.text.postings import decode as decode_postings
 from mrcore.storage.runfile import RunReader
 
 FOLDER = Path(__file__).parent

@@ -1,6 +1,6 @@
 /* The table of float sums, which gets not a byte more than it asks for. */
 #include "driver.h"
-#include "mr_accumulate.h"
+#include "aggregates/mr_accumulate.h"
 
 #define FIRST_BITS 6
 

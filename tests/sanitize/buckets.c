@@ -1,7 +1,7 @@
 /* Flat rows: columns into runs of buckets, through the reader's sort and back; and damaged runs. */
 #include "driver.h"
-#include "mr_flat.h"
-#include "mr_lines.h"
+#include "shuffle/mr_flat.h"
+#include "values/mr_lines.h"
 
 enum { COLUMNS = 4, RUNS_MAX = 4096 };
 

@@ -1,7 +1,7 @@
 /* Column chunks of each width: appended in pieces, encoded, decoded, and decoded again when damaged or cut off. */
 #include "driver.h"
-#include "mr_chunk.h"
-#include "mr_hash.h"
+#include "formats/mr_chunk.h"
+#include "base/mr_hash.h"
 
 #define SEED 7
 #define TEXT_SIZE 300

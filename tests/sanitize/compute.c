@@ -1,10 +1,10 @@
 /* Sets, numbers in text, vector loops and cached steps: each set, column and text is a block of its own. */
 #include "driver.h"
 
-#include "mr_compute.h"
-#include "mr_dispatch.h"
-#include "mr_selection.h"
-#include "mr_vector.h"
+#include "expr/mr_compute.h"
+#include "base/mr_dispatch.h"
+#include "formats/mr_selection.h"
+#include "expr/mr_vector.h"
 
 #define ROWS 8
 

@@ -3,8 +3,8 @@
 
 #include <math.h>
 
-#include "mr_case.h"
-#include "mr_convert.h"
+#include "strings/mr_case.h"
+#include "expr/mr_convert.h"
 
 #define ROWS 40
 

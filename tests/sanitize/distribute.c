@@ -1,7 +1,7 @@
 /* The distribution shuffle: text into buckets, buckets into blocks, and blocks through the bucket sort. */
 #define _POSIX_C_SOURCE 200809L /* for open_memstream */
 #include "driver.h"
-#include "mr_bucket_sort.h"
+#include "shuffle/mr_bucket_sort.h"
 
 /* Sets up buckets whose splitters are some of the words, each in a malloc block of its own. */
 static void start(mr_distributor *to, dice *dice, const words *all)

@@ -1,9 +1,9 @@
 /* Texts of dense words and escapes survive JSON, and all paths hash them alike, within the slack of their buffers. */
 #include "driver.h"
-#include "mr_document.h"
-#include "mr_grams.h"
-#include "mr_normalize.h"
-#include "mr_shingles.h"
+#include "corpus/mr_document.h"
+#include "corpus/mr_grams.h"
+#include "strings/mr_normalize.h"
+#include "corpus/mr_shingles.h"
 
 /* With a full filter, the probe returns the end of every tail, and its n-gram lies within the window. */
 static void check_grams(const mr_dispatch *cpu, mr_words *words, const uint8_t *text, size_t size, dice *dice)

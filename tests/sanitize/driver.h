@@ -15,12 +15,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mr_dispatch.h"
-#include "mr_key.h"
-#include "mr_merge.h"
-#include "mr_record.h"
-#include "mr_sort.h"
-#include "mr_table.h"
+#include "base/mr_dispatch.h"
+#include "base/mr_key.h"
+#include "shuffle/mr_merge.h"
+#include "shuffle/mr_record.h"
+#include "shuffle/mr_sort.h"
+#include "shuffle/mr_table.h"
 
 #define CHECK(condition)                                                           \
     do {                                                                           \

@@ -1,10 +1,10 @@
 /* The shuffle of aggregations: rows into records, blocks and results; quantiles; and the top rows of groups. */
 #include "driver.h"
-#include "mr_group_blocks.h"
-#include "mr_group_records.h"
-#include "mr_result.h"
-#include "mr_select.h"
-#include "mr_top_rows.h"
+#include "groupby/mr_group_blocks.h"
+#include "groupby/mr_group_records.h"
+#include "groupby/mr_result.h"
+#include "aggregates/mr_select.h"
+#include "groupby/mr_top_rows.h"
 
 static int compare_words(const void *a, const void *b)
 {

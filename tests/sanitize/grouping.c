@@ -3,7 +3,7 @@
 #include <math.h>
 
 #include "driver.h"
-#include "mr_grouping_keys.h"
+#include "groupby/mr_grouping_keys.h"
 
 #define KEYS 3
 #define VALUES 4 /* two columns of ints, then two of floats */

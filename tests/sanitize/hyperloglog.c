@@ -1,6 +1,6 @@
 /* The distinct-count sketch: feed in pieces, ask for room, merge sound and unsound registers. */
 #include "driver.h"
-#include "mr_hyperloglog.h"
+#include "aggregates/mr_hyperloglog.h"
 
 static uint8_t *zeroed(size_t size) { return memset(fresh(size), 0, size); }
 

@@ -1,6 +1,6 @@
 /* Sort keys of random lines under random orders, in exactly the room that the kernel asks for. */
 #include "driver.h"
-#include "mr_line_key.h"
+#include "shuffle/mr_line_key.h"
 
 enum { ROUNDS = 40000, FIELDS_MAX = 3, LONG_LINE = 13000 /* more digits than -g copies */ };
 

@@ -1,6 +1,6 @@
 /* Join tables of each kind, in a block of exactly their size: built in passes, probed, and probed again when damaged. */
 #include "driver.h"
-#include "mr_lookup.h"
+#include "join/mr_lookup.h"
 
 #define ROWS 300
 

@@ -1,7 +1,7 @@
 /* Sums of products, and what is rounded from them: added and taken away in any order, stored and read, of any bits. */
 #include "driver.h"
-#include "mr_decimal.h"
-#include "mr_moments.h"
+#include "values/mr_decimal.h"
+#include "aggregates/mr_moments.h"
 
 typedef struct {
     mr_products sum;

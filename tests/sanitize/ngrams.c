@@ -1,6 +1,6 @@
 /* N-grams, fed in pieces that are gone before the next, into outputs of any size. */
 #include "driver.h"
-#include "mr_ngrams.h"
+#include "text/mr_ngrams.h"
 
 typedef struct {
     uint8_t *bytes;

@@ -1,7 +1,7 @@
 /* Numbers in text: every way to read one agrees, reads nothing outside of what it may, and reads back what was written. */
 #include "driver.h"
-#include "mr_number.h"
-#include "mr_value.h"
+#include "values/mr_number.h"
+#include "values/mr_value.h"
 
 enum { BEFORE = 16 };
 

@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "mr_postings.h"
+#include "text/mr_postings.h"
 
 #define DOCUMENTS 40
 

@@ -2,7 +2,7 @@
 #include <math.h>
 
 #include "driver.h"
-#include "mr_quality.h"
+#include "corpus/mr_quality.h"
 
 enum { TEXTS = 3, ROUNDS = 800, RULES = MR_QUALITY_STATISTICS };
 

@@ -4,8 +4,8 @@
 
 #include <sys/mman.h>
 
-#include "mr_postings.h"
-#include "mr_radix.h"
+#include "text/mr_postings.h"
+#include "shuffle/mr_radix.h"
 
 /* A buffer in memory of exactly its size, and what came out of it, key by key. */
 typedef struct {

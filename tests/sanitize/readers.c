@@ -1,8 +1,8 @@
 /* Readers of rows: each CPU path gives the same columns, and reads and writes nothing outside of the memory it has. */
 #include "driver.h"
-#include "mr_base64.h"
-#include "mr_csv.h"
-#include "mr_json.h"
+#include "values/mr_base64.h"
+#include "formats/mr_csv.h"
+#include "formats/mr_json.h"
 
 enum { FIELDS = 5, KEY_ROOM = 16 };
 

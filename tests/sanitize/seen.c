@@ -1,7 +1,7 @@
 /* Ids that come again, in tables of every size and with old ones in a second table, against a list of all events. */
 #include "driver.h"
-#include "mr_seen.h"
-#include "mr_windows.h"
+#include "streaming/mr_seen.h"
+#include "streaming/mr_windows.h"
 
 enum { SLOTS_BITS = 9, IDS = 200, ROWS = 64, ROUNDS = 300, BLOCKS = 14 };
 

@@ -1,6 +1,6 @@
 /* Sessions from pieces of single rows, against the rows taken one by one in their order. */
 #include "driver.h"
-#include "mr_sessions.h"
+#include "streaming/mr_sessions.h"
 
 typedef struct {
     int64_t start, end, cutoff;

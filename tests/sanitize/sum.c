@@ -1,6 +1,6 @@
 /* Exact sums: what is added and taken away in any order and grouping leaves nothing, in a window and in limbs. */
 #include "driver.h"
-#include "mr_sum.h"
+#include "aggregates/mr_sum.h"
 
 typedef struct {
     mr_sum sum;

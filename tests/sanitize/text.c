@@ -4,8 +4,8 @@
 #include <unistd.h>
 
 #include "driver.h"
-#include "mr_fault.h"
-#include "mr_hash.h"
+#include "base/mr_fault.h"
+#include "base/mr_hash.h"
 
 void check_cpu(void)
 {

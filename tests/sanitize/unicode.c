@@ -1,6 +1,6 @@
 /* The Unicode tokenizer: text cut anywhere and any room, against one code point after the other. */
 #include "driver.h"
-#include "mr_unicode.h"
+#include "text/mr_unicode.h"
 
 typedef struct {
     int fold, mark_lines;

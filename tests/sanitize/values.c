@@ -1,7 +1,7 @@
 /* The sort buffer with values of bytes: added, full, sorted and encoded; each key's come back in their order. */
 #include "driver.h"
 
-#include "mr_radix.h"
+#include "shuffle/mr_radix.h"
 
 static mr_radix *open_radix(dice *dice)
 {

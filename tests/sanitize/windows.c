@@ -1,6 +1,6 @@
 /* Event times of any bits, and windows in pieces of a batch, against a loop over all windows. */
 #include "driver.h"
-#include "mr_windows.h"
+#include "streaming/mr_windows.h"
 
 /* Runs a clock over random values, small ones or any. Returns how many rows have a time. */
 static size_t check_clock(dice *dice, size_t rows, int small, uint64_t *times, uint64_t *watermarks)

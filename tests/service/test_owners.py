@@ -8,7 +8,7 @@ import pytest
 
 import mrcore as mr
 from mrcore.errors import OutputExistsError
-from mrcore.kernels.process import file_status
+from mrcore.kernels.system.process import file_status
 from mrcore.storage import output_owners
 from mrcore.storage.output_owners import Owners, Submitter
 from tests.service.running_service import COUNTS

@@ -8,9 +8,9 @@ import random
 import unicodedata
 from pathlib import Path
 
-from mrcore.kernels.buckets import BucketReader, BucketWriter
-from mrcore.kernels.dedup import Keys
-from mrcore.kernels.documents import Documents, Records
+from mrcore.kernels.corpus.dedup import Keys
+from mrcore.kernels.corpus.documents import Documents, Records
+from mrcore.kernels.shuffle.buckets import BucketReader, BucketWriter
 
 PIECES = ["a", "Zz9", " ", "\n", '"', "\\", "é", "Я", "я", "中", "か", "ก", "—", "\U0001f600", "\0", "K", "x" * 61]
 WORD = 60

@@ -1,4 +1,4 @@
-"""Column chunks for ``mrcore.kernels.parquet_pages``: written by pyarrow or by hand, and read by a cursor."""
+"""Column chunks for ``mrcore.kernels.formats.parquet_pages``: written by pyarrow or by hand, and read by a cursor."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from decimal import Decimal
 from typing import NamedTuple
 
 from mrcore.formats.parquet_codecs import codec_of
-from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.parquet_pages import ColumnCursor, PagePool
+from mrcore.kernels.formats.parquet_pages import ColumnCursor, PagePool
+from mrcore.kernels.values.columns import BATCH, Columns
 
 PHYSICAL = ("BOOLEAN", "INT32", "INT64", "INT96", "FLOAT", "DOUBLE", "BYTE_ARRAY", "FIXED_LEN_BYTE_ARRAY")
 CODECS = {"none": 0, "snappy": 1, "gzip": 2, "zstd": 6, "lz4": 7}

@@ -66,7 +66,8 @@ def hyperloglog(tokens: Iterable[bytes], precision: int) -> list[int]:
 
 
 def hyperloglog_estimate(registers: list[int]) -> float:
-    """The estimate of csrc/mr_hyperloglog.h, term by term; the series end where terms vanish beside the sum."""
+    """The estimate of csrc/aggregates/mr_hyperloglog.h, term by term; the series end where terms vanish beside the sum.
+    """
     m = len(registers)
     q = 64 - (m.bit_length() - 1)
     counts = collections.Counter(registers)
@@ -117,7 +118,7 @@ def encode_varint(value: int) -> bytes:
 
 
 def encode_record(key: bytes, value: int) -> bytes:
-    """One record in the form of ``csrc/mr_record.h``."""
+    """One record in the form of ``csrc/shuffle/mr_record.h``."""
     zigzag = 2 * value if value >= 0 else -2 * value - 1
     return encode_varint(len(key)) + key + encode_varint(zigzag)
 
@@ -210,7 +211,7 @@ def decode_varints(value: bytes) -> list[int]:
 
 
 def encode_postings(pairs: list[tuple[int, int]]) -> bytes:
-    """One group of (document, count) pairs, in the form of ``csrc/mr_postings.h``."""
+    """One group of (document, count) pairs, in the form of ``csrc/text/mr_postings.h``."""
     deltas = [document - before for (document, _), (before, _) in zip(pairs, [(0, 0), *pairs], strict=False)]
     numbers = [len(pairs), *itertools.chain(*zip(deltas, (count for _, count in pairs), strict=True))]
     return b"".join(map(encode_varint, numbers))

@@ -7,9 +7,9 @@ import json
 from hypothesis import strategies as st
 
 from mrcore.formats.json_text import text_in_json
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.json import JsonReader
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.formats.json import JsonReader
+from mrcore.kernels.values.columns import Columns
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from collections import defaultdict
 from fractions import Fraction
 from typing import Any
 
-from mrcore.kernels.columns import encode_key
+from mrcore.kernels.values.columns import encode_key
 
 Row = tuple[Any, ...]
 

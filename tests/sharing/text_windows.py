@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.kernels.columns import Columns, TextReader
+from mrcore.kernels.values.columns import Columns, TextReader
 
 
 def read_all(reader: TextReader, columns: Columns, text: bytes, window: int) -> tuple[list[tuple[Any, ...]], str]:

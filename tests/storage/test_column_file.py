@@ -7,7 +7,7 @@ import pytest
 
 from mrcore.engine.scan.csv_pieces import CsvPieces
 from mrcore.errors import CorruptionError
-from mrcore.kernels.columns import Columns
+from mrcore.kernels.values.columns import Columns
 from mrcore.storage import column_file
 from mrcore.storage.column_file import ColumnFile, ColumnWriter, read_batches
 from mrcore.storage.mapping import NoMappingError

@@ -6,8 +6,8 @@ import os
 import pytest
 
 from mrcore.errors import InputError
-from mrcore.kernels.fault import TruncatedError
-from mrcore.kernels.table import CountTable
+from mrcore.kernels.base.fault import TruncatedError
+from mrcore.kernels.shuffle.table import CountTable
 from mrcore.storage.mapped import GROWS, MAP_MIN, FileState, open_bytes, open_input, sample
 
 

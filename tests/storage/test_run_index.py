@@ -11,7 +11,7 @@ from mrcore.engine.shuffle import merging
 from mrcore.engine.shuffle.merging import Limits, Merging
 from mrcore.engine.spec import KeyRange
 from mrcore.errors import CorruptionError
-from mrcore.kernels.merge import encode_bytes_record, first_columns, key_at
+from mrcore.kernels.shuffle.merge import encode_bytes_record, first_columns, key_at
 from mrcore.storage import run_index
 from mrcore.storage.runfile import RunReader, RunWriter
 

@@ -8,7 +8,7 @@ from apart import copy_slice
 from reference import encode_records
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels.merge import decode
+from mrcore.kernels.shuffle.merge import decode
 from mrcore.storage.run_slices import slice_of
 from mrcore.storage.runfile import RunReader, RunWriter
 

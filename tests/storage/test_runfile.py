@@ -13,7 +13,7 @@ from each import some
 
 from mrcore.engine.shuffle.merging import Limits, Merging, find_runs
 from mrcore.errors import CorruptionError, DiskFullError, InputError, MrcoreError, OutputExistsError
-from mrcore.kernels.merge import decode
+from mrcore.kernels.shuffle.merge import decode
 from mrcore.storage.partfile import file_check
 from mrcore.storage.runfile import BLOCK_SIZE, KINDS, RunReader, RunWriter
 

@@ -11,7 +11,7 @@ import xxhash
 
 from mrcore.engine.shuffle.merging import Limits, Merging, find_runs
 from mrcore.errors import CorruptionError
-from mrcore.kernels.merge import Merge, decode
+from mrcore.kernels.shuffle.merge import Merge, decode
 from mrcore.storage.runfile import VERSION, RunReader
 
 HEAD, BLOCK_HEAD = 16, 24

@@ -8,8 +8,8 @@ import reference
 
 from mrcore.cli.tools.inspect import check_segment, read_records, run_lines
 from mrcore.errors import CorruptionError
-from mrcore.kernels.codec import encode_values
-from mrcore.kernels.groups import read_groups
+from mrcore.kernels.python.codec import encode_values
+from mrcore.kernels.python.groups import read_groups
 from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
 
 GROUPS = [(b"", [None]), (b"a", [1, "x", 2.5, b"\0"]), (b"a\0", [(1, ("b",))]), (b"b" * 300, list(range(500)))]

@@ -75,7 +75,7 @@ def test_a_native_job_loads_nothing_heavy(job: str, workers: int, tmp_path: Path
     assert tops(modules) & HEAVY == set()
     assert "mrcore.engine.spec" in modules
     assert "mrcore.engine.text.regex" not in modules, "only who asks for it pays for it"
-    assert ("mrcore.kernels.hyperloglog" in modules) == (job == "distinct --approx")
+    assert ("mrcore.kernels.aggregates.hyperloglog" in modules) == (job == "distinct --approx")
 
 
 NO_SMALL_JOB = (

@@ -57,7 +57,7 @@ SERVICE_KNOWS = {"errors", "ids", "version", "config", "urls", "telemetry", "vie
 SERVICE_KNOWS |= {"resources"}  # the cores and the memory of its machine
 HISTORY = ("mrcore.storage.history", "mrcore.storage.stream_records", "mrcore.storage.output_")  # and whose a place is
 PRIMITIVES = (
-    "mrcore.kernels.process", "mrcore.storage.attachments", "mrcore.storage.files", "mrcore.storage.locks",
+    "mrcore.kernels.system.process", "mrcore.storage.attachments", "mrcore.storage.files", "mrcore.storage.locks",
     "mrcore.storage.removal", "mrcore.storage.secret_files",
 )  # fmt: skip
 STANDARD = {*sys.stdlib_module_names, "annotationlib"}  # also what newer Pythons have
@@ -204,9 +204,9 @@ RULES: dict[Rule, dict[str, str]] = {  # each rule with sources that break it
     imports_go_downward: {
         "mrcore/storage/runfile.py": "from mrcore.engine import spec",
         "mrcore/engine/window.py": "def f():\n    from mrcore.streaming.state import State",
-        "mrcore/kernels/table.pyx": "from mrcore.storage.files cimport reading",
+        "mrcore/kernels/shuffle/table.pyx": "from mrcore.storage.files cimport reading",
         "mrcore/cluster/ring.py": "if TYPE_CHECKING:\n    from mrcore.wire.frames import FrameDecoder",
-        "mrcore/errors.py": "import mrcore.kernels.cpu",
+        "mrcore/errors.py": "import mrcore.kernels.base.cpu",
         "mrcore/runtime/driver.py": "from mrcore.runtime.streams.handle import StreamHandle",
         "mrcore/novelty/idea.py": "import mrcore.errors",
         "mrcore/engine/task.py": "from mrcore import read_text",
@@ -256,8 +256,8 @@ SOUND = {  # what the rules must leave alone
     "mrcore/scheduler/job.py": "if TYPE_CHECKING:\n    from random import Random",
     "mrcore/formats/parquet.py": "import pyarrow\nimport numpy",
     "mrcore/cli/main.py": "import mrcore\nfrom mrcore.runtime import job\nfrom mrcore.version import __version__",
-    "mrcore/kernels/hash.pyi": "from typing_extensions import Buffer",
-    "mrcore/kernels/hash.pyx": "from libc.stdint cimport uint8_t\nfrom mrcore.kernels cimport _c\nimport os",
+    "mrcore/kernels/base/hash.pyi": "from typing_extensions import Buffer",
+    "mrcore/kernels/base/hash.pyx": "from libc.stdint cimport uint8_t\nfrom mrcore.kernels cimport _c\nimport os",
 }
 
 

@@ -95,7 +95,8 @@ RULES: dict[Rule, dict[str, str]] = {
     named_modules_exist: {"mrcore/engine/__init__.py": 'PRELOAD = ("engine.gone",)'},
 }
 EXCEPTIONS = {kernels_are_tested: dict.fromkeys(
-    ("mrcore/kernels/memory.pyx", "mrcore/kernels/function.pyx"), "has no Python interface: the other kernels test it"
+    ("mrcore/kernels/base/memory.pyx", "mrcore/kernels/expr/function.pyx"),
+    "has no Python interface: the other kernels test it"
 )}  # fmt: skip
 
 SOUND = {

@@ -127,7 +127,7 @@ def _python() -> tuple[str, list[str]]:
 
 
 def _kernels() -> str:
-    from mrcore.kernels import cpu
+    from mrcore.kernels.base import cpu
 
     return f"CPU path {cpu.active()} of {', '.join(cpu.available())}"
 
@@ -135,7 +135,7 @@ def _kernels() -> str:
 def _hash() -> str:
     import xxhash
 
-    from mrcore.kernels.hash import xxh3_64
+    from mrcore.kernels.base.hash import xxh3_64
 
     for length in (0, 3, 8, 16, 100, 200, 1000):
         data = bytes(i & 0xFF for i in range(length))
@@ -167,7 +167,7 @@ def _memory() -> str:
 
 
 def _system_calls() -> tuple[str, list[str]]:
-    from mrcore.kernels.process import open_watches, pidfd_open
+    from mrcore.kernels.system.process import open_watches, pidfd_open
     from mrcore.resources import has_syscall_filter
 
     warnings = []

@@ -161,7 +161,7 @@ def _show_value(value: object) -> str:
 
 def check_segment(reader: RunReader, segment: Segment) -> None:
     """Reads a segment and checks its checksums, its records, their order and their number."""
-    from mrcore.kernels.merge import Merge
+    from mrcore.kernels.shuffle.merge import Merge
     from mrcore.storage.runfile import UNSORTED
 
     if reader.kind in (*UNSORTED, "buckets"):
@@ -188,10 +188,10 @@ def read_records(reader: RunReader, segment: Segment) -> Iterator[tuple[bytes, o
     Raises:
         CorruptionError: names the file and the byte of the block.
     """
-    from mrcore.kernels.buckets import BucketReader
-    from mrcore.kernels.codec import decode_values
-    from mrcore.kernels.merge import decode
-    from mrcore.kernels.postings import decode as decode_postings
+    from mrcore.kernels.python.codec import decode_values
+    from mrcore.kernels.shuffle.buckets import BucketReader
+    from mrcore.kernels.shuffle.merge import decode
+    from mrcore.kernels.text.postings import decode as decode_postings
 
     places = reader.block_sizes(segment)
     for block in reader.blocks(segment):

@@ -1,10 +1,10 @@
 """An estimate of how many distinct elements replicas have seen, which has at most 16 KiB when it is sent.
 
 It is the sketch of ``mrcore distinct`` (:mod:`mrcore.engine.text.sketch`), whose kernel has the formulas and their
-sources (``csrc/mr_hyperloglog.h``). There a task feeds whole texts to registers in native memory and sends them once;
-here one element at a time is added, and a delta has the one register that has changed. Registers are the same if the
-hashes are XXH3 with seed 0, so either can go on with what the other one has counted. A register keeps the largest rank
-that it has seen, which makes it a lattice; sketches that add, such as count-min, are none.
+sources (``csrc/aggregates/mr_hyperloglog.h``). There a task feeds whole texts to registers in native memory and sends
+them once; here one element at a time is added, and a delta has the one register that has changed. Registers are the
+same if the hashes are XXH3 with seed 0, so either can go on with what the other one has counted. A register keeps the
+largest rank that it has seen, which makes it a lattice; sketches that add, such as count-min, are none.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ class HyperLogLog(Lattice):
 
     @property
     def registers(self) -> bytes:
-        """One byte a register, as :class:`mrcore.kernels.hyperloglog.HyperLogLog` merges them."""
+        """One byte a register, as :class:`mrcore.kernels.aggregates.hyperloglog.HyperLogLog` merges them."""
         registers = bytearray(1 << self._precision)
         for number, rank in self._ranks.items():
             registers[number] = rank

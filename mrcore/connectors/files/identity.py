@@ -15,7 +15,7 @@ import msgspec
 from xxhash import xxh3_64_intdigest
 
 from mrcore.errors import InputError, shown
-from mrcore.kernels.process import file_status
+from mrcore.kernels.system.process import file_status
 from mrcore.storage.files import read_error
 
 HEAD_BYTES = 1024

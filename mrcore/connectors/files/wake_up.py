@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import struct
 
-from mrcore.kernels.process import add_watch, open_watches, remove_watch
+from mrcore.kernels.system.process import add_watch, open_watches, remove_watch
 
 _MODIFY, _CLOSE_WRITE, _MOVED_TO, _CREATE = 0x2, 0x8, 0x80, 0x100
 _OVERFLOW = 0x4000  # events were dropped

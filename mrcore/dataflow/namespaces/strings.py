@@ -46,7 +46,7 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         ``NFC`` composes letters with their accents, and ``NFD`` decomposes them. The other two also replace
         compatibility characters, such as ligatures and full-width letters.
         """
-        from mrcore.kernels.normalization import FORMS
+        from mrcore.kernels.strings.normalization import FORMS
 
         if form not in FORMS:
             raise UsageError(f"str.normalize({form!r}): the form must be one of {', '.join(map(repr, FORMS))}")

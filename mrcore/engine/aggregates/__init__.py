@@ -2,12 +2,12 @@
 
 An aggregate keeps a *state* of the values that it has seen. The engine merges the states of parts of the values into
 the state of all values, and finishes that. It may merge in any grouping and any number of times, so merging must be
-associative. A state is stored as one or several values (:mod:`mrcore.kernels.codec`). Several stored states in a row,
-as in a group of a run file, stand for the state that they merge to.
+associative. A state is stored as one or several values (:mod:`mrcore.kernels.python.codec`). Several stored states in a
+row, as in a group of a run file, stand for the state that they merge to.
 
 Code that gets one value at a time calls ``add``, ``merge`` and ``finish``. Map and reduce tasks have whole groups, and
-call ``fold`` and ``result``, or the native fold (:mod:`mrcore.kernels.fold`) that ``native`` names, if there is one.
-Both ways give the same states and results.
+call ``fold`` and ``result``, or the native fold (:mod:`mrcore.kernels.python.fold`) that ``native`` names, if there is
+one. Both ways give the same states and results.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from mrcore.kernels.codec import ValueCodec
-    from mrcore.kernels.fold import Folder
+    from mrcore.kernels.python.codec import ValueCodec
+    from mrcore.kernels.python.fold import Folder
 
 
 class Aggregation(Protocol):
     """The interface that the engine expects of an aggregate."""
 
-    native: str | None  # a kind of mrcore.kernels.fold that does the same to whole groups
+    native: str | None  # a kind of mrcore.kernels.python.fold that does the same to whole groups
     ones: bool  # every value counts as the int 1
 
     def zero(self) -> Any:
@@ -149,14 +149,14 @@ def _result_of(aggregate: Aggregation, stored: Iterable[Any], /) -> Any:
 
 def _encode(values: Iterable[Any]) -> bytes:
     from mrcore.engine.python.value_pickles import dumps
-    from mrcore.kernels.codec import encode_values
+    from mrcore.kernels.python.codec import encode_values
 
     return encode_values(values, dumps)
 
 
 def _decode(data: bytes) -> list[Any]:
     from mrcore.engine.python.value_pickles import loads
-    from mrcore.kernels.codec import decode_values
+    from mrcore.kernels.python.codec import decode_values
 
     return decode_values(data, loads)
 
@@ -181,8 +181,8 @@ class _Native(Folded):
 
     def _folder(self) -> Folder:
         from mrcore.engine.python.value_pickles import dumps, loads
-        from mrcore.kernels.codec import ValueCodec
-        from mrcore.kernels.fold import Folder
+        from mrcore.kernels.python.codec import ValueCodec
+        from mrcore.kernels.python.fold import Folder
 
         return Folder(self._kind, ValueCodec(dumps, loads))
 
@@ -316,7 +316,7 @@ def folder_of(aggregate: Any, codec: ValueCodec) -> Folder | None:
     if (make := getattr(aggregate, "folder", None)) is not None:
         made: Folder = make(codec)
         return made
-    from mrcore.kernels.fold import Folder
+    from mrcore.kernels.python.fold import Folder
 
     return Folder(aggregate.native, codec) if aggregate.native else None
 

@@ -55,7 +55,7 @@ class TopK(Several):
         return self._largest(values)
 
     def _largest(self, values: Iterable[Any]) -> list[Any]:
-        from mrcore.kernels.fold import holds_nan
+        from mrcore.kernels.python.fold import holds_nan
 
         def compared(value: Any) -> Any:
             found = value if self.key is None else self.key(value)
@@ -81,7 +81,7 @@ class TopK(Several):
 
 def refuse_nan(aggregate: str) -> NoReturn:
     """Raises the error of an aggregate that has to put NaN into an order."""
-    from mrcore.kernels.chain import unordered_error
+    from mrcore.kernels.python.chain import unordered_error
 
     raise unordered_error(aggregate, "NaN")
 

@@ -14,7 +14,7 @@ from typing import Any
 
 from mrcore.engine.aggregates import Folded
 from mrcore.errors import UsageError
-from mrcore.kernels.chain import YieldError
+from mrcore.kernels.python.chain import YieldError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -41,9 +41,9 @@ class Native(NamedTuple):
     """How the kernels compute an aggregate; :mod:`mrcore.engine.rows.group_layout` applies it.
 
     Attributes:
-        result: the final step, one of ``RESULTS`` in :mod:`mrcore.kernels.gather`.
-        states: the accumulators that it reads, as :mod:`mrcore.kernels.grouping` names them. An aggregate of two
-            columns lists none: it gets their sums, squares and products.
+        result: the final step, one of ``RESULTS`` in :mod:`mrcore.kernels.groupby.gather`.
+        states: the accumulators that it reads, as :mod:`mrcore.kernels.groupby.grouping` names them. An aggregate of
+            two columns lists none: it gets their sums, squares and products.
         series: instead of states, a holistic aggregate reads a group's values: ``sorted``, in ``input`` order, or as a
             ``sketch``.
     """

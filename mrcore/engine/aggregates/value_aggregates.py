@@ -16,7 +16,7 @@ from mrcore.engine.aggregates import Several
 from mrcore.engine.aggregates.list_aggregates import refuse_nan
 from mrcore.engine.aggregates.moments import nearest
 from mrcore.errors import UsageError
-from mrcore.kernels.chain import YieldError
+from mrcore.kernels.python.chain import YieldError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ def fraction_of(quantile: float | str) -> Fraction:
 def rank(value: Any) -> tuple[bool, Any]:
     """Returns what compares as the value does in a column: NaN equals itself, and is larger than all others."""
     if isinstance(value, tuple | list):
-        from mrcore.kernels.fold import holds_nan
+        from mrcore.kernels.python.fold import holds_nan
 
         if holds_nan(value):
             refuse_nan("a comparison")
@@ -211,15 +211,15 @@ class Distinct(Several):
         return f"mr.Distinct({', '.join(arguments + ['approx=True'] * self.approx)})"
 
 
-# ---- the sketch of csrc/mr_hyperloglog.h, of which a key keeps only the registers that are not 0 ----
+# ---- the sketch of csrc/aggregates/mr_hyperloglog.h, of which a key keeps only the registers that are not 0 ----
 
 
 def _ranks_of(values: Iterable[Any]) -> dict[int, int]:
     """Returns the largest rank of each register. Values of columns have the same bytes as in native code."""
     from mrcore.engine.python.value_pickles import dumps
     from mrcore.engine.text.sketch import PRECISION
-    from mrcore.kernels.codec import encode_values
-    from mrcore.kernels.columns import encode_key
+    from mrcore.kernels.python.codec import encode_values
+    from mrcore.kernels.values.columns import encode_key
 
     ranks: dict[int, int] = {}
     for value in values:
@@ -250,7 +250,7 @@ def _merged(stored: Iterable[bytes]) -> dict[int, int]:
 
 def _estimate(ranks: dict[int, int]) -> int:
     from mrcore.engine.text.sketch import PRECISION
-    from mrcore.kernels.hyperloglog import HyperLogLog
+    from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
 
     registers, sketch = bytearray(1 << PRECISION), HyperLogLog(PRECISION)
     for place, found in ranks.items():

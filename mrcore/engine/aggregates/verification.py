@@ -17,8 +17,8 @@ from typing import Any
 
 from mrcore.engine.aggregates.function_aggregates import Aggregate, Reduce
 from mrcore.errors import UserCodeError
-from mrcore.kernels.chain import elements_of_group
-from mrcore.kernels.codec import State
+from mrcore.kernels.python.chain import elements_of_group
+from mrcore.kernels.python.codec import State
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ import datetime
 from typing import Any
 
 from mrcore.findings import Kind, example_of, report
-from mrcore.kernels.value import read_time
+from mrcore.kernels.values.value import read_time
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -1,4 +1,5 @@
-"""The operations of the namespace ``dt``: their types, and what :mod:`mrcore.kernels.dt_functions` computes for each.
+"""The operations of the namespace ``dt``: their types, and what :mod:`mrcore.kernels.expr.dt_functions` computes for
+each.
 
 Each has one argument that is a column, and options as the user wrote them. Python functions call the kernel, too.
 """
@@ -16,8 +17,8 @@ from mrcore.engine.expr.expressions import INT_MAX, SHOWN_MAX, TIMES, Call, Expr
 from mrcore.errors import UsageError
 from mrcore.findings import Kind, report
 from mrcore.formats.polars_formats import reading_format, writing_pattern
-from mrcore.kernels.dt_functions import CHOICES, PARTS, TimeFunction
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.expr.dt_functions import CHOICES, PARTS, TimeFunction
+from mrcore.kernels.values.value import DECIMALS
 from mrcore.tuples import NamedTuple
 from mrcore.windowing.times import DAY, MONDAY, UNITS, parse_period
 

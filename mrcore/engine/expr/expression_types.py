@@ -29,7 +29,7 @@ from mrcore.engine.expr.float_bounds import compared_exactly
 from mrcore.engine.expr.wide_types import common_wide, is_wide, typed_wide, widened
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import WIDE_TYPES
-from mrcore.kernels.value import DECIMALS, read_value
+from mrcore.kernels.values.value import DECIMALS, read_value
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ def type_of(expression: Expression, types: Mapping[str, str]) -> str:
     """Returns the type of an expression, or ``null`` of None alone.
 
     Args:
-        types: of the columns, by name; see :data:`mrcore.kernels.value.TYPES`.
+        types: of the columns, by name; see :data:`mrcore.kernels.values.value.TYPES`.
 
     Raises:
         UsageError: there is no such column, or an operation does not take these types.

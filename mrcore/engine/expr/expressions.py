@@ -30,9 +30,9 @@ from mrcore.engine.expr.conversions import CONVERSIONS, failures_of, parser_of, 
 from mrcore.engine.expr.refused_value import RefusedValue
 from mrcore.engine.expr.wide_values import ARITHMETIC, WIDEN, widen
 from mrcore.errors import UsageError
-from mrcore.kernels.number import parse_float, parse_int
-from mrcore.kernels.unicode import change_case
-from mrcore.kernels.value import counted, read_value, value_of
+from mrcore.kernels.text.unicode import change_case
+from mrcore.kernels.values.number import parse_float, parse_int
+from mrcore.kernels.values.value import counted, read_value, value_of
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -76,8 +76,8 @@ class Lit(msgspec.Struct, frozen=True, array_like=True, tag="lit"):
     """The same value for each row.
 
     Attributes:
-        value: the value itself, or what a date, timestamp or decimal counts (:mod:`mrcore.kernels.value`); of bytes a
-            text with a character for each, because a struct cannot hold both; of NaN and infinities their text,
+        value: the value itself, or what a date, timestamp or decimal counts (:mod:`mrcore.kernels.values.value`); of
+            bytes a text with a character for each, because a struct cannot hold both; of NaN and infinities their text,
             because JSON has none.
         kind: the type of such a value; else empty.
     """
@@ -240,7 +240,7 @@ class Operation(NamedTuple):
             sees the expression in front of the message.
         typed: replaces the rules of ``takes`` and ``gives``; see ``typed_call`` of
             :mod:`mrcore.engine.expr.expression_types`, which also calls it with its own results.
-        bind: replaces ``bind`` of the namespace's kernel (:mod:`mrcore.kernels.function`); it gets the whole call.
+        bind: replaces ``bind`` of the namespace's kernel (:mod:`mrcore.kernels.expr.function`); it gets the whole call.
     """
 
     takes: tuple[str, ...]
@@ -393,7 +393,7 @@ def _to_float(value: Any) -> float | None:
 
 def _parsed(expression: Call, value: Any) -> int | float | None:
     """Computes one of :data:`PARSES`."""
-    from mrcore.kernels.csv import is_missing
+    from mrcore.kernels.formats.csv import is_missing
 
     text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
     text = repr(value) if type(value) is float else text  # which may be NaN

@@ -12,7 +12,7 @@ from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.findings import Findings
 from mrcore.formats.row_form import Columnar
-from mrcore.kernels.columns import Columns
+from mrcore.kernels.values.columns import Columns
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 
 from mrcore.engine.expr.expressions import Call, Expression, Lit
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.values.value import DECIMALS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -1,4 +1,5 @@
-"""The operations ``list.*``: their types, and what they mean. :mod:`mrcore.kernels.list_functions` computes the same.
+"""The operations ``list.*``: their types, and what they mean. :mod:`mrcore.kernels.expr.list_functions` computes the
+same.
 
 A list is a value of type ``json``. The last option of each operation is the type of the elements. It is empty until
 :func:`mrcore.plan.lists.fit_lists` has found it, and stays so in rows whose columns are not known.
@@ -17,8 +18,8 @@ from mrcore.engine.expr.expression_types import common, converted
 from mrcore.engine.expr.expressions import INT_MAX, LET, Call, Lit, Operation, show
 from mrcore.engine.expr.list_values import ANY, checked, element, elements, shown
 from mrcore.errors import UsageError
-from mrcore.kernels.list_functions import NO_ELEMENT, list_error
-from mrcore.kernels.value import DECIMALS, counted
+from mrcore.kernels.expr.list_functions import NO_ELEMENT, list_error
+from mrcore.kernels.values.value import DECIMALS, counted
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -1,4 +1,4 @@
-"""The elements of lists as values of a column's type, in Python. ``csrc/mr_elements.h`` has the same rules."""
+"""The elements of lists as values of a column's type, in Python. ``csrc/expr/mr_elements.h`` has the same rules."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from typing import Any
 
 from mrcore.engine.expr.expressions import INT_MAX
 from mrcore.engine.expr.json_values import text_of
-from mrcore.kernels.list_functions import NO_LIST, OTHER_ELEMENT, OTHER_LENGTH, list_error
-from mrcore.kernels.number import parse_float, parse_int
+from mrcore.kernels.expr.list_functions import NO_LIST, OTHER_ELEMENT, OTHER_LENGTH, list_error
+from mrcore.kernels.values.number import parse_float, parse_int
 
 ANY = ("", "json")
 """Types of elements that may be anything: of rows whose columns are not known, and of a column."""

@@ -1,4 +1,4 @@
-"""The operations ``math.*`` of expressions: their types, and what they mean. ``csrc/mr_math.h`` computes the same.
+"""The operations ``math.*`` of expressions: their types, and what they mean. ``csrc/expr/mr_math.h`` computes the same.
 
 Functions of floats follow IEEE 754: where Python raises, they give NaN or an infinity.
 """
@@ -20,8 +20,8 @@ from mrcore.engine.expr.expressions import INT_MAX, Call, Expression, Lit, Opera
 from mrcore.engine.expr.wide_types import widened
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import WIDE_DECIMALS, WIDE_TYPES
-from mrcore.kernels.math_functions import negative_exponent, not_converted, not_in_range
-from mrcore.kernels.value import DECIMALS, counted
+from mrcore.kernels.expr.math_functions import negative_exponent, not_converted, not_in_range
+from mrcore.kernels.values.value import DECIMALS, counted
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ import msgspec
 from mrcore.engine.expr.expressions import Operation
 from mrcore.engine.regex.search import matcher_of, spans_in
 from mrcore.engine.regex.syntax import polars_pattern
-from mrcore.kernels.regex_functions import MatchFunction
+from mrcore.kernels.expr.regex_functions import MatchFunction
 
 Template = list[tuple[bytes, int]]
 """Texts, each followed by a group or -1. A group is an index of the numbers that come with the template."""

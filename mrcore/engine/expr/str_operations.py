@@ -1,4 +1,5 @@
-"""The operations ``str.*`` of expressions: their types, and what they mean. ``csrc/mr_str.h`` computes the same."""
+"""The operations ``str.*`` of expressions: their types, and what they mean. ``csrc/expr/mr_str.h`` computes the same.
+"""
 
 from __future__ import annotations
 
@@ -8,15 +9,15 @@ from typing import Any
 import msgspec
 
 from mrcore.engine.expr.expressions import INT_MAX, Operation
-from mrcore.kernels import normalization
-from mrcore.kernels.str_functions import NAMES, WHITESPACE, bind, change_letters, not_a_bool
-from mrcore.kernels.value import read_value
+from mrcore.kernels.expr.str_functions import NAMES, WHITESPACE, bind, change_letters, not_a_bool
+from mrcore.kernels.strings import normalization
+from mrcore.kernels.values.value import read_value
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.kernels.function import Function
+    from mrcore.kernels.expr.function import Function
 
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 

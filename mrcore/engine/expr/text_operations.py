@@ -13,7 +13,7 @@ from mrcore.engine.text.keys import folded_stop_words
 from mrcore.engine.text.splitter import splitter
 from mrcore.errors import UsageError
 from mrcore.formats.token_counts import named_counter
-from mrcore.kernels.text_functions import CUT_CHARACTER
+from mrcore.kernels.expr.text_functions import CUT_CHARACTER
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

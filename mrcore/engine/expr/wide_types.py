@@ -11,7 +11,7 @@ from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, Call, Expression, 
 from mrcore.engine.expr.wide_values import WIDEN, widen
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import WIDE_DECIMALS, WIDE_TYPES
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.values.value import DECIMALS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -7,13 +7,13 @@ from decimal import ROUND_FLOOR, Context, Decimal, Inexact, InvalidOperation, lo
 from typing import Any
 
 from mrcore.formats.row_form import WIDE_DECIMALS
-from mrcore.kernels.columns import encode_key
+from mrcore.kernels.values.columns import encode_key
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-ZERO, BYTES_MAX = 0x18, 16  # as in csrc/mr_ordered.h, whose ints have 8 bytes at most
+ZERO, BYTES_MAX = 0x18, 16  # as in csrc/values/mr_ordered.h, whose ints have 8 bytes at most
 WIDEN = "widen"  # the operation of :func:`widen`
 _DIGITS = Context(prec=38, traps=[Inexact, InvalidOperation])
 _EXACT = Context(prec=80)  # more digits than an operation on two wide decimals can make
@@ -80,7 +80,8 @@ ARITHMETIC: dict[str, Callable[..., Any]] = {
 
 
 def key_of(values: list[Any]) -> bytes:
-    """Returns what :func:`mrcore.kernels.columns.encode_key` does, also of wide values, which sort among the others.
+    """Returns what :func:`mrcore.kernels.values.columns.encode_key` does, also of wide values, which sort among the
+    others.
 
     Raises:
         TypeError, OverflowError: as there.

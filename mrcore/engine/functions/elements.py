@@ -106,7 +106,7 @@ class KeyOfLine:
     """Returns the bytes by which an element sorts as a line. A str sorts as its UTF-8."""
 
     def __init__(self, order: LineOrder) -> None:
-        from mrcore.kernels.line_key import LineKeys
+        from mrcore.kernels.shuffle.line_key import LineKeys
 
         self.order = order
         self._key = LineKeys(order).full_key
@@ -185,8 +185,8 @@ class Estimate(Several):
     def fold(self, keys: Iterable[Any]) -> list[bytes]:
         """Returns one state: the registers of the sketch."""
         from mrcore.engine.text.sketch import PRECISION
-        from mrcore.kernels.codec import encode_key
-        from mrcore.kernels.hyperloglog import HyperLogLog
+        from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
+        from mrcore.kernels.python.codec import encode_key
 
         sketch = HyperLogLog(PRECISION)
         for key in keys:
@@ -196,7 +196,7 @@ class Estimate(Several):
     def result(self, states: Iterable[bytes]) -> int:
         """Returns the estimate for the keys of all states together."""
         from mrcore.engine.text.sketch import PRECISION
-        from mrcore.kernels.hyperloglog import HyperLogLog
+        from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
 
         merged = HyperLogLog(PRECISION)
         for registers in states:

@@ -1,4 +1,4 @@
-"""Does in Python what :mod:`mrcore.kernels.explode` does."""
+"""Does in Python what :mod:`mrcore.kernels.expr.explode` does."""
 
 from __future__ import annotations
 

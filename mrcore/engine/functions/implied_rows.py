@@ -6,7 +6,7 @@ from typing import Any
 
 from mrcore.engine.functions.row_makers import RowMaker
 from mrcore.formats.row_form import Column
-from mrcore.kernels.groups import Values
+from mrcore.kernels.python.groups import Values
 
 WORD, FILE, COUNT = Column("word", "string"), Column("file", "string"), Column("count", "int")
 

@@ -16,7 +16,7 @@ from decimal import Decimal
 from typing import Any, cast
 
 from mrcore.errors import BadRecordError
-from mrcore.kernels.value import DECIMALS, dicts_of, read_value
+from mrcore.kernels.values.value import DECIMALS, dicts_of, read_value
 from mrcore.storage.documents import unescape
 
 TYPE_CHECKING = False
@@ -38,7 +38,7 @@ def read_count(line: bytes) -> tuple[bytes, int]:
 
 
 def read_row(columns: Columns, line: bytes) -> dict[str, Any]:
-    """Returns the row of a line of TSV, as :class:`mrcore.kernels.columns.LineWriter` writes it with escapes."""
+    """Returns the row of a line of TSV, as :class:`mrcore.kernels.values.columns.LineWriter` writes it with escapes."""
     fields = line.split(b"\t")
     return {
         name: _VALUES[kind](field) if kind in _VALUES else _read_other(kind, field)
@@ -107,7 +107,7 @@ def read_key(line: bytes) -> bytes:
 
 
 def read_files(line: bytes) -> tuple[bytes, list[bytes]]:
-    """Returns a key and its files, whose names :func:`mrcore.kernels.postings.escape_path` wrote."""
+    """Returns a key and its files, whose names :func:`mrcore.kernels.text.postings.escape_path` wrote."""
     key, _, files = line.rpartition(b"\t")
     plain = files.split(b",") if b"\\" not in files else re.findall(_FILE, files)
     return key, [unescape(path) for path in plain]

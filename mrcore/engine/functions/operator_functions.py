@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
     from mrcore.engine.operators.row_shuffles import HashJoin
     from mrcore.engine.shuffle.least_keys import LeastKeys
-    from mrcore.kernels.codec import ValueCodec
-    from mrcore.kernels.fold import Folder
+    from mrcore.kernels.python.codec import ValueCodec
+    from mrcore.kernels.python.fold import Folder
 
 Row = dict[str, Any]
 Ordering = tuple[tuple[str, bool], ...]  # column names, each with whether it descends
@@ -69,7 +69,7 @@ class TopN(Several):
 
     def folder(self, codec: ValueCodec) -> Folder:
         """Returns the native equivalent."""
-        from mrcore.kernels.best import BestRows
+        from mrcore.kernels.python.best import BestRows
 
         return BestRows(self.limit, codec)
 

@@ -22,10 +22,10 @@ from mrcore.formats.csv_header import encode_below_header
 from mrcore.formats.json_text import json_encoder, text_in_json
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
-from mrcore.kernels.codec import decode_values, encode_values
-from mrcore.kernels.groups import Values
-from mrcore.kernels.output import escape
-from mrcore.kernels.value import counted
+from mrcore.kernels.python.codec import decode_values, encode_values
+from mrcore.kernels.python.groups import Values
+from mrcore.kernels.python.output import escape
+from mrcore.kernels.values.value import counted
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -39,10 +39,10 @@ SHOWN_MAX = 60  # bytes of a value in a message
 
 
 class KeyOfRow:
-    """Returns the key of a row, as native code makes it of these columns (``csrc/mr_ordered.h``).
+    """Returns the key of a row, as native code makes it of these columns (``csrc/values/mr_ordered.h``).
 
-    With ``apart``, each column ends by itself, also the last one, as where series follow (``csrc/mr_series.h``). Both
-    tiers must have the same key, because it decides in which part a group is.
+    With ``apart``, each column ends by itself, also the last one, as where series follow
+    (``csrc/aggregates/mr_series.h``). Both tiers must have the same key, because it decides in which part a group is.
     """
 
     def __init__(self, by: tuple[str, ...], apart: bool = False) -> None:
@@ -159,7 +159,7 @@ class UnpickleRow:
 
 
 class CsvLine:
-    """Returns a row as a line of CSV, as native code writes it (``csrc/mr_lines.h``)."""
+    """Returns a row as a line of CSV, as native code writes it (``csrc/values/mr_lines.h``)."""
 
     def __init__(self, names: tuple[str, ...], delimiter: bytes = b",") -> None:
         self.names, self.delimiter = names, delimiter

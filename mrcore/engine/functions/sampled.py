@@ -12,7 +12,7 @@ import msgspec
 from xxhash import xxh3_64_intdigest
 
 from mrcore.engine.python.value_pickles import dumps
-from mrcore.kernels.hash import draw
+from mrcore.kernels.base.hash import draw
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

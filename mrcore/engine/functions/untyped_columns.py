@@ -27,8 +27,8 @@ from mrcore.engine.functions.row_functions import RowOfGroup, value_of_column
 from mrcore.engine.python.user_code import shown_value
 from mrcore.engine.row_spec import RowAggregate
 from mrcore.formats.row_form import Column
-from mrcore.kernels.columns import encode_key
-from mrcore.kernels.value import counted
+from mrcore.kernels.values.columns import encode_key
+from mrcore.kernels.values.value import counted
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

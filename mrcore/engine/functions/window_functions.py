@@ -1,4 +1,5 @@
-"""Python functions that put rows into windows, as ``csrc/mr_windows.h`` does; and those that make sessions of them.
+"""Python functions that put rows into windows, as ``csrc/streaming/mr_windows.h`` does; and those that make sessions of
+them.
 
 They follow :mod:`mrcore.windowing`. A function with a clock is called with the rows of a file in their order.
 """
@@ -17,7 +18,7 @@ from mrcore.engine.expr.time_zones import days_of
 from mrcore.engine.functions.row_functions import KeyOfRow, Packed, value_of_column
 from mrcore.engine.rows.untimed import report_timed, report_untimed
 from mrcore.findings import example_of
-from mrcore.kernels.columns import encode_key
+from mrcore.kernels.values.columns import encode_key
 from mrcore.windowing.lattice import Lattice, Layout
 from mrcore.windowing.panes import place_of
 from mrcore.windowing.seen_ids import SeenIds

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
 
     Step: TypeAlias = tuple[str, Callable[..., Any]]
-    """A kind of :data:`mrcore.kernels.chain.STEPS`, such as ``map`` or ``filter``, and its function."""
+    """A kind of :data:`mrcore.kernels.python.chain.STEPS`, such as ``map`` or ``filter``, and its function."""
 
 OPERATORS: dict[str, str] = {
     "where": "mrcore.engine.row_spec.Where",

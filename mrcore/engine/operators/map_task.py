@@ -37,9 +37,9 @@ from mrcore.engine.spec import (
 )
 from mrcore.errors import shown
 from mrcore.formats.row_form import Columnar, Csv, Parquet
-from mrcore.kernels.chain import Chain
-from mrcore.kernels.output import elements_of
-from mrcore.kernels.pairs import ElementFeed
+from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.output import elements_of
+from mrcore.kernels.python.pairs import ElementFeed
 from mrcore.storage.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
@@ -54,10 +54,10 @@ if TYPE_CHECKING:
     from mrcore.engine.rows.row_output import RowTaker
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.spec import TaskSpec
-    from mrcore.kernels.chain import Sink
-    from mrcore.kernels.lookup import LookupTable
-    from mrcore.kernels.pairs import RecordFeed
-    from mrcore.kernels.top_rows import TopPacker
+    from mrcore.kernels.groupby.top_rows import TopPacker
+    from mrcore.kernels.join.lookup import LookupTable
+    from mrcore.kernels.python.chain import Sink
+    from mrcore.kernels.python.pairs import RecordFeed
 
     Feed = RecordFeed | BatchFeed | ElementFeed | RowBatches | RowFeed
 
@@ -208,9 +208,9 @@ def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
 def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskResult:
     """Distributes the rows of a sort, a top-N or a join to buckets."""
     from mrcore.engine.rows.row_output import RowTaker
-    from mrcore.kernels.buckets import BucketWriter
-    from mrcore.kernels.codec import ValueCodec
-    from mrcore.kernels.flat_rows import PairPacker, RowLayout, RowPacker
+    from mrcore.kernels.python.codec import ValueCodec
+    from mrcore.kernels.shuffle.buckets import BucketWriter
+    from mrcore.kernels.shuffle.flat_rows import PairPacker, RowLayout, RowPacker
 
     spec, env, pairing = task.spec, task.env, task.plan.pairing
     packer: RowPacker | TopPacker | None = None
@@ -228,7 +228,7 @@ def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskR
         if pairing is not None and (rows := task.native_rows()):
             layout, limit = RowLayout(*shuffle.layouts[shuffle.own]), min(pairing.first, sys.maxsize)
             if shuffle.best:
-                from mrcore.kernels import top_rows
+                from mrcore.kernels.groupby import top_rows
 
                 packer = top_rows.TopPacker(writer, layout, pairing.order, limit, top_bytes)
             else:

@@ -22,11 +22,11 @@ from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.rows.row_output import write_merged
 from mrcore.engine.rows.spilled_rows import HeldRows, HoldsRows
 from mrcore.engine.spec import PartWrite, RunSource, TaskResult
-from mrcore.kernels.chain import Chain
-from mrcore.kernels.codec import KeyCodec, ValueCodec
-from mrcore.kernels.pairs import PREFIX_BYTES
-from mrcore.kernels.reduce import Reducer
-from mrcore.kernels.rows import NotRows
+from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.codec import KeyCodec, ValueCodec
+from mrcore.kernels.python.pairs import PREFIX_BYTES
+from mrcore.kernels.python.reduce import Reducer
+from mrcore.kernels.python.rows import NotRows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

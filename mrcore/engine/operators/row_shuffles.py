@@ -5,9 +5,9 @@ Each has two halves, with a shuffle between them::
     input ▸ ShuffleKey ─┐
     input ▸ ShuffleKey ─┴▶ shuffle ▸ RowSort, GroupTopN or HashJoin ▸ rows
 
-The Python functions and the kernels (:mod:`mrcore.kernels.flat_rows`) make the same shuffle records, so a task can
-switch between them from one batch to the next. A key does not refer to the operator behind it, so that joins can share
-the shuffle of a common input. A broadcast hash join has no shuffle; see :meth:`HashJoin.broadcast`.
+The Python functions and the kernels (:mod:`mrcore.kernels.shuffle.flat_rows`) make the same shuffle records, so a task
+can switch between them from one batch to the next. A key does not refer to the operator behind it, so that joins can
+share the shuffle of a common input. A broadcast hash join has no shuffle; see :meth:`HashJoin.broadcast`.
 """
 
 from __future__ import annotations

@@ -61,8 +61,8 @@ class PythonFunction(Operator, msgspec.Struct, frozen=True, array_like=True, tag
     """Calls a function of the user's.
 
     Attributes:
-        kind: one of :data:`mrcore.kernels.chain.STEPS`; ``batches`` for a function of arrays of lines, which directly
-            follows the scan; or ``aggregate`` inside a :class:`~mrcore.engine.operators.pairs.GroupPairs`.
+        kind: one of :data:`mrcore.kernels.python.chain.STEPS`; ``batches`` for a function of arrays of lines, which
+            directly follows the scan; or ``aggregate`` inside a :class:`~mrcore.engine.operators.pairs.GroupPairs`.
         setup, teardown: methods of a job's class that each task calls once, with its ``ctx``.
         called_by: the method of the API that took the function, if ``kind`` does not tell it. Such a function is an
             object of ours around the user's, and its repr is the call.

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.scan.csv_pieces import CsvPieces
     from mrcore.engine.spec import KeySample, PartWrite
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
     from mrcore.storage.budget import DiskBudget
 
     Progress = Callable[[int], None]
@@ -63,7 +63,7 @@ class Part:
 
     Attributes:
         line_format: the caller sets it before :meth:`add`: the form and the column names with which a file of text
-            writes rows, as for :class:`mrcore.kernels.columns.LineWriter`.
+            writes rows, as for :class:`mrcore.kernels.values.columns.LineWriter`.
         ends_file: the caller clears it if the part is a range of a compressed file, and another range follows.
         records: the caller sets it to the number of records that it has written to a run file.
         rows: of a column file. This and the following are final once the part is complete.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore.engine.parts import RowPart
-from mrcore.kernels.columns import Columns, LineWriter
+from mrcore.kernels.values.columns import Columns, LineWriter
 from mrcore.storage.column_file import ColumnWriter, read_batches
 
 TYPE_CHECKING = False

@@ -13,7 +13,7 @@ from mrcore.formats.folders import FOLDERS_MAX
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.parts import Part
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
 
 
 class FolderParts(ListPart):

@@ -6,7 +6,7 @@ import mmap
 import os
 
 from mrcore.errors import CorruptionError, OutputExistsError, shown
-from mrcore.kernels.process import allocate, start_writeback
+from mrcore.kernels.system.process import allocate, start_writeback
 from mrcore.storage.files import WRITEBACK_BYTES, open_apart, writing
 
 TYPE_CHECKING = False

@@ -7,7 +7,7 @@ from mrcore.storage.runfile import RunWriter
 
 
 class RunPart(Part):
-    """A run file of the kind ``values``. It takes blocks as :class:`mrcore.kernels.output.Output` makes them."""
+    """A run file of the kind ``values``. It takes blocks as :class:`mrcore.kernels.python.output.Output` makes them."""
 
     _file: RunWriter
 

@@ -9,14 +9,14 @@ from mrcore.errors import InputError, shown
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.table_writer import FixedBatches, cell_type
-from mrcore.kernels.arrow import buffers_of
+from mrcore.kernels.values.arrow import buffers_of
 from mrcore.storage.mapped import open_input
 from mrcore.storage.partfile import PartWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.parts import Progress
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
 
 _ARROW_MAGIC = b"ARROW1"
 

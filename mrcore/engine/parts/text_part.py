@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from mrcore.engine.parts import Progress
     from mrcore.engine.parts.range_writer import RangeWriter
     from mrcore.formats.text_encoder import TextEncoder
-    from mrcore.kernels.columns import Columns, LineWriter
+    from mrcore.kernels.values.columns import Columns, LineWriter
 
 READ_BYTES = 1 << 20
 
@@ -51,7 +51,7 @@ class TextPart(Part):
     def add(self, columns: Columns) -> None:
         """Appends a line for each row."""
         if self._formatter is None:
-            from mrcore.kernels.columns import LineWriter
+            from mrcore.kernels.values.columns import LineWriter
 
             self._formatter = LineWriter(*self.line_format)
         for text in self._formatter.write(columns):

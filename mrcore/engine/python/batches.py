@@ -12,7 +12,7 @@ from typing import Any
 
 import numpy as np
 
-from mrcore.kernels.tokenize import fill_spans
+from mrcore.kernels.text.tokenize import fill_spans
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.kernels.chain import Chain
+    from mrcore.kernels.python.chain import Chain
 
 BATCH_RECORDS = 1 << 16
 NO_RECORD = -1  # in the cell: no record is at work
@@ -32,8 +32,8 @@ class BatchFeed:
     Args:
         function: ``function(data, offsets)``.
         chain: takes each pair.
-        tokenizer: what a record is: one of :data:`mrcore.kernels.tokenize.TOKENIZERS`.
-        cell: see :class:`mrcore.kernels.pairs.RecordFeed`; ``skip`` and ``skipped`` are also as there.
+        tokenizer: what a record is: one of :data:`mrcore.kernels.text.tokenize.TOKENIZERS`.
+        cell: see :class:`mrcore.kernels.python.pairs.RecordFeed`; ``skip`` and ``skipped`` are also as there.
     """
 
     def __init__(

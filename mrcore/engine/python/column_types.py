@@ -15,8 +15,8 @@ from typing import Any
 from mrcore.engine.python.literals import literal
 from mrcore.errors import UserCodeError
 from mrcore.formats.typed_text import LINES, NUMBERS, PICKLE_MARK, parse_line
-from mrcore.kernels.chain import Chain
-from mrcore.kernels.output import Output, mixed_lines
+from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.output import Output, mixed_lines
 from mrcore.storage.files import reading
 from mrcore.tuples import NamedTuple
 

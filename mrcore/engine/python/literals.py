@@ -11,7 +11,7 @@ from typing import Any
 
 from mrcore.engine.python.value_pickles import dumps
 from mrcore.formats.typed_text import find_named
-from mrcore.kernels.output import escape
+from mrcore.kernels.python.output import escape
 
 DIGITS_MAX = 4000  # digits of an int in a literal: by default Python converts no more than 4,300
 SETTLED_DEPTH = 20  # levels of nested containers whose sets are filled anew

@@ -34,7 +34,8 @@ class Shuffle(NamedTuple):
 
 
 class RowShuffle(NamedTuple):
-    """The shuffle of a sort, top-N or join that gets rows from native code: see :mod:`mrcore.kernels.flat_rows`.
+    """The shuffle of a sort, top-N or join that gets rows from native code: see
+    :mod:`mrcore.kernels.shuffle.flat_rows`.
 
     Attributes:
         layouts: the arguments of each different ``RowLayout`` of the sources, the right ones first.
@@ -81,7 +82,7 @@ class RowWriting(NamedTuple):
 
 
 class RowPairing(NamedTuple):
-    """How native code makes pairs of rows, in place of the steps of a program; see ``kernels.flat_rows``.
+    """How native code makes pairs of rows, in place of the steps of a program; see ``kernels.shuffle.flat_rows``.
 
     Attributes:
         order: as ``keys``, of the key by which rows are sorted in their groups.
@@ -114,7 +115,7 @@ class RowFeeding(NamedTuple):
 
 
 class RowMerging(NamedTuple):
-    """How native code makes rows of such pairs: see :class:`mrcore.kernels.flat_rows.ShuffledRows`."""
+    """How native code makes rows of such pairs: see :class:`mrcore.kernels.shuffle.flat_rows.ShuffledRows`."""
 
     left: tuple[str, ...]
     right: tuple[str, ...] = ()

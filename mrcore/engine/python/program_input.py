@@ -7,7 +7,7 @@ import sys
 
 from mrcore.engine.rows.spilled_rows import HELD_SHARE, SpilledRows
 from mrcore.engine.shuffle.reduce_input import open_merge
-from mrcore.kernels.flat_rows import RowLayout, ShuffledRows, tagged_blocks
+from mrcore.kernels.shuffle.flat_rows import RowLayout, ShuffledRows, tagged_blocks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ class ProgramInput:
         self._layouts = [RowLayout(*one) for one in shuffle.layouts] if shuffle is not None else []
         self._buckets = merging.sorted_buckets() if merging.kind == "buckets" else None
         if self._buckets is not None and shuffle is not None and shuffle.best:
-            from mrcore.kernels.top_rows import TopRecords
+            from mrcore.kernels.groupby.top_rows import TopRecords
 
             self._buckets = TopRecords(self._buckets, self._layouts, min(shuffle.best, sys.maxsize))
         self._records = self._buckets or merging.final("records", None)
@@ -43,7 +43,7 @@ class ProgramInput:
         return self._records.records_in
 
     def pairs(self) -> Iterable[bytes | memoryview]:
-        """Returns blocks of records with the values of :mod:`mrcore.kernels.codec`."""
+        """Returns blocks of records with the values of :mod:`mrcore.kernels.python.codec`."""
         return self._records if self._buckets is None else tagged_blocks(self._buckets, self._layouts)
 
     def rows(self, merging: RowMerging) -> ShuffledRows:

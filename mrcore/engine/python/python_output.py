@@ -6,20 +6,20 @@ import os
 
 from mrcore.engine.python.user_code import Enough, leave_if_forked
 from mrcore.engine.python.value_pickles import dumps, loads
-from mrcore.kernels.codec import ValueCodec
-from mrcore.kernels.output import Output
+from mrcore.kernels.python.codec import ValueCodec
+from mrcore.kernels.python.output import Output
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.parts import Part
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
 
 
 class PythonOutput:
     """Takes elements and batches of rows for an open part. :meth:`finish` must be called before that is closed.
 
     Args:
-        columns: of the lines, as for :class:`mrcore.kernels.output.Output`.
+        columns: of the lines, as for :class:`mrcore.kernels.python.output.Output`.
         types: of each column; by default its first value decides.
 
     Attributes:

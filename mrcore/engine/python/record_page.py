@@ -12,7 +12,7 @@ a record of text             its file, as in the span              that of its f
 a batch of records of text   their file                            that of the batch's first record
 an element                   the file of its source                its index in the task's input
 a group of a reduce task     ``key`` and its encoded key           the number of the partition
-                             (:mod:`mrcore.kernels.reduce`)
+                             (:mod:`mrcore.kernels.python.reduce`)
 ===========================  ====================================  ================================
 
 Grammar, with integers in the machine's byte order, because both processes are on one machine::

@@ -15,7 +15,7 @@ from typing import Any
 
 from mrcore.engine.spec import SLOW_FUNCTION
 from mrcore.formats.row_form import Columnar, ColumnFiles, Parquet
-from mrcore.kernels.pairs import ElementFeed
+from mrcore.kernels.python.pairs import ElementFeed
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import Span, TaskSpec
-    from mrcore.kernels.chain import Chain
+    from mrcore.kernels.python.chain import Chain
 
 STEPS = 256  # of a task; each costs a few microseconds
 STREAM_STEP_BYTES = 16 << 10  # where the size of the input is unknown

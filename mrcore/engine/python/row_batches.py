@@ -16,9 +16,9 @@ from mrcore.formats.arrow_types import schema_of, type_of_array
 from mrcore.formats.kept_columns import restored_texts, restored_values
 from mrcore.formats.record_batches import batch_of_rows, table_made
 from mrcore.formats.row_form import JsonLines
-from mrcore.kernels.arrow import ArrowReader, buffers_of
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.pairs import ElementFeed
+from mrcore.kernels.python.pairs import ElementFeed
+from mrcore.kernels.values.arrow import ArrowReader, buffers_of
+from mrcore.kernels.values.columns import Columns
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -32,14 +32,14 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import RowSource
     from mrcore.formats.arrow_arrays import Batch
     from mrcore.formats.kept_columns import KeptColumn
-    from mrcore.kernels.chain import Chain
+    from mrcore.kernels.python.chain import Chain
 
 BYTES_MAX = 32 << 20  # of rows that wait to become a batch
 NO_RECORD = -1  # in the cell: no record is at work
 
 
 class RowBatches:
-    """Takes the rows of a task; used like an :class:`mrcore.kernels.pairs.ElementFeed`.
+    """Takes the rows of a task; used like an :class:`mrcore.kernels.python.pairs.ElementFeed`.
 
     A batch is named after its first row, and is skipped as a whole or not at all.
 
@@ -48,7 +48,7 @@ class RowBatches:
         chain: takes the rows that the function returns, if native code does not.
         taker: the native code.
         source: of the rows; None: functions of an earlier stage made them.
-        cell: see :class:`mrcore.kernels.pairs.RecordFeed`; ``skip`` and ``skipped`` are also as there.
+        cell: see :class:`mrcore.kernels.python.pairs.RecordFeed`; ``skip`` and ``skipped`` are also as there.
         ctx: is told the first key of JSON that is left out, because no column has it.
         progress: is told which rows the function has processed.
     """

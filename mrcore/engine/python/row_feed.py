@@ -15,7 +15,7 @@ from mrcore.engine.python.record_progress import RecordProgress, SteppedElementF
 from mrcore.engine.row_spec import Select, Where, columns_after
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.formats.row_form import Column, JsonLines
-from mrcore.kernels.memory import NoRoom
+from mrcore.kernels.base.memory import NoRoom
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -25,21 +25,21 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
-    from mrcore.kernels.chain import Chain
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.python.chain import Chain
+    from mrcore.kernels.values.columns import Columns
 
 VALUES_MAX = 1 << 16  # that are objects at a time, unless one row has more
 
 
 class RowFeed:
-    """Takes the rows of a task; used like an :class:`mrcore.kernels.pairs.ElementFeed`.
+    """Takes the rows of a task; used like an :class:`mrcore.kernels.python.pairs.ElementFeed`.
 
     Args:
         feeding: the steps that native code takes.
         source: of the rows.
         chain: all functions.
         rest: those behind the steps.
-        cell: see :class:`mrcore.kernels.pairs.RecordFeed`.
+        cell: see :class:`mrcore.kernels.python.pairs.RecordFeed`.
         progress: is told which rows the functions have processed.
     """
 
@@ -65,7 +65,7 @@ class RowFeed:
 
     @property
     def skip(self) -> Set[int] | None:
-        """See :class:`mrcore.kernels.pairs.RecordFeed`."""
+        """See :class:`mrcore.kernels.python.pairs.RecordFeed`."""
         return self._all.skip
 
     @skip.setter
@@ -74,7 +74,7 @@ class RowFeed:
 
     @property
     def skipped(self) -> int:
-        """See :class:`mrcore.kernels.pairs.RecordFeed`."""
+        """See :class:`mrcore.kernels.python.pairs.RecordFeed`."""
         return self._all.skipped + self._rest.skipped
 
     @property

@@ -11,7 +11,7 @@ from mrcore.engine.text.combiner import WINDOW
 from mrcore.engine.text.keys import KeyFeed, is_plain, table_keys
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.encodings import BOM, is_signed
-from mrcore.kernels.pairs import RecordFeed
+from mrcore.kernels.python.pairs import RecordFeed
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.engine.python.record_progress import RecordProgress
     from mrcore.engine.spec import KeyExtraction, Span, TextSource
     from mrcore.engine.text.keys import KeySink
-    from mrcore.kernels.chain import Chain
+    from mrcore.kernels.python.chain import Chain
 
 RECORD_SHARE = 4  # a record of text may take a quarter of the memory
 
@@ -76,7 +76,7 @@ def record_feed(
     """Returns what runs the keys of a text through a chain, one by one or in batches.
 
     Args:
-        cell: as of :class:`mrcore.kernels.pairs.RecordFeed`.
+        cell: as of :class:`mrcore.kernels.python.pairs.RecordFeed`.
     """
     tokenizer, lower = table_keys(keys)
     if program.batches is not None and not isinstance(program.batches, BatchFunction):

@@ -17,10 +17,10 @@ from typing import Any
 from mrcore.engine.expr.refused_value import RefusedValue
 from mrcore.engine.interruption import Interrupted, take_no_notice
 from mrcore.errors import BadRecordError, BudgetError, DiskFullError, MrcoreError, UserCodeError, plain_text, shown
-from mrcore.kernels.chain import YieldError
-from mrcore.kernels.groups import ValuesReadError
-from mrcore.kernels.memory import others_limit
-from mrcore.kernels.pairs import RecordTooLarge
+from mrcore.kernels.base.memory import others_limit
+from mrcore.kernels.python.chain import YieldError
+from mrcore.kernels.python.groups import ValuesReadError
+from mrcore.kernels.python.pairs import RecordTooLarge
 from mrcore.storage.files import open_directory, return_to
 from mrcore.terminal import escape_controls
 

@@ -1,4 +1,4 @@
-"""Prepares a pattern for :mod:`mrcore.kernels.matcher`, and answers that kernel's questions.
+"""Prepares a pattern for :mod:`mrcore.kernels.expr.matcher`, and answers that kernel's questions.
 
 Characters that no leaf of a pattern tells apart get the same *symbol*. The kernel turns text into symbols, and a
 library matches these against the pattern as :meth:`Search.written` writes it. So the meaning of ``\\w`` or ``(?i)`` is
@@ -26,13 +26,13 @@ from mrcore.engine.regex.syntax import (
 )
 from mrcore.errors import UsageError
 from mrcore.formats import arrow_regex
-from mrcore.kernels.matcher import BEGINS, ENDS, MARK, RUNS, Matcher
+from mrcore.kernels.expr.matcher import BEGINS, ENDS, MARK, RUNS, Matcher
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from mrcore.kernels.matcher import Answer
+    from mrcore.kernels.expr.matcher import Answer
 
 STEPS_MAX = 1 << 20  # that backtracking may take on a text in the worst case, for ``re`` to get it instead of RE2
 FEW = 16  # texts that ``re`` matches in the time that a call of pyarrow takes
@@ -149,7 +149,7 @@ class Search:
         return edges
 
     def classify(self, point: int) -> tuple[int, int]:
-        """Returns the symbol of a code point, and its flags; see ``csrc/mr_shapes.h``."""
+        """Returns the symbol of a code point, and its flags; see ``csrc/expr/mr_shapes.h``."""
         character = chr(point)
         leaves = frozenset([number for number, test in enumerate(self._pattern.sets) if test(character)])
         is_word = self._has_words and bool(self._pattern.is_word(character))

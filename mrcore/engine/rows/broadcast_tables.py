@@ -6,7 +6,7 @@ import msgspec
 
 from mrcore.errors import BudgetError
 from mrcore.formats.row_form import TableFile
-from mrcore.kernels.lookup import build_table
+from mrcore.kernels.join.lookup import build_table
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.row_spec import Lookup
     from mrcore.engine.spec import RowSource
-    from mrcore.kernels.columns import Columns
-    from mrcore.kernels.lookup import LookupTable
+    from mrcore.kernels.join.lookup import LookupTable
+    from mrcore.kernels.values.columns import Columns
 
 TABLES_SHARE = 2  # all tables together may take half of a task's memory
 

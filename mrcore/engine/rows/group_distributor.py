@@ -13,14 +13,14 @@ from mrcore.engine.column_names import NUMBER
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import SERIES_BYTES, TRIAL_ROWS, VALUE_BYTES, SeriesTrial
 from mrcore.errors import BudgetError
-from mrcore.kernels.buckets import BucketWriter
-from mrcore.kernels.group_shuffle import GroupWriter, ValueLogs
-from mrcore.kernels.grouping import GroupTable, SeriesTable, States
+from mrcore.kernels.groupby.group_shuffle import GroupWriter, ValueLogs
+from mrcore.kernels.groupby.grouping import GroupTable, SeriesTable, States
+from mrcore.kernels.shuffle.buckets import BucketWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.rows.grouper import GroupScheme
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
     from mrcore.storage.runfile import RunWriter
 
 BUCKETS_BYTES = 512 << 20  # most memory of the bucket writer, which touches much only for a very large record

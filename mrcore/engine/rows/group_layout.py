@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class Result(NamedTuple):
-    """How a column of the result is made; see ``mr_result`` in ``csrc/mr_result.h``."""
+    """How a column of the result is made; see ``mr_result`` in ``csrc/groupby/mr_result.h``."""
 
     kind: str
     source: int = 0
@@ -24,8 +24,8 @@ class Result(NamedTuple):
 
 
 class Layout(NamedTuple):
-    """What a group keeps, and what is made of it, in the terms of :mod:`mrcore.kernels.grouping` and
-    :mod:`mrcore.kernels.gather`.
+    """What a group keeps, and what is made of it, in the terms of :mod:`mrcore.kernels.groupby.grouping` and
+    :mod:`mrcore.kernels.groupby.gather`.
 
     Attributes:
         states: kind, type, column, the other column of a pair, and how many values.
@@ -45,7 +45,7 @@ class Layout(NamedTuple):
 
 
 def has_series(aggregates: tuple[RowAggregate, ...]) -> bool:
-    """Whether one of the aggregates needs the values of each group in an order (``csrc/mr_series.h``)."""
+    """Whether one of the aggregates needs the values of each group in an order (``csrc/aggregates/mr_series.h``)."""
     return any(aggregate.needs_series for aggregate in aggregates)
 
 

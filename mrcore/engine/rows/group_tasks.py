@@ -23,10 +23,10 @@ from mrcore.errors import BudgetError, MrcoreError, shown
 from mrcore.findings import now_reading
 from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.row_form import Parquet
-from mrcore.kernels.gather import GroupReader, Selection
-from mrcore.kernels.group_shuffle import blocks_of
-from mrcore.kernels.grouping import States
-from mrcore.kernels.merge import Merge
+from mrcore.kernels.groupby.gather import GroupReader, Selection
+from mrcore.kernels.groupby.group_shuffle import blocks_of
+from mrcore.kernels.groupby.grouping import States
+from mrcore.kernels.shuffle.merge import Merge
 from mrcore.storage.runfile import RunWriter
 
 TYPE_CHECKING = False
@@ -38,8 +38,8 @@ if TYPE_CHECKING:
     from mrcore.engine.row_spec import Grouping
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
-    from mrcore.kernels.buckets import BucketReader
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.shuffle.buckets import BucketReader
+    from mrcore.kernels.values.columns import Columns
 
 
 LIST_SHARE = 10  # the lists of a row may take a tenth of the memory

@@ -20,7 +20,7 @@ from mrcore.engine.rows.grouper import GroupScheme
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.engine.spec import GroupRows, PartWrite, RowSource, ShuffleWrite, Span, TaskResult
 from mrcore.formats.row_form import ColumnFiles
-from mrcore.kernels.rows import NotRows
+from mrcore.kernels.python.rows import NotRows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ jobs.
 When the table is full, its groups go to the sort buffer, and when that is full, it is written as a sorted run. The
 merge folds the states of equal keys, so the budget decides only how a group's states are spread over runs.
 
-Aggregates such as a median get a *series*: the values of each group, sorted (``csrc/mr_series.h``). A second table
-counts equal values before they go to the same buffer. If most values are different, they bypass it for a while.
+Aggregates such as a median get a *series*: the values of each group, sorted (``csrc/aggregates/mr_series.h``). A second
+table counts equal values before they go to the same buffer. If most values are different, they bypass it for a while.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from mrcore.engine.column_names import NUMBER, PIECE_KEY
 from mrcore.engine.row_spec import Grouping
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.errors import BudgetError
-from mrcore.kernels.grouping import GroupTable, SeriesTable, States
-from mrcore.kernels.radix import SortBuffer, bytes_min
+from mrcore.kernels.groupby.grouping import GroupTable, SeriesTable, States
+from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
 from mrcore.storage.runfile import BLOCK_SIZE
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.text.combiner import Runs
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
 
 GROUP_BYTES = 24  # approximate size of a group in the buffer
 SERIES_BYTES = 128 << 20  # most memory of the table for series; a larger one would only touch more fresh memory
@@ -42,7 +42,7 @@ class GroupScheme(NamedTuple):
     partitions: int
     splitters: tuple[bytes, ...] | None
     memory: int
-    windows: tuple[int, int] = (0, 0)  # as of mrcore.kernels.grouping.GroupTable
+    windows: tuple[int, int] = (0, 0)  # as of mrcore.kernels.groupby.grouping.GroupTable
 
 
 class SeriesTrial:

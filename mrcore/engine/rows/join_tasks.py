@@ -13,7 +13,7 @@ from mrcore.engine.spec import NO_DOCUMENT, BuildTable, PartWrite, RowSource, Ta
 from mrcore.errors import MrcoreError, UserCodeError, shown
 from mrcore.findings import now_reading
 from mrcore.formats.row_form import Parquet, TableFile
-from mrcore.kernels.lookup import FILTER
+from mrcore.kernels.join.lookup import FILTER
 from mrcore.storage.table_file import write_table
 
 TYPE_CHECKING = False

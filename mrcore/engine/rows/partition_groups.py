@@ -11,9 +11,9 @@ from mrcore.engine.rows.row_pipeline import pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import held_by_reader
 from mrcore.engine.spec import GroupPartitions, GroupRows, PartWrite, RowSource, TaskResult
 from mrcore.errors import MrcoreError
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.gather import GroupReader
-from mrcore.kernels.grouping import GroupTable, States
+from mrcore.kernels.groupby.gather import GroupReader
+from mrcore.kernels.groupby.grouping import GroupTable, States
+from mrcore.kernels.values.columns import Columns
 from mrcore.storage.column_file import ColumnFile
 
 TYPE_CHECKING = False

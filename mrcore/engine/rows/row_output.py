@@ -15,8 +15,8 @@ from mrcore.engine.rows.row_pipeline import RowPipeline, pipeline_of
 from mrcore.errors import MrcoreError
 from mrcore.formats.folders import folder_of
 from mrcore.formats.row_form import CARRIED_KEYS, Column, JsonLines
-from mrcore.kernels.lookup import FILTER
-from mrcore.kernels.rows import NotRows
+from mrcore.kernels.join.lookup import FILTER
+from mrcore.kernels.python.rows import NotRows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -29,9 +29,9 @@ if TYPE_CHECKING:
     from mrcore.engine.python.python_output import PythonOutput
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
-    from mrcore.kernels.columns import Columns
-    from mrcore.kernels.flat_rows import ShuffledRows
-    from mrcore.kernels.lookup import LookupTable
+    from mrcore.kernels.join.lookup import LookupTable
+    from mrcore.kernels.shuffle.flat_rows import ShuffledRows
+    from mrcore.kernels.values.columns import Columns
 
 
 class RowTaker:

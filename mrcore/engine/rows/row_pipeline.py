@@ -12,9 +12,10 @@ from mrcore.engine.row_spec import Clock, Explode, Lookup, Pieces, Select, TooLa
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.engine.rows.untimed import run_clock
 from mrcore.findings import Findings
-from mrcore.kernels import lookup, sessions, windows
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.seen import SeenIds
+from mrcore.kernels.join import lookup
+from mrcore.kernels.streaming import sessions, windows
+from mrcore.kernels.streaming.seen import SeenIds
+from mrcore.kernels.values.columns import Columns
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -28,8 +29,8 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.formats.row_form import Column
-    from mrcore.kernels.explode import Exploder
-    from mrcore.kernels.lookup import LookupTable
+    from mrcore.kernels.expr.explode import Exploder
+    from mrcore.kernels.join.lookup import LookupTable
     from mrcore.windowing.calendar_days import DayTable
 
     _Stage: TypeAlias = (
@@ -45,7 +46,8 @@ class RowPipeline:
     Args:
         columns: of the rows that are read.
         tables: the rows that the lookups among the steps need, by the number of their side.
-        together: rows do not come once for each of their windows; see :class:`mrcore.kernels.windows.Windows`.
+        together: rows do not come once for each of their windows; see
+            :class:`mrcore.kernels.streaming.windows.Windows`.
         closed: they only come for windows for which they are late, but kept.
     """
 
@@ -83,7 +85,7 @@ class RowPipeline:
             return
         if self._pushdown is None:
             from mrcore.engine.scan.pushdown import Pushdown
-            from mrcore.kernels.parquet_scan import FilteredColumns
+            from mrcore.kernels.formats.parquet_scan import FilteredColumns
 
             self._pushdown = Pushdown(columns, steps, tables)
             if self._pushdown.has_exact_conditions:
@@ -244,7 +246,7 @@ def _stage(
             types, names.index(step.time), step.multiply, step.divide, step.disorder, step.future, seen
         )  # fmt: skip
     if isinstance(step, Explode):
-        from mrcore.kernels.explode import Exploder
+        from mrcore.kernels.expr.explode import Exploder
 
         lists = [(names.index(column.name), column.name, column.type) for column in step.columns]
         return Exploder(types, lists, step.empty_as_null, step.keep_nulls)

@@ -1,7 +1,7 @@
 """Steps on rows that native code takes in one pass over a batch: it leaves rows out, and computes columns.
 
-:class:`RowProgram` turns the steps into a program for :mod:`mrcore.kernels.compute`. Equal parts of expressions are
-computed once, and results share registers. :mod:`mrcore.engine.rows.row_pipeline` takes those steps that may make
+:class:`RowProgram` turns the steps into a program for :mod:`mrcore.kernels.expr.compute`. Equal parts of expressions
+are computed once, and results share registers. :mod:`mrcore.engine.rows.row_pipeline` takes those steps that may make
 several batches of one.
 """
 
@@ -33,10 +33,10 @@ from mrcore.engine.expr.expressions import (
 from mrcore.engine.row_spec import RowStep, Select, Where
 from mrcore.errors import BudgetError
 from mrcore.findings import Findings
-from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.compute import Computer
-from mrcore.kernels.memory import BATCH_ROOM, ROOM, TASK_MEMORY, NoRoom
-from mrcore.kernels.value import TYPES
+from mrcore.kernels.base.memory import BATCH_ROOM, ROOM, TASK_MEMORY, NoRoom
+from mrcore.kernels.expr.compute import Computer
+from mrcore.kernels.values.columns import BATCH, Columns
+from mrcore.kernels.values.value import TYPES
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from mrcore.formats.row_form import Column
-    from mrcore.kernels.function import Function
+    from mrcore.kernels.expr.function import Function
 
 ROW_SHARE = 2  # what is computed for one row may take half of the memory
 CONSTANTS_KEPT = 64  # each takes a register for good; further ones are written anew for each batch
@@ -207,7 +207,7 @@ class CompiledSteps:
         return [at for at, one in enumerate(self.steps) if may_fail_on(one.operation.split()[0], self.types[one.a])]
 
     def operation_of(self, step: _Step) -> str | Function:
-        """Returns the operation of a step as the kernel takes it; see :mod:`mrcore.kernels.function`."""
+        """Returns the operation of a step as the kernel takes it; see :mod:`mrcore.kernels.expr.function`."""
         call: Any = step.expression
         if step.operation.startswith(("extract ", "regex.")):  # patterns are compiled above the kernels
             from mrcore.engine.expr.regex_operations import bind_call
@@ -220,7 +220,7 @@ class CompiledSteps:
         types = [self.types[one] for one in (*(step.a, step.b, step.c)[:count], step.out)]
         if (own := OPERATIONS[call.operation].bind) is not None:
             return own(call, types)  # type: ignore[no-any-return]
-        bind = importlib.import_module(f"mrcore.kernels.{namespace}_functions").bind
+        bind = importlib.import_module(f"mrcore.kernels.expr.{namespace}_functions").bind
         return bind(name, types, [one.object for one in call.arguments[count:]])  # type: ignore[no-any-return]
 
     def may_fail(self, known: Mapping[int, int] | None = None) -> bool:

@@ -13,9 +13,9 @@ from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import FindSessions, GroupRows, NumberOnly, ShuffleWrite, TaskResult
 from mrcore.engine.text.combiner import BUFFER_BYTES
 from mrcore.errors import BudgetError
-from mrcore.kernels.grouping import States
-from mrcore.kernels.radix import SortBuffer, bytes_min
-from mrcore.kernels.sessions import SessionWriter
+from mrcore.kernels.groupby.grouping import States
+from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.kernels.streaming.sessions import SessionWriter
 from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
 
 TYPE_CHECKING = False

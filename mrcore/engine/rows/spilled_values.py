@@ -1,4 +1,6 @@
-"""The temporary file of a quantile's selection, for a group whose values exceed the memory (``csrc/mr_select.h``)."""
+"""The temporary file of a quantile's selection, for a group whose values exceed the memory
+(``csrc/aggregates/mr_select.h``).
+"""
 
 from __future__ import annotations
 

@@ -9,8 +9,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from mrcore.kernels.columns import Columns
-    from mrcore.kernels.windows import Clock
+    from mrcore.kernels.streaming.windows import Clock
+    from mrcore.kernels.values.columns import Columns
 
 PARSED = "\0parsed"
 """Begins the name of the hidden column with the times of a text column. Of bounded input, its name follows."""

@@ -8,7 +8,7 @@ from mrcore.engine.scan.text_rows import row_too_long
 from mrcore.engine.spec import FindRows, RowRange, RowSource, TaskResult
 from mrcore.formats.csv_header import read_header, reader_of
 from mrcore.formats.row_form import Csv
-from mrcore.kernels.columns import Columns
+from mrcore.kernels.values.columns import Columns
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.formats.row_form import ROW_NUMBER, ColumnFiles
-from mrcore.kernels.columns import Columns
+from mrcore.kernels.values.columns import Columns
 from mrcore.storage.column_file import read_batches
 
 TYPE_CHECKING = False

@@ -7,8 +7,8 @@ import itertools
 import msgspec
 
 from mrcore.errors import BadRecordError
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.csv import CsvReader
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.values.columns import Columns
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,15 +11,15 @@ from mrcore.findings import Kind, report
 from mrcore.formats.csv_header import Header, fill_row, hint, read_header, reader_of
 from mrcore.formats.row_form import NUMBERS, Column
 from mrcore.formats.time_formats import TIMES, formats_of, remedy_for_time
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.csv import EXACT, GAPS, GUESSED, SHORTEST, CsvReader
+from mrcore.kernels.formats.csv import EXACT, GAPS, GUESSED, SHORTEST, CsvReader
+from mrcore.kernels.values.columns import Columns
 from mrcore.storage.remote_files import read_at, read_into
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import RowSource, Span
     from mrcore.formats.row_form import Csv
-    from mrcore.kernels.columns import TextReader
+    from mrcore.kernels.values.columns import TextReader
 
 WINDOW = 1 << 20  # bytes read at a time, which fit the L2 cache
 ROW_MAX = 1 << 30  # bytes of a row that is only counted

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.pushdown import Pushdown
     from mrcore.engine.scan.text_rows import RowReader
     from mrcore.engine.spec import RowRange, RowSource, Span
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
 
 _SOME = {"int": Lit(0), "float": Lit(0.0), "string": Lit(""), "bool": Lit(False)}
 PROGRAMS_MAX = 64  # that are kept; each has the buffers of a batch

@@ -14,8 +14,8 @@ from mrcore.formats.json_documents import LinesOfDocuments, is_document, read_up
 from mrcore.formats.json_text import json_decoder
 from mrcore.formats.row_form import BOM, NUMBERS, Column, JsonLines
 from mrcore.formats.time_formats import TIMES, formats_of, remedy_for_time
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.json import JsonReader
+from mrcore.kernels.formats.json import JsonReader
+from mrcore.kernels.values.columns import Columns
 from mrcore.storage.mapped import open_input, show_input
 from mrcore.storage.remote_files import count_byte, read_at
 from mrcore.urls import is_url
@@ -23,7 +23,7 @@ from mrcore.urls import is_url
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import RowSource, Span
-    from mrcore.kernels.columns import TextReader
+    from mrcore.kernels.values.columns import TextReader
 
 LF = b"\n"
 MARKS_SHARE = 4  # the marks of a line may take a quarter of the memory

@@ -9,13 +9,13 @@ from mrcore.errors import BadRecordError, shown
 from mrcore.formats.encodings import decoded_lines
 from mrcore.formats.row_form import IS_MATCHED, TextLines, show_extract
 from mrcore.formats.time_formats import split_type
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.line_rows import LINE, MATCHED, LineReader
+from mrcore.kernels.formats.line_rows import LINE, MATCHED, LineReader
+from mrcore.kernels.values.columns import Columns
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import RowSource, Span
-    from mrcore.kernels.columns import TextReader
+    from mrcore.kernels.values.columns import TextReader
 
 
 class LineRows:

@@ -24,10 +24,10 @@ from mrcore.formats.parquet_footer import Footer, read_footer
 from mrcore.formats.parquet_schema import INT96
 from mrcore.formats.row_form import Columnar, Parquet, open_columnar
 from mrcore.formats.spark_calendar import Calendar
-from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.hash import drawn
-from mrcore.kernels.parquet_pages import BadValueError, ColumnCursor, PagePool
-from mrcore.kernels.parquet_scan import BATCH_BYTES, FilteredColumns, Scan
+from mrcore.kernels.base.hash import drawn
+from mrcore.kernels.formats.parquet_pages import BadValueError, ColumnCursor, PagePool
+from mrcore.kernels.formats.parquet_scan import BATCH_BYTES, FilteredColumns, Scan
+from mrcore.kernels.values.columns import BATCH, Columns
 from mrcore.storage.byte_ranges import ranges_of
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input

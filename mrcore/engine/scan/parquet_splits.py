@@ -13,7 +13,7 @@ import itertools
 
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.engine.expr.pruning import may_be_true
-from mrcore.kernels.columns import BATCH
+from mrcore.kernels.values.columns import BATCH
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

@@ -23,7 +23,7 @@ from mrcore.engine.text.keys import border_tokenizer
 from mrcore.errors import CorruptionError, shown
 from mrcore.formats.csv_header import Header, read_header
 from mrcore.formats.row_form import Csv
-from mrcore.kernels.table import CountTable
+from mrcore.kernels.shuffle.table import CountTable
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

@@ -1,4 +1,5 @@
-"""Finds the conditions that a native scan applies before it fetches other columns (:mod:`mrcore.kernels.scan_filter`).
+"""Finds the conditions that a native scan applies before it fetches other columns
+(:mod:`mrcore.kernels.formats.scan_filter`).
 
 Leading conditions are *exact*: the scan takes them over from the steps. That ends at the first step that may overflow,
 because such a step must see every row that reaches it in the program. Later conditions, and the keys of broadcast
@@ -18,9 +19,9 @@ from mrcore.engine.row_spec import Lookup, Select, Where, prune, take_step
 from mrcore.engine.rows.row_steps import CompiledSteps, RowProgram
 from mrcore.formats.parquet_statistics import counts_of
 from mrcore.formats.row_form import PLAIN_TYPES, Column
-from mrcore.kernels.lookup import KeyFilter
-from mrcore.kernels.scan_filter import Condition, Filter
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.formats.scan_filter import Condition, Filter
+from mrcore.kernels.join.lookup import KeyFilter
+from mrcore.kernels.values.value import DECIMALS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.row_spec import RowStep
     from mrcore.formats.parquet_footer import Footer, RowGroup
-    from mrcore.kernels.lookup import LookupTable
+    from mrcore.kernels.join.lookup import LookupTable
 
 STEPS_MAX = 32  # that are searched for conditions
 PROOF_GAP_MAX = 64  # row groups between two attempts to prove conditions from statistics, when these keep failing

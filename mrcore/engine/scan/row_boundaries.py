@@ -16,7 +16,7 @@ from mrcore.storage.remote_files import read_at, read_into
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import Span
-    from mrcore.kernels.csv import CsvReader
+    from mrcore.kernels.formats.csv import CsvReader
 
 LOOK_BEHIND = 64 << 10  # bytes before a span from which its first row is guessed
 LOOK_AHEAD = 16 << 10  # bytes behind a span that are read at first, to complete its last row

@@ -14,10 +14,10 @@ from mrcore.formats.arrow_arrays import native_type
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import STORED, has_own_type, output_type, type_of_array
 from mrcore.formats.row_form import PLAIN_TYPES, Column, columnar_form, file_format
-from mrcore.kernels.arrow import ArrowReader
-from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.hash import drawn
-from mrcore.kernels.value import dicts_of
+from mrcore.kernels.base.hash import drawn
+from mrcore.kernels.values.arrow import ArrowReader
+from mrcore.kernels.values.columns import BATCH, Columns
+from mrcore.kernels.values.value import dicts_of
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
 
@@ -40,7 +40,7 @@ class _TableColumns(Columns):
     objects: Callable[[], dict[int, list[Any]]]
 
     def dicts(self, names: tuple[Any, ...], start: int = 0, stop: int | None = None) -> list[dict[Any, Any]]:
-        """See :meth:`mrcore.kernels.columns.Columns.dicts`."""
+        """See :meth:`mrcore.kernels.values.columns.Columns.dicts`."""
         objects = self.objects()
         values = [objects[index] if index in objects else self.values(index) for index in range(len(names))]
         return dicts_of(names, values)[start:stop]

@@ -21,8 +21,8 @@ from mrcore.engine.spec import RowRange, RowSource, Span
 from mrcore.errors import BudgetError, InputError, shown
 from mrcore.formats.csv_header import row_end
 from mrcore.formats.row_form import Columnar, ColumnFiles, Csv, JsonLines, TableFile, TextLines
-from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.hash import drawn
+from mrcore.kernels.base.hash import drawn
+from mrcore.kernels.formats.csv import CsvReader
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import changed, open_input
 from mrcore.storage.remote_files import read_at, read_into
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.row_spec import Sampling
     from mrcore.engine.scan.line_rows import LineRows
-    from mrcore.kernels.columns import Columns, TextReader
+    from mrcore.kernels.values.columns import Columns, TextReader
 
 
 class RowReader:

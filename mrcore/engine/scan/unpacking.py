@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Span
     from mrcore.engine.text.keys import KeyFeed
     from mrcore.formats.decompression import Decompressor, Reading
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
 
 PREFIX = b"text-"
 TEXT = b".text"  # behind the name of the file that says where a piece is

@@ -62,7 +62,7 @@ def buckets_of_words(inputs: Sequence[Input], keys: KeyExtraction, layout: Layou
 
 def buckets_of_lines(inputs: Sequence[Input], order: LineOrder, layout: Layout) -> Buckets:
     """Returns buckets with about equally many bytes. Equal keys may span buckets, unless only one of them is kept."""
-    from mrcore.kernels.line_key import LineKeys
+    from mrcore.kernels.shuffle.line_key import LineKeys
 
     total, wanted, places = _sizes(inputs, layout, LINE_FACTOR)
     key_of, each = LineKeys(order).full_key, -(-OVERSAMPLING * wanted // max(1, places))

@@ -10,7 +10,7 @@ import contextlib
 import os
 
 from mrcore.engine.shuffle.merging import RUN_BYTES, Merging, fan_in, merge_memory
-from mrcore.kernels.bucket_sort import BucketSorter, lines_of
+from mrcore.kernels.shuffle.bucket_sort import BucketSorter, lines_of
 from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
 
 TYPE_CHECKING = False
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.shuffle.merging import RunSegment
     from mrcore.formats.line_order import LineOrder
-    from mrcore.kernels.line_key import LineKeys
+    from mrcore.kernels.shuffle.line_key import LineKeys
 
 OUT_BYTES = 256 << 10  # with the bucket, it stays in the cache
 RUNS_MAX = 4096  # read at once; each bucket looks at all of them
@@ -42,7 +42,7 @@ class BucketSorting:
         self._out_bytes = out_bytes or min(OUT_BYTES, source.limits.out_bytes)
         self._lines: LineKeys | None = None
         if order is not None:
-            from mrcore.kernels import line_key
+            from mrcore.kernels.shuffle import line_key
 
             self._lines = line_key.LineKeys(order)
         self._is_unique = order is not None and order.unique

@@ -21,13 +21,13 @@ from mrcore.engine.python.user_code import UserErrors, leave_if_forked, shown_va
 from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.text.combiner import BUFFER_BYTES, BYPASS_RATIO, TABLE_BYTES
 from mrcore.errors import UserCodeError
-from mrcore.kernels.adder import AccumulatorTable, FloatAdder
-from mrcore.kernels.chain import YieldError, elements_of_group
-from mrcore.kernels.codec import TAG_INT, KeyCodec, ValueCodec, decode_key
-from mrcore.kernels.fold import Folder, fold_blocks
-from mrcore.kernels.pairs import PREFIX_BYTES, PairWriter
-from mrcore.kernels.radix import SortBuffer, bytes_min
-from mrcore.kernels.table import CountTable
+from mrcore.kernels.python.adder import AccumulatorTable, FloatAdder
+from mrcore.kernels.python.chain import YieldError, elements_of_group
+from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec, decode_key
+from mrcore.kernels.python.fold import Folder, fold_blocks
+from mrcore.kernels.python.pairs import PREFIX_BYTES, PairWriter
+from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.kernels.shuffle.table import CountTable
 from mrcore.storage.runfile import BLOCK_SIZE
 from mrcore.tuples import NamedTuple
 
@@ -97,11 +97,11 @@ def scheme_of(program: Program, partitions: int, memory: int) -> StoreScheme:
 
 
 class Collector:
-    """Collects the pairs of one map task; the owner of its :class:`mrcore.kernels.pairs.PairWriter`.
+    """Collects the pairs of one map task; the owner of its :class:`mrcore.kernels.python.pairs.PairWriter`.
 
     Args:
         run: takes sorted runs.
-        key_type: of the keys, as :class:`mrcore.kernels.codec.KeyCodec` has it; empty: the first key decides.
+        key_type: of the keys, as :class:`mrcore.kernels.python.codec.KeyCodec` has it; empty: the first key decides.
     """
 
     def __init__(

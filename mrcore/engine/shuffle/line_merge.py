@@ -5,7 +5,7 @@ from __future__ import annotations
 from mrcore.engine.parts import open_part
 from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import PartWrite, TaskResult
-from mrcore.kernels.output import lines_of
+from mrcore.kernels.python.output import lines_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

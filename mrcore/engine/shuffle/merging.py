@@ -12,7 +12,7 @@ import itertools
 import os
 
 from mrcore.errors import BudgetError, shown
-from mrcore.kernels.merge import Merge, find_key
+from mrcore.kernels.shuffle.merge import Merge, find_key
 from mrcore.storage.run_footer import Segment
 from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
 from mrcore.tuples import NamedTuple
@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from mrcore.engine.spec import KeyRange
-    from mrcore.kernels.buckets import BucketReader
-    from mrcore.kernels.grouping import States
+    from mrcore.kernels.groupby.grouping import States
+    from mrcore.kernels.shuffle.buckets import BucketReader
     from mrcore.storage.budget import DiskBudget
     from mrcore.storage.runfile import Extent
 
@@ -118,7 +118,7 @@ def merge_memory(runs: list[RunSegment], limits: Limits, kind: str = "sum") -> i
 
 def _merge_memory(held: int, largest: int, count: int, limits: Limits, kind: str) -> int:
     if kind == "buckets":
-        from mrcore.kernels import buckets
+        from mrcore.kernels.shuffle import buckets
 
         return held + count * buckets.RUN_BYTES + 3 * largest + _load_bytes(count, limits) + limits.out_bytes
     record = {"posting": largest if count == 1 else 3 * held, "states": 3 * largest}.get(kind, largest)
@@ -126,7 +126,7 @@ def _merge_memory(held: int, largest: int, count: int, limits: Limits, kind: str
 
 
 def _load_bytes(runs: int, limits: Limits) -> int:
-    from mrcore.kernels.buckets import load_bytes
+    from mrcore.kernels.shuffle.buckets import load_bytes
 
     return load_bytes(runs, limits.memory // 8)
 
@@ -266,7 +266,7 @@ class Merging:
         )  # fmt: skip
 
     def _sort(self, runs: list[RunSegment], out_bytes: int, *, as_chunks: bool = False) -> BucketReader:
-        from mrcore.kernels.buckets import BucketReader
+        from mrcore.kernels.shuffle.buckets import BucketReader
 
         self.memory_peak = max(self.memory_peak, merge_memory(runs, self.limits, self.kind))
         largest = max([run.segment.block_max for run in runs], default=0)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskSpec
-    from mrcore.kernels.grouping import States
+    from mrcore.kernels.groupby.grouping import States
 
 DESCRIPTORS_KEPT = 12  # for other things than run files, beside those that are open already
 

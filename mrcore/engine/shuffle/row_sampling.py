@@ -21,7 +21,7 @@ from mrcore.errors import BudgetError, InputError
 from mrcore.formats.decompression import open_head
 from mrcore.formats.inputs import Input
 from mrcore.formats.row_form import Columnar, Parquet
-from mrcore.kernels.grouping import GroupTable, States
+from mrcore.kernels.groupby.grouping import GroupTable, States
 from mrcore.storage.mapped import FileState
 from mrcore.storage.remote_files import expect_samples
 from mrcore.tuples import NamedTuple
@@ -30,7 +30,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
 
 MEMORY = 32 << 20
 TEXT_BYTES = 32 << 10  # most text that is sampled from a batch

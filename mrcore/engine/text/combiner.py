@@ -15,10 +15,10 @@ from typing import Protocol
 
 from xxhash import xxh3_64_intdigest
 
-from mrcore.kernels.distribute import Distributor
-from mrcore.kernels.merge import encode_record
-from mrcore.kernels.radix import SortBuffer, bytes_min
-from mrcore.kernels.table import CountTable
+from mrcore.kernels.shuffle.distribute import Distributor
+from mrcore.kernels.shuffle.merge import encode_record
+from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.kernels.shuffle.table import CountTable
 from mrcore.storage.runfile import BLOCK_SIZE
 from mrcore.tuples import NamedTuple
 
@@ -152,7 +152,7 @@ class Combiner:
         self._table.long_limited = False
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """Counts the tokens of ``data[start:stop]``, like :meth:`mrcore.kernels.table.CountTable.feed`.
+        """Counts the tokens of ``data[start:stop]``, like :meth:`mrcore.kernels.shuffle.table.CountTable.feed`.
 
         Raises:
             TokenTooLong: there is no room for a token.

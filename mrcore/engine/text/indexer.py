@@ -8,10 +8,10 @@ a key ascend within a run, and from run to run.
 from __future__ import annotations
 
 from mrcore.engine.text.combiner import WINDOW, Scheme, TokenTooLong, partition_of
-from mrcore.kernels.merge import encode_bytes_record
-from mrcore.kernels.postings import encode
-from mrcore.kernels.radix import SortBuffer
-from mrcore.kernels.table import CountTable
+from mrcore.kernels.shuffle.merge import encode_bytes_record
+from mrcore.kernels.shuffle.radix import SortBuffer
+from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.text.postings import encode
 from mrcore.storage.runfile import BLOCK_SIZE
 
 TYPE_CHECKING = False

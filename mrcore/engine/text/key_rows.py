@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore.errors import BadRecordError
-from mrcore.kernels.key_rows import read_rows
+from mrcore.kernels.text.key_rows import read_rows
 from mrcore.storage.documents import read_documents, unescape
 
 TYPE_CHECKING = False

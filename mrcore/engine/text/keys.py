@@ -21,8 +21,8 @@ from typing import Protocol
 from mrcore.engine.least_memory import EXPANDED_BYTES
 from mrcore.engine.spec import REGEX, KeyExtraction
 from mrcore.engine.text.combiner import TokenTooLong
-from mrcore.kernels.table import CountTable
-from mrcore.kernels.unicode import UnicodeExpander, fold
+from mrcore.kernels.shuffle.table import CountTable
+from mrcore.kernels.text.unicode import UnicodeExpander, fold
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -56,7 +56,7 @@ class KeySink(Protocol):
 
 
 class Expander(Protocol):
-    """Writes keys as lines; see :class:`mrcore.kernels.ngrams.NgramExpander`."""
+    """Writes keys as lines; see :class:`mrcore.kernels.text.ngrams.NgramExpander`."""
 
     @property
     def want(self) -> int:
@@ -217,12 +217,12 @@ def _stages(keys: KeyExtraction) -> list[Expander]:
 
         stages.append(RegexExpander(keys.tokenizer.removeprefix(REGEX), keys.lower, marked, bool(keys.matches_str)))
     if keys.stop_words:
-        from mrcore.kernels.stop_words import StopExpander
+        from mrcore.kernels.text.stop_words import StopExpander
 
         tokenizer, lower = ("lines", False) if stages else (keys.tokenizer, keys.lower)
         stages.append(StopExpander(tokenizer, folded_stop_words(keys), lower, marked))
     if keys.ngrams:
-        from mrcore.kernels.ngrams import NgramExpander
+        from mrcore.kernels.text.ngrams import NgramExpander
 
         tokenizer, lower, newlines = ("lines", False, 2) if stages else (keys.tokenizer, keys.lower, 1)
         stages.append(NgramExpander(tokenizer, keys.n_min, keys.n_max, lower, 0 if keys.cross_lines else newlines))

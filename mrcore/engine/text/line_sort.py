@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from mrcore.kernels.bucket_sort import BucketSorter, lines_of
-from mrcore.kernels.distribute import Distributor
-from mrcore.kernels.line_key import LineKeys
+from mrcore.kernels.shuffle.bucket_sort import BucketSorter, lines_of
+from mrcore.kernels.shuffle.distribute import Distributor
+from mrcore.kernels.shuffle.line_key import LineKeys
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -51,7 +51,7 @@ def sort_in_memory(order: LineOrder, texts: Iterable[bytes], sort_bytes: int = S
             return
         runs.append(list(map(bytes, sorter.chunks("records", CHUNK_BYTES))))
     if runs:
-        from mrcore.kernels.merge import Merge
+        from mrcore.kernels.shuffle.merge import Merge
 
         for chunk in Merge(runs, "records", room=CHUNK_BYTES, kind="values", keeps_first=order.unique):
             yield bytes(lines_of(keys, chunk))

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from mrcore.engine.parts import Part
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
-    from mrcore.kernels.merge import Merge
+    from mrcore.kernels.shuffle.merge import Merge
 
 TOP_BUFFER = 64 << 10
 TOP_SPARE = 1000  # lines held beyond twice the wanted number before the smallest counts are dropped
@@ -83,7 +83,7 @@ def _plan_chunks(
     """Returns the sorted records, and an iterable that yields the task's output while it consumes them."""
     operator, target = spec.operator, spec.target
     if isinstance(operator, IndexKeys):
-        from mrcore.kernels.postings import PostingsText
+        from mrcore.kernels.text.postings import PostingsText
         from mrcore.storage.documents import read_documents
 
         postings = merging.final("records", None)

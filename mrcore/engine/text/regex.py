@@ -59,7 +59,7 @@ def compile_tokens(pattern: str, matches_str: bool = False) -> re.Pattern[Any]:
 
 
 class RegexExpander:
-    """Writes the tokens of text, one per line, like :class:`mrcore.kernels.ngrams.NgramExpander`.
+    """Writes the tokens of text, one per line, like :class:`mrcore.kernels.text.ngrams.NgramExpander`.
 
     Args:
         pattern: matches a token.
@@ -69,7 +69,7 @@ class RegexExpander:
     """
 
     def __init__(self, pattern: str, lower: bool, mark_lines: bool, matches_str: bool = False) -> None:
-        from mrcore.kernels.text_functions import matched_lines
+        from mrcore.kernels.expr.text_functions import matched_lines
 
         find = compile_tokens(pattern, matches_str).findall
         self._expand = functools.partial(matched_lines, find, lower, mark_lines, matches_str)

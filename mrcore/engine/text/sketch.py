@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from mrcore.engine.text.combiner import WINDOW, TokenTooLong
-from mrcore.kernels.hyperloglog import HyperLogLog
-from mrcore.kernels.tokenize import TokenCounter
+from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
+from mrcore.kernels.text.tokenize import TokenCounter
 from mrcore.storage.partfile import read_part
 
 TYPE_CHECKING = False

@@ -8,8 +8,8 @@ from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking
 from mrcore.engine.spec import ShuffleWrite, SortLines, TaskResult, TextSource
 from mrcore.engine.text.combiner import GIANT_SHARE, WINDOW, TokenTooLong
 from mrcore.formats.inputs import partial_record
-from mrcore.kernels.distribute import Distributor
-from mrcore.kernels.line_key import LineKeys
+from mrcore.kernels.shuffle.distribute import Distributor
+from mrcore.kernels.shuffle.line_key import LineKeys
 from mrcore.storage.runfile import RunWriter
 
 TYPE_CHECKING = False

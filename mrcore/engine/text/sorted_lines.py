@@ -11,7 +11,7 @@ import functools
 import os
 from typing import TYPE_CHECKING
 
-from mrcore.kernels.line_merge import first_disorder, merge_streams
+from mrcore.kernels.shuffle.line_merge import first_disorder, merge_streams
 from mrcore.resources import descriptors
 from mrcore.storage.files import reading, writing
 

@@ -17,7 +17,7 @@ from mrcore.formats.compressed import HEAD_BYTES, check_head, large_window, pack
 from mrcore.formats.content import content_of, not_text
 from mrcore.formats.decompression import WINDOW_FREE, Decompressor, memory_of, window_error
 from mrcore.formats.json_words import report_json_pipe
-from mrcore.kernels.fault import TruncatedError
+from mrcore.kernels.base.fault import TruncatedError
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import changed, open_bytes, open_input
 from mrcore.storage.mapping import NoMappingError

@@ -10,7 +10,7 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.operators.row_shuffles import JOIN_INPUTS, LEFT, RIGHT
 from mrcore.engine.row_spec import Lookup, Select, columns_after, selection_of
 from mrcore.formats.row_form import CARRIED_KEYS, Column, JsonLines
-from mrcore.kernels.lookup import FILTER
+from mrcore.kernels.join.lookup import FILTER
 from mrcore.plan.joins import SPARED
 from mrcore.plan.physical.fusion import native_reduce, pairing_of, scanned
 from mrcore.plan.physical.outputs import Lines, Runs

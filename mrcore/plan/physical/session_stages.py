@@ -1,7 +1,7 @@
 """Gives a stage that groups rows by their sessions another one before it, which finds these sessions.
 
 Its map tasks group rows into pieces of sessions, in any order, and its reduce tasks make groups of sessions of them.
-The stage itself merges these groups by the ends of the sessions. See ``csrc/mr_sessions.h``.
+The stage itself merges these groups by the ends of the sessions. See ``csrc/streaming/mr_sessions.h``.
 """
 
 from __future__ import annotations

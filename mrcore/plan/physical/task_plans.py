@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     Layout = tuple[tuple[str, ...], str, tuple[tuple[int, bool, bool], ...]]
     """Of flat rows: the types of the columns, the role of the input, and the key."""
 
-LAYOUTS_MAX = 32  # of each role in a shuffle, as in mrcore.kernels.flat_rows, which the driver does not load
-_TEXT_COLUMNS = {"tsv": 2, "text": 1}  # as mrcore.kernels.output.Output takes them
+LAYOUTS_MAX = 32  # of each role in a shuffle, as in mrcore.kernels.shuffle.flat_rows, which the driver does not load
+_TEXT_COLUMNS = {"tsv": 2, "text": 1}  # as mrcore.kernels.python.output.Output takes them
 
 
 def task_plans(graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:

@@ -12,7 +12,7 @@ from collections import Counter
 import msgspec
 
 from mrcore.engine.expr.expressions import is_native
-from mrcore.kernels.lookup import HOWS
+from mrcore.kernels.join.lookup import HOWS
 from mrcore.plan.nodes import (
     Explode,
     GroupBy,

@@ -21,7 +21,7 @@ from mrcore.engine.row_spec import TypesOf
 from mrcore.errors import InputError
 from mrcore.findings import Findings
 from mrcore.formats.row_form import Parquet
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan import nodes
 from mrcore.plan.properties import schema_of
 from mrcore.tuples import NamedTuple

@@ -30,7 +30,7 @@ class LeftPart(NamedTuple):
     Attributes:
         payload: bytes of its elements; their sum over the parts of a stage is the same for any splits.
         partitions: how many a run file has.
-        key_type: type of the keys in it, as in :mod:`mrcore.kernels.codec`, if they are shuffled pairs.
+        key_type: type of the keys in it, as in :mod:`mrcore.kernels.python.codec`, if they are shuffled pairs.
         pairs: how many of these it has.
         raw_bytes: of the pairs before they were compressed, or as :class:`mrcore.storage.column_file.ColumnWriter` has.
         is_cached: the file is that of a cached dataset, and not in the job's folder.

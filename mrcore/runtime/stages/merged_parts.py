@@ -16,7 +16,7 @@ from mrcore import config
 from mrcore.engine.python.value_pickles import loads
 from mrcore.engine.spec import MergeLines, PartWrite, RunSource, TaskSpec
 from mrcore.executors.base import Step
-from mrcore.kernels.output import elements_of, first_elements, lines_of, put_typed
+from mrcore.kernels.python.output import elements_of, first_elements, lines_of, put_typed
 from mrcore.runtime.stages.left_parts import LeftPart, remove_file
 from mrcore.runtime.stages.reduce_ranges import ALL_COLUMNS, choose_ranges, samples_for
 from mrcore.storage.runfile import RunReader, RunWriter

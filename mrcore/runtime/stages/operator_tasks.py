@@ -270,7 +270,7 @@ def _key_type(runs: Sequence[LeftPart], maps: Sequence[TaskResult]) -> str:
     first_place, first_type = types[0]
     for place, key_type in types:
         if key_type != first_type:
-            from mrcore.kernels.codec import show_kinds
+            from mrcore.kernels.python.codec import show_kinds
 
             raise UserCodeError(
                 f"keys of two types: {show_kinds(first_type)} in {first_place}, {show_kinds(key_type)} in {place}: "

@@ -90,7 +90,7 @@ class PlanFiles:
         return self._written[digest][1]
 
     def _write_items(self, index: int, number: int, read: Objects) -> None:
-        from mrcore.kernels.merge import encode_bytes_record
+        from mrcore.kernels.shuffle.merge import encode_bytes_record
         from mrcore.storage.runfile import RunWriter
 
         items = read.items
@@ -130,7 +130,7 @@ def has_user_objects(graph: StageGraph) -> bool:
 
 def _encoded(items: tuple[Any, ...], dumps: Callable[[Any], bytes]) -> Iterator[bytes]:
     """Yields the encoded items, in pieces of about a block. ``dumps`` pickles what has no native encoding."""
-    from mrcore.kernels.codec import encode_values
+    from mrcore.kernels.python.codec import encode_values
     from mrcore.storage.runfile import BLOCK_SIZE
 
     pending: list[bytes] = []

@@ -291,7 +291,7 @@ def choose_ranges(samples: Sequence[KeySample], partitions: int, tasks: int, col
     """
     import heapq
 
-    from mrcore.kernels.merge import first_columns
+    from mrcore.kernels.shuffle.merge import first_columns
 
     weights: list[dict[bytes, int]] = [{} for _ in range(partitions)]
     for partition, key, weight in samples:

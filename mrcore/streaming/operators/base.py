@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.kernels.windows import Clock
+    from mrcore.kernels.streaming.windows import Clock
     from mrcore.storage.epoch_records import StateRun
     from mrcore.streaming.operators.passed_rows import PassedText
     from mrcore.windowing.watermarks import PartitionClock
@@ -75,8 +75,8 @@ class Operator(Protocol):
         """Closes the windows that end up to a watermark. Returns what :meth:`rows` makes rows of.
 
         These are one or several *strands*. Without Python functions, a strand has blocks of records that are sorted by
-        key (``csrc/mr_record.h``). Each need only be valid until the next one is taken. All of them are taken, one
-        strand after the other.
+        key (``csrc/shuffle/mr_record.h``). Each need only be valid until the next one is taken. All of them are taken,
+        one strand after the other.
 
         Args:
             is_early: open windows that have changed give rows, too.

@@ -20,9 +20,9 @@ from mrcore.engine.python.text_records import RecordSink, record_feed, record_st
 from mrcore.engine.python.user_code import UserCode
 from mrcore.engine.text.keys import KeyFeed, is_plain
 from mrcore.errors import UserCodeError
-from mrcore.kernels.chain import Chain, Sink
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.pairs import ElementFeed
+from mrcore.kernels.python.chain import Chain, Sink
+from mrcore.kernels.python.pairs import ElementFeed
+from mrcore.kernels.values.columns import Columns
 from mrcore.streaming.worker import bad_rows
 
 TYPE_CHECKING = False

@@ -9,9 +9,9 @@ from typing import Any, NamedTuple, Protocol
 
 from mrcore.engine.python.user_code import UserCode
 from mrcore.errors import CorruptionError
-from mrcore.kernels.chain import Chain
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.rows import RowSink
+from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.rows import RowSink
+from mrcore.kernels.values.columns import Columns
 from mrcore.storage.epoch_records import StateRun
 from mrcore.storage.runfile import RunReader
 from mrcore.streaming.operators import python_snapshots
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 SURPLUS = b".surplus"
 """Ends the name of the file in a snapshot that says how many more rows the functions have made than they got."""
-ROW_BITS = 40  # as of mrcore.kernels.windows.Numbers
+ROW_BITS = 40  # as of mrcore.kernels.streaming.windows.Numbers
 
 
 class Encoder(Protocol):

@@ -12,8 +12,8 @@ import pickle
 import struct
 from typing import Any
 
-from mrcore.kernels.groups import read_groups
-from mrcore.kernels.merge import Merge
+from mrcore.kernels.python.groups import read_groups
+from mrcore.kernels.shuffle.merge import Merge
 from mrcore.storage.runfile import BLOCK_SIZE
 from mrcore.streaming.operators.python_windows import PythonWindows, RowFunctions
 from mrcore.streaming.operators.row_windows import Due, LateForSessions

@@ -8,7 +8,7 @@ from mrcore.engine.rows.group_layout import layout_of, overlap_of
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import BudgetError, MrcoreError
 from mrcore.formats.row_form import Column
-from mrcore.kernels.windows import Numbers, Places
+from mrcore.kernels.streaming.windows import Numbers, Places
 from mrcore.streaming.operators.base import ByEventTime
 from mrcore.streaming.operators.group_functions import text_of
 from mrcore.streaming.state.sorted_runs import SpillPaths, spill_path
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.engine.row_spec import Windows
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
     from mrcore.storage.epoch_records import StateRun
     from mrcore.streaming.operators.group_functions import FunctionsBehind
     from mrcore.streaming.program import NativeProgram

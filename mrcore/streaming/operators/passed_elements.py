@@ -6,8 +6,8 @@ from typing import Any, NamedTuple
 
 from mrcore.engine.python.literals import literal
 from mrcore.engine.python.value_pickles import dumps, loads
-from mrcore.kernels.codec import ValueCodec
-from mrcore.kernels.output import Output
+from mrcore.kernels.python.codec import ValueCodec
+from mrcore.kernels.python.output import Output
 from mrcore.streaming.operators.element_input import ElementInput, Reading
 from mrcore.streaming.operators.passed_rows import PassedText
 

@@ -13,7 +13,7 @@ from typing import Any
 from mrcore.engine.row_spec import Explode, Select, Where, columns_after
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import MrcoreError
-from mrcore.kernels.columns import LineWriter
+from mrcore.kernels.values.columns import LineWriter
 from mrcore.storage.epoch_records import Output
 from mrcore.storage.files import writing
 from mrcore.streaming.operators.base import ByEventTime, Timeless, Wrapper
@@ -25,7 +25,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
     from mrcore.streaming.operators.base import Operator
     from mrcore.streaming.program import Output as Files
     from mrcore.streaming.program import RowsProgram

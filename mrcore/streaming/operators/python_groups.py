@@ -14,8 +14,8 @@ from mrcore.engine.python.user_code import UserCode, UserErrors
 from mrcore.engine.row_spec import columns_after
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import UserCodeError
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.groups import read_groups
+from mrcore.kernels.python.groups import read_groups
+from mrcore.kernels.values.columns import Columns
 from mrcore.streaming.operators.base import Timeless
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.running_values import VALUES, RunningValues, record_of
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.aggregates import Several
     from mrcore.engine.spec import RowSource
-    from mrcore.kernels.windows import Clock
+    from mrcore.kernels.streaming.windows import Clock
     from mrcore.storage.epoch_records import StateRun
 
 

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from mrcore.engine.python.user_code import UserCode
 from mrcore.errors import UserCodeError
-from mrcore.kernels.chain import Sink
+from mrcore.kernels.python.chain import Sink
 from mrcore.streaming.operators.base import ByEventTime
 from mrcore.streaming.operators.element_input import ElementInput, Reading
 from mrcore.streaming.operators.row_windows import FixedWindows, SessionWindows

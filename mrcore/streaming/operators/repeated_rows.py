@@ -1,8 +1,8 @@
 """Streams that leave out events that come again: the ids that they know outlive a restart.
 
-The clock of the rows does the work (:class:`mrcore.kernels.seen.SeenIds`). Here are its changes, in blocks as they
-came. A block is written when it is full, so a snapshot only writes the last one, and names all that have an id which is
-still known. After a restart, the same ids are in the table.
+The clock of the rows does the work (:class:`mrcore.kernels.streaming.seen.SeenIds`). Here are its changes, in blocks as
+they came. A block is written when it is full, so a snapshot only writes the last one, and names all that have an id
+which is still known. After a restart, the same ids are in the table.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import functools
 import os
 from typing import Any, NamedTuple
 
-from mrcore.kernels.seen import BLOCK
+from mrcore.kernels.streaming.seen import BLOCK
 from mrcore.storage.epoch_records import StateRun
 from mrcore.storage.mapped_out import map_out
 from mrcore.streaming.operators.base import Wrapper
@@ -22,7 +22,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from mrcore.kernels.windows import Clock
+    from mrcore.kernels.streaming.windows import Clock
     from mrcore.streaming.operators.base import Operator
 
 ENDING = ".ids"

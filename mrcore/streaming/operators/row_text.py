@@ -8,7 +8,7 @@ from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.engine.expr.failing_rows import FailingRows
 from mrcore.engine.row_spec import Select, columns_after
 from mrcore.engine.rows.row_pipeline import RowPipeline
-from mrcore.kernels.columns import LineWriter
+from mrcore.kernels.values.columns import LineWriter
 from mrcore.streaming.program import PANES
 from mrcore.streaming.worker import bad_rows
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.row_spec import RowStep
     from mrcore.formats.row_form import Column
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
     from mrcore.streaming.program import GroupProgram, NativeProgram, SessionProgram
 
 

@@ -9,9 +9,9 @@ from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import MrcoreError
-from mrcore.kernels.gather import GroupReader
-from mrcore.kernels.grouping import States
-from mrcore.kernels.windows import Numbers
+from mrcore.kernels.groupby.gather import GroupReader
+from mrcore.kernels.groupby.grouping import States
+from mrcore.kernels.streaming.windows import Numbers
 from mrcore.streaming.operators.base import Timeless
 from mrcore.streaming.operators.row_text import RowText
 from mrcore.streaming.state.changes import Changes
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.kernels.columns import Columns
-    from mrcore.kernels.windows import Clock
+    from mrcore.kernels.streaming.windows import Clock
+    from mrcore.kernels.values.columns import Columns
     from mrcore.storage.epoch_records import StateRun
     from mrcore.streaming.program import GroupProgram
 

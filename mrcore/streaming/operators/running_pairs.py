@@ -21,12 +21,12 @@ from mrcore.engine.python.user_code import UserCode, shown_value
 from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of
 from mrcore.errors import UserCodeError
-from mrcore.kernels.chain import Chain
-from mrcore.kernels.codec import KeyCodec, ValueCodec
-from mrcore.kernels.groups import read_groups, read_stored
-from mrcore.kernels.merge import encode_bytes_record, put_before
-from mrcore.kernels.output import Output
-from mrcore.kernels.reduce import Reducer
+from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.codec import KeyCodec, ValueCodec
+from mrcore.kernels.python.groups import read_groups, read_stored
+from mrcore.kernels.python.output import Output
+from mrcore.kernels.python.reduce import Reducer
+from mrcore.kernels.shuffle.merge import encode_bytes_record, put_before
 from mrcore.streaming.operators.base import Timeless
 from mrcore.streaming.operators.element_input import ElementInput, Reading
 from mrcore.streaming.state.changes import Changes

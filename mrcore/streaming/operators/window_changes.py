@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.kernels.merge import Merge
+from mrcore.kernels.shuffle.merge import Merge
 from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
 from mrcore.streaming.operators.group_functions import text_of
 from mrcore.streaming.operators.native_windows import WindowedRows
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
     from mrcore.storage.epoch_records import StateRun
     from mrcore.streaming.operators.group_functions import FunctionsBehind
     from mrcore.streaming.program import NativeProgram

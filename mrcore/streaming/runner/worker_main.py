@@ -23,7 +23,7 @@ from mrcore.connectors.files.wake_up import WakeUp
 from mrcore.errors import MrcoreError, class_name
 from mrcore.executors.worker_process import MARK_VARIABLE
 from mrcore.executors.worker_startup import bind_to, take_no_requests
-from mrcore.kernels.process import clone, end_children, mark_process
+from mrcore.kernels.system.process import clone, end_children, mark_process
 from mrcore.net.unix_socket import receive_with_descriptors
 from mrcore.streaming.epochs.events import Cut, Read
 from mrcore.streaming.runner.worker_messages import (

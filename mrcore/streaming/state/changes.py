@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import os
 
-from mrcore.kernels.merge import Merge
+from mrcore.kernels.shuffle.merge import Merge
 from mrcore.storage.runfile import BLOCK_SIZE
 from mrcore.streaming.state.sorted_runs import RunsInMemory, SortedRun, run_in_memory, spill_path, write_run
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.kernels.grouping import States
+    from mrcore.kernels.groupby.grouping import States
 
 RUNS_MAX = 16
 """Most runs of one kind, in memory or on disk, that wait for the end of the epoch. More are merged into one."""

@@ -12,7 +12,7 @@ import os
 from bisect import bisect_right
 from typing import NamedTuple
 
-from mrcore.kernels.merge import Merge, find_key, first_key
+from mrcore.kernels.shuffle.merge import Merge, find_key, first_key
 from mrcore.storage.run_footer import Segment
 from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
 from mrcore.streaming.state.sorted_runs import RunFile
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.kernels.grouping import States
+    from mrcore.kernels.groupby.grouping import States
 
 RUNS_MAX = 8
 """Most runs in memory, and most in files. More are merged into one."""

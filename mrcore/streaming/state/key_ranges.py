@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from mrcore.kernels.dense import DenseTable, dense_bytes
+from mrcore.kernels.streaming.dense import DenseTable, dense_bytes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.kernels.grouping import GroupTable, States
+    from mrcore.kernels.groupby.grouping import GroupTable, States
 
 SPARSE = 4
 """A dense table has room for so many keys for each that occurs, because it is read from end to end."""

@@ -15,7 +15,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.row_spec import Grouping, Windows
     from mrcore.formats.row_form import Column
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
     from mrcore.streaming.state.kept_groups import KeptGroups
 
 MAYBE_LATE = Where(Call("not", (Call("less", (Col(TIMES[1]), Col(TIMES[0]))),)))

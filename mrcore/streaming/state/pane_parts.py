@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from typing import NamedTuple, TypeVar
 
-from mrcore.kernels.merge import Merge
+from mrcore.kernels.shuffle.merge import Merge
 from mrcore.storage.epoch_records import StateRun
 from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
 from mrcore.streaming.state.sorted_runs import RunFile
@@ -23,9 +23,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable, Iterator, Sequence
 
-    from mrcore.kernels.dense import DenseTable
-    from mrcore.kernels.grouping import GroupTable, States
-    from mrcore.kernels.radix import SortBuffer
+    from mrcore.kernels.groupby.grouping import GroupTable, States
+    from mrcore.kernels.shuffle.radix import SortBuffer
+    from mrcore.kernels.streaming.dense import DenseTable
 
 T = TypeVar("T")
 ORIGIN, PARTITIONS = 1 << 63, (1 << 64) - 1

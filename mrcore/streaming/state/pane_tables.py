@@ -2,20 +2,20 @@
 
 Each pane has tables whose keys do not name a window, so they are short, and a table that closes need not be searched
 for what belongs to others. If the key is a whole number of a narrow range, the table is dense: then most batches are
-added in one step (:class:`mrcore.kernels.dense.NearPanes`), and rows are made of the table as it is. Otherwise the
-panes of a window are sorted and merged when it closes, and its bounds are put before each key. Then the records are as
-those of all other rows.
+added in one step (:class:`mrcore.kernels.streaming.dense.NearPanes`), and rows are made of the table as it is.
+Otherwise the panes of a window are sorted and merged when it closes, and its bounds are put before each key. Then the
+records are as those of all other rows.
 
 Snapshots and a full memory take groups out of these tables: see :mod:`mrcore.streaming.state.pane_parts`.
 """
 
 from __future__ import annotations
 
-from mrcore.kernels.columns import encode_key
-from mrcore.kernels.dense import DenseTable, NearPanes, dense_bytes
-from mrcore.kernels.grouping import GroupTable
-from mrcore.kernels.merge import Merge, put_before
-from mrcore.kernels.radix import SortBuffer, bytes_min
+from mrcore.kernels.groupby.grouping import GroupTable
+from mrcore.kernels.shuffle.merge import Merge, put_before
+from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.kernels.streaming.dense import DenseTable, NearPanes, dense_bytes
+from mrcore.kernels.values.columns import encode_key
 from mrcore.storage.runfile import BLOCK_SIZE
 from mrcore.streaming.state.key_ranges import KeyRange, KeyRanges
 from mrcore.streaming.state.pane_parts import PanePart, PaneRun, PaneWriting, at_once, choose_parts, sort_table
@@ -25,9 +25,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from mrcore.kernels.columns import Columns
-    from mrcore.kernels.grouping import States
-    from mrcore.kernels.windows import Clock
+    from mrcore.kernels.groupby.grouping import States
+    from mrcore.kernels.streaming.windows import Clock
+    from mrcore.kernels.values.columns import Columns
     from mrcore.storage.epoch_records import StateRun
     from mrcore.windowing.lattice import Lattice
 

@@ -20,8 +20,8 @@ from abc import ABC, abstractmethod
 from typing import Generic, Protocol, TypeVar
 
 from mrcore.errors import BudgetError
-from mrcore.kernels.merge import Merge
-from mrcore.kernels.totals import SORTED, Totals, leave_out, match
+from mrcore.kernels.shuffle.merge import Merge
+from mrcore.kernels.streaming.totals import SORTED, Totals, leave_out, match
 from mrcore.storage.epoch_records import StateRun
 from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
 from mrcore.streaming.state.sorted_runs import spill_path
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.kernels.grouping import States
+    from mrcore.kernels.groupby.grouping import States
 
 GROWTH = 2
 """A run that is at most so many times larger than what is newer is merged with that."""
@@ -42,7 +42,7 @@ COPIED = 1 << 13
 
 
 class Table(Protocol):
-    """The part of the keys that is in memory, as :class:`mrcore.kernels.totals.Totals` has it."""
+    """The part of the keys that is in memory, as :class:`mrcore.kernels.streaming.totals.Totals` has it."""
 
     @property
     def changed(self) -> int:

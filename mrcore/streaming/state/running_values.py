@@ -11,9 +11,9 @@ import os
 import pickle
 from typing import Any, TypeVar
 
-from mrcore.kernels.codec import encode_values
-from mrcore.kernels.groups import read_groups
-from mrcore.kernels.merge import Merge, encode_bytes_record
+from mrcore.kernels.python.codec import encode_values
+from mrcore.kernels.python.groups import read_groups
+from mrcore.kernels.shuffle.merge import Merge, encode_bytes_record
 from mrcore.storage.runfile import BLOCK_SIZE
 from mrcore.streaming.state.running_totals import TableAndRuns
 
@@ -36,7 +36,7 @@ LOOKUP_KEYS, LOOKUP_BYTES = 4096, 256 << 10  # that are looked up at a time
 
 
 def record_of(key: bytes, value: Stored) -> bytes:
-    """Returns a record that :func:`mrcore.kernels.groups.read_groups` reads."""
+    """Returns a record that :func:`mrcore.kernels.python.groups.read_groups` reads."""
     return encode_bytes_record(key, encode_values((value,), pickle.dumps))
 
 

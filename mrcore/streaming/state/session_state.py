@@ -1,8 +1,8 @@
 """The sessions of a stream that may still change: what a worker keeps of them, and the rows that come out.
 
-Rows are grouped into pieces of sessions, as in a batch job (``csrc/mr_pieces.h``). A *look* merges the new pieces with
-what the last look has kept, by key. That gives the rows that are due, and what is kept for the next look. So a look
-takes as long as there are open sessions, and none is begun before one of them can be due.
+Rows are grouped into pieces of sessions, as in a batch job (``csrc/streaming/mr_pieces.h``). A *look* merges the new
+pieces with what the last look has kept, by key. That gives the rows that are due, and what is kept for the next look.
+So a look takes as long as there are open sessions, and none is begun before one of them can be due.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from mrcore.engine.least_memory import grouper_least
 from mrcore.engine.rows.group_layout import Result, layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.errors import BudgetError
-from mrcore.kernels.gather import GroupReader
-from mrcore.kernels.grouping import States
-from mrcore.kernels.merge import Merge
-from mrcore.kernels.radix import SortBuffer, bytes_min
-from mrcore.kernels.sessions import PANES, KeptSessions
+from mrcore.kernels.groupby.gather import GroupReader
+from mrcore.kernels.groupby.grouping import States
+from mrcore.kernels.shuffle.merge import Merge
+from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.kernels.streaming.sessions import PANES, KeptSessions
 from mrcore.storage.runfile import BLOCK_SIZE
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.sorted_runs import RunsWithin, write_run
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
     from mrcore.streaming.program import SessionProgram
     from mrcore.streaming.state.sorted_runs import SortedRun
 

@@ -12,7 +12,7 @@ import functools
 import os
 import weakref
 
-from mrcore.kernels.merge import Merge, find_key
+from mrcore.kernels.shuffle.merge import Merge, find_key
 from mrcore.storage.epoch_records import StateRun
 from mrcore.storage.runfile import RunReader, RunWriter
 

@@ -6,7 +6,7 @@ import itertools
 import os
 from bisect import bisect_right
 
-from mrcore.kernels.totals import first_key, match, seek
+from mrcore.kernels.streaming.totals import first_key, match, seek
 from mrcore.storage.runfile import RunReader
 
 TYPE_CHECKING = False

@@ -11,9 +11,9 @@ from mrcore.engine.expr.time_zones import days_of
 from mrcore.engine.least_memory import grouper_least
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
-from mrcore.kernels.gather import GroupReader
-from mrcore.kernels.grouping import States
-from mrcore.kernels.merge import Merge
+from mrcore.kernels.groupby.gather import GroupReader
+from mrcore.kernels.groupby.grouping import States
+from mrcore.kernels.shuffle.merge import Merge
 from mrcore.storage.runfile import BLOCK_SIZE
 from mrcore.streaming.state.pane_parts import PaneRun
 from mrcore.streaming.state.pane_tables import PaneTables, window_bounds, window_key
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.engine.row_spec import Grouping, Windows
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
     from mrcore.storage.epoch_records import StateRun
     from mrcore.windowing.lattice import Layout
 

@@ -12,9 +12,9 @@ from bisect import bisect_left, bisect_right
 
 import msgspec
 
-from mrcore.kernels.columns import Columns, encode_key
-from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.ordered_rows import OrderedRows
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.streaming.ordered_rows import OrderedRows
+from mrcore.kernels.values.columns import Columns, encode_key
 from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False

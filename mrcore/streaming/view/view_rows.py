@@ -15,8 +15,8 @@ from mrcore.errors import UsageError
 from mrcore.formats.csv_header import encode_row
 from mrcore.formats.row_form import Column
 from mrcore.formats.typed_text import parse_line
-from mrcore.kernels.columns import encode_key
-from mrcore.kernels.value import DECIMALS, counted
+from mrcore.kernels.values.columns import encode_key
+from mrcore.kernels.values.value import DECIMALS, counted
 from mrcore.storage.partfile import lines_of_part, pieces_of_part
 from mrcore.streaming.program import TYPED
 from mrcore.streaming.view.view_blocks import BlockReader
@@ -26,7 +26,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
     from mrcore.streaming.view.view_blocks import Block
 
 REPLACES = "replaces"

@@ -12,7 +12,7 @@ import os
 import tempfile
 from typing import NamedTuple
 
-from mrcore.kernels.merge import divide
+from mrcore.kernels.shuffle.merge import divide
 from mrcore.storage.files import write_error, writing
 
 TYPE_CHECKING = False
@@ -73,7 +73,7 @@ class Exchange:
 
         Args:
             closed: strands of each operator.
-            columns, kind: as of :func:`mrcore.kernels.merge.divide`.
+            columns, kind: as of :func:`mrcore.kernels.shuffle.merge.divide`.
         """
         if self._size > KEPT_BYTES:
             os.ftruncate(self._own, 0)

@@ -19,7 +19,7 @@ from mrcore.engine.spec import RowSource
 from mrcore.errors import BadRecordError, BudgetError, InputError, shown
 from mrcore.formats.csv_header import read_header
 from mrcore.formats.row_form import Csv
-from mrcore.kernels.csv import CsvReader
+from mrcore.kernels.formats.csv import CsvReader
 from mrcore.streaming.worker import bad_rows
 from mrcore.streaming.worker.followed_file import FollowedFile, Halted, Opened
 from mrcore.streaming.worker.packed_text import head_of, piece_of
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
     from mrcore.connectors.base import Growing
     from mrcore.connectors.files.identity import Position
-    from mrcore.kernels.columns import Columns, TextReader
+    from mrcore.kernels.values.columns import Columns, TextReader
 
 QUOTE_S = 2.0
 """With ``skip_bad``, a quote is a stray one if it stays open for so long although a sound row follows its line."""

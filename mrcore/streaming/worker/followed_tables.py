@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import RowSource
     from mrcore.formats.arrow_arrays import Batch
     from mrcore.formats.parquet import TableFile
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
 
     Batches = Iterator[tuple[TableFile, Batch, int]]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from mrcore.engine.scan.csv_rows import WINDOW
 from mrcore.engine.scan.row_reader import ROW_SHARE
 from mrcore.errors import BudgetError, shown
-from mrcore.kernels.tokenize import count
+from mrcore.kernels.text.tokenize import count
 from mrcore.streaming.worker.bad_rows import row_at
 from mrcore.streaming.worker.followed_file import FollowedFile
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 
-from mrcore.kernels.merge import Merge, divide
+from mrcore.kernels.shuffle.merge import Merge, divide
 from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
 
 TYPE_CHECKING = False
@@ -25,7 +25,7 @@ def move_keys(
     Args:
         before, folder: where the old ones are, and for the new ones.
         parts: how many there are from now on.
-        columns: as of :func:`mrcore.kernels.merge.divide`.
+        columns: as of :func:`mrcore.kernels.shuffle.merge.divide`.
     """
     epoch = 1 + max([int(run.file.partition("-")[0]) for run in runs], default=0)  # so that no run has the name
     for index, run in enumerate(runs if part < parts else ()):

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.values.columns import Columns
     from mrcore.streaming.program import Output as Files
 
 

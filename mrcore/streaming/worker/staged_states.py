@@ -11,8 +11,8 @@ import contextlib
 import os
 
 from mrcore.engine.rows.group_layout import layout_of
-from mrcore.kernels.grouping import States
-from mrcore.kernels.merge import Merge
+from mrcore.kernels.groupby.grouping import States
+from mrcore.kernels.shuffle.merge import Merge
 from mrcore.storage.epoch_records import Output
 from mrcore.storage.partfile import PartWriter
 from mrcore.storage.runfile import BLOCK_SIZE

@@ -24,7 +24,7 @@ from mrcore.connectors.files.identity import Position
 from mrcore.engine.expr.failing_rows import FailingRows
 from mrcore.errors import MrcoreError
 from mrcore.findings import Findings
-from mrcore.kernels.memory import TASK_MEMORY
+from mrcore.kernels.base.memory import TASK_MEMORY
 from mrcore.storage.epoch_records import Output, PartitionCut, Skips
 from mrcore.streaming.epochs.events import (
     Assign,

@@ -8,7 +8,7 @@ import pytest
 import reference
 import xxhash
 
-from mrcore.kernels.merge import encode_bytes_record
+from mrcore.kernels.shuffle.merge import encode_bytes_record
 from mrcore.storage.runfile import RunWriter
 
 CORPUS = Path(__file__).parents[2] / "fuzz" / "corpus" / "runfile"

@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 from mrcore.cluster import GCounter, GSet, HyperLogLog, LWWRegister, MVRegister, ORMap, ORSet, PNCounter, Replica
 from mrcore.cluster.crdt.causal import Causal
 from mrcore.cluster.crdt.lattice import encode_value
-from mrcore.kernels.hash import xxh3_64
-from mrcore.kernels.hyperloglog import HyperLogLog as Sketch
+from mrcore.kernels.aggregates.hyperloglog import HyperLogLog as Sketch
+from mrcore.kernels.base.hash import xxh3_64
 
 NODES = 3
 ELEMENTS = ("a", "b", 1, (1, "a"), b"a")

@@ -18,8 +18,8 @@ from mrcore.cluster import (
     check_resendable,
 )
 from mrcore.cluster.crdt.lattice import encode_value
-from mrcore.kernels.hash import xxh3_64
-from mrcore.kernels.hyperloglog import HyperLogLog as Sketch
+from mrcore.kernels.aggregates.hyperloglog import HyperLogLog as Sketch
+from mrcore.kernels.base.hash import xxh3_64
 
 A, B = Replica(1, "a"), Replica(1, "b")
 

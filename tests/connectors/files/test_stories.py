@@ -15,7 +15,7 @@ from each import some
 from line_stream import LineStream
 
 from mrcore.connectors.files import identity, open_file, wake_up
-from mrcore.kernels.process import file_status
+from mrcore.kernels.system.process import file_status
 
 SEEDS = some([[0, 7, 8, 14, 19, 27, 3020, 3025], range(20, 200)], 0)  # the first ones have shown defects
 DESCRIPTORS = 1000, 1

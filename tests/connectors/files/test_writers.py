@@ -12,7 +12,7 @@ from line_stream import LineStream
 
 from mrcore.connectors.files import identity, known_files, open_file, wake_up, writers
 from mrcore.connectors.files.writers import Writer, Writers
-from mrcore.kernels.process import file_status
+from mrcore.kernels.system.process import file_status
 
 FOLLOWED = ["app.log", "*.log", "."]
 INTERRUPTIONS = ["none", "stop", "crash"]

@@ -19,12 +19,12 @@ from mrcore.engine.aggregates.function_aggregates import Reduce
 from mrcore.engine.aggregates.value_aggregates import bucket_of
 from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.errors import UsageError
-from mrcore.kernels.chain import Chain, YieldError
-from mrcore.kernels.codec import KeyCodec, ValueCodec, decode_values, encode_values
-from mrcore.kernels.fold import Folder, fold_blocks
-from mrcore.kernels.groups import read_groups
-from mrcore.kernels.output import Output, elements_of
-from mrcore.kernels.reduce import Reducer
+from mrcore.kernels.python.chain import Chain, YieldError
+from mrcore.kernels.python.codec import KeyCodec, ValueCodec, decode_values, encode_values
+from mrcore.kernels.python.fold import Folder, fold_blocks
+from mrcore.kernels.python.groups import read_groups
+from mrcore.kernels.python.output import Output, elements_of
+from mrcore.kernels.python.reduce import Reducer
 
 NUMBERS = st.one_of(st.integers(), st.integers(-(1 << 70), 1 << 70), st.floats(allow_nan=False, allow_infinity=False))
 

@@ -8,7 +8,7 @@ import pytest
 from each import each
 
 import mrcore as mr
-from mrcore.kernels.fold import fold_values
+from mrcore.kernels.python.fold import fold_values
 
 EDGE = [2**53, 2**53 + 1, 2**53 + 3, -(2**53) - 1, 2**63 - 1, -(2**63), 2**63, 2**64 + 1, -(2**200) - 1, 10**400]
 LARGEST = 1.7976931348623157e308

@@ -11,7 +11,7 @@ from mrcore.engine.aggregates.verification import STATES_MAX, VALUES_MAX, is_tri
 from mrcore.engine.context import Context
 from mrcore.engine.python.program import Shuffle
 from mrcore.errors import UserCodeError
-from mrcore.kernels.codec import State
+from mrcore.kernels.python.codec import State
 
 
 def verified(shuffle, key, values, ctx):

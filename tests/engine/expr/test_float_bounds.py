@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from mrcore.engine.expr.expressions import Call, Col, Lit, function_of
 from mrcore.engine.expr.float_bounds import compared_exactly
-from mrcore.kernels.value import DECIMALS
+from mrcore.kernels.values.value import DECIMALS
 
 UNITS = st.integers(-(1 << 63), (1 << 63) - 1)
 SCALES = {"int": 0, DECIMALS[2]: 2, DECIMALS[18]: 18}

@@ -7,9 +7,9 @@ from each import each
 
 from mrcore.engine.python import batches
 from mrcore.engine.python.batches import BatchFeed
-from mrcore.kernels.chain import Chain, YieldError
-from mrcore.kernels.codec import ValueCodec
-from mrcore.kernels.output import Output, elements_of
+from mrcore.kernels.python.chain import Chain, YieldError
+from mrcore.kernels.python.codec import ValueCodec
+from mrcore.kernels.python.output import Output, elements_of
 
 TEXT = b"one two\n\nthree  \xff\0 four\nfive" + b" more words\n" * 50 + b"end"
 

@@ -18,7 +18,7 @@ from mrcore.engine.python.user_code import Enough
 from mrcore.engine.spec import PartWrite
 from mrcore.errors import CorruptionError, SerializationError
 from mrcore.formats.typed_text import find_named, parse_line, read_typed
-from mrcore.kernels.chain import Chain
+from mrcore.kernels.python.chain import Chain
 from mrcore.storage.partfile import file_check
 
 LITERALS = [None, True, 5, -1.5, "a\tb", b"\0", (1, "x"), [1, [2]], {"k": (None, b"v")}, ()]

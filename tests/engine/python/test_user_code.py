@@ -7,9 +7,9 @@ from each import each
 
 from mrcore.engine.python.user_code import Enough, UserCode, shown_value, user_traceback
 from mrcore.errors import BudgetError, UserCodeError
-from mrcore.kernels.chain import Chain, Sink, YieldError
-from mrcore.kernels.groups import ValuesReadError
-from mrcore.kernels.pairs import RecordTooLarge
+from mrcore.kernels.python.chain import Chain, Sink, YieldError
+from mrcore.kernels.python.groups import ValuesReadError
+from mrcore.kernels.python.pairs import RecordTooLarge
 
 
 def place():

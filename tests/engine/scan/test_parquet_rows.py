@@ -22,7 +22,7 @@ from mrcore.formats.parquet import ParquetFile
 from mrcore.formats.parquet_footer import open_footer
 from mrcore.formats.row_form import Column, Parquet
 from mrcore.formats.table_columns import find_table_columns
-from mrcore.kernels.columns import BATCH
+from mrcore.kernels.values.columns import BATCH
 
 EPOCH = datetime.datetime(1970, 1, 1)
 MAKERS = [

@@ -15,9 +15,9 @@ from mrcore.engine.python.program import Program, Shuffle
 from mrcore.engine.python.value_pickles import loads
 from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of, value_of
 from mrcore.errors import UserCodeError
-from mrcore.kernels.chain import Chain
-from mrcore.kernels.codec import decode_key
-from mrcore.kernels.groups import read_groups
+from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.codec import decode_key
+from mrcore.kernels.python.groups import read_groups
 from mrcore.storage.runfile import RunReader, RunWriter
 
 LEAST = 4 << 20

@@ -12,9 +12,9 @@ from descriptors import none_left_open
 from mrcore.engine.least_memory import MERGE_LEAST
 from mrcore.engine.shuffle.merging import Limits, Merging, RunSegment, fan_in, find_runs
 from mrcore.errors import BudgetError, CorruptionError, InputError
-from mrcore.kernels.merge import decode
-from mrcore.kernels.postings import decode as decode_postings
-from mrcore.kernels.postings import encode as encode_postings
+from mrcore.kernels.shuffle.merge import decode
+from mrcore.kernels.text.postings import decode as decode_postings
+from mrcore.kernels.text.postings import encode as encode_postings
 from mrcore.storage.budget import DiskBudget
 from mrcore.storage.run_footer import Segment
 from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter

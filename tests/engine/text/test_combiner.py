@@ -14,9 +14,9 @@ from mrcore.engine.spec import Buckets
 from mrcore.engine.text import combiner as module
 from mrcore.engine.text.combiner import GIANT_SHARE, Combiner, Scheme, TokenTooLong
 from mrcore.errors import BudgetError
-from mrcore.kernels.bucket_sort import BucketSorter
-from mrcore.kernels.merge import decode
-from mrcore.kernels.radix import SortBuffer
+from mrcore.kernels.shuffle.bucket_sort import BucketSorter
+from mrcore.kernels.shuffle.merge import decode
+from mrcore.kernels.shuffle.radix import SortBuffer
 from mrcore.storage.budget import DiskBudget
 from mrcore.storage.runfile import RunReader, RunWriter
 

@@ -14,7 +14,7 @@ from mrcore.engine.spec import KeyExtraction
 from mrcore.engine.text import keys as keys_module
 from mrcore.engine.text.combiner import TokenTooLong
 from mrcore.engine.text.keys import KeyFeed, border_tokenizer, is_copied, is_plain, table_keys
-from mrcore.kernels.tokenize import spans
+from mrcore.kernels.text.tokenize import spans
 
 TOKENIZERS = ["whitespace", "ascii", "unicode", "lines", "regex:[a-z]+|é"]
 ALL = [

@@ -18,7 +18,7 @@ from mrcore.engine.spec import KeyExtraction, Span
 from mrcore.engine.text import combiner, map_task, text_feed
 from mrcore.engine.text.combiner import GIANT_SHARE, Combiner
 from mrcore.errors import BudgetError, InputError, MrcoreError
-from mrcore.kernels.merge import decode
+from mrcore.kernels.shuffle.merge import decode
 from mrcore.storage.budget import DiskBudget
 from mrcore.storage.partfile import file_check
 from mrcore.storage.runfile import RunReader

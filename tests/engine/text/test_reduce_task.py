@@ -16,7 +16,7 @@ from mrcore.engine.shuffle import merging, reduce_input
 from mrcore.engine.spec import Span
 from mrcore.engine.text import reduce_task
 from mrcore.errors import BudgetError, CorruptionError, DiskFullError, InputError, MrcoreError, OutputExistsError
-from mrcore.kernels.merge import decode
+from mrcore.kernels.shuffle.merge import decode
 from mrcore.storage.budget import DiskBudget
 from mrcore.storage.runfile import RunReader, RunWriter
 

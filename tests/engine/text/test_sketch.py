@@ -10,7 +10,7 @@ from task_specs import map_spec, run_spec
 from mrcore.engine.spec import KeyExtraction, Span
 from mrcore.engine.text.sketch import PRECISION, Sketch, merge_sketches
 from mrcore.errors import CorruptionError, InputError
-from mrcore.kernels.hyperloglog import HyperLogLog
+from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
 
 STANDARD_ERROR = 1.04 / 2 ** (PRECISION / 2)
 

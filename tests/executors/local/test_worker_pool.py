@@ -26,7 +26,7 @@ from mrcore.executors.local.pool import ProcessEnvironment, WorkerPool, worker_p
 from mrcore.executors.questions import Question, decode_answer
 from mrcore.executors.worker_process import WorkerProcess, environment
 from mrcore.formats.row_form import Column, Parquet
-from mrcore.kernels.columns import encode_key
+from mrcore.kernels.values.columns import encode_key
 from mrcore.net.event_loop import EventLoop
 
 HERE = ProcessEnvironment({"A": "1"}, None)

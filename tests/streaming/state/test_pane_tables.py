@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 from each import thinned
 
-from mrcore.kernels.columns import Columns
-from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.gather import GroupReader
-from mrcore.kernels.grouping import States
-from mrcore.kernels.windows import Clock, Places
+from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.groupby.gather import GroupReader
+from mrcore.kernels.groupby.grouping import States
+from mrcore.kernels.streaming.windows import Clock, Places
+from mrcore.kernels.values.columns import Columns
 from mrcore.streaming.state import pane_parts
 from mrcore.streaming.state.pane_tables import PaneTables
 from mrcore.windowing.lattice import Lattice

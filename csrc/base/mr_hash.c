@@ -1,0 +1,450 @@
+/* XXH3-64 and XXH3-128; the contract is in mr_hash.h.
+ *
+ * Every formula is that of the specification, and a name such as "4 to 8 bytes" is the name of its section. The
+ * method depends on the length: up to 16 bytes one expression, up to 240 bytes a sum of independent products, above
+ * that eight accumulators that take 64 bytes at a time. If the length is not a multiple of the word size, the first
+ * and the last word overlap. So no byte outside the data is read, and there is no loop for the last bytes.
+ *
+ * All words of the data and of the secret are little-endian. They are loaded with memcpy, which allows any alignment
+ * and compiles to one machine instruction where the machine has it.
+ */
+#include "base/mr_hash.h"
+
+#include <string.h>
+
+#include "base/mr_cpu.h"
+
+#if defined(__x86_64__)
+#include <immintrin.h>
+#endif
+
+enum {
+    SECRET_SIZE = 192,
+    WORD = 8,
+    CHUNK = 16,                                            /* bytes that one product folds             */
+    STRIPE = 64,                                           /* bytes that the accumulators take at once */
+    LANES = STRIPE / WORD,                                 /* accumulators                             */
+    BLOCK_STRIPES = (SECRET_SIZE - STRIPE) / WORD,         /* the secret moves on by a word for each   */
+    BLOCK = BLOCK_STRIPES * STRIPE
+};
+
+static const uint64_t PRIME32_1 = 0x9E3779B1u;
+static const uint64_t PRIME32_2 = 0x85EBCA77u;
+static const uint64_t PRIME32_3 = 0xC2B2AE3Du;
+static const uint64_t PRIME64_1 = 0x9E3779B185EBCA87u;
+static const uint64_t PRIME64_2 = 0xC2B2AE3D27D4EB4Fu;
+static const uint64_t PRIME64_3 = 0x165667B19E3779F9u;
+static const uint64_t PRIME64_4 = 0x85EBCA77C2B2AE63u;
+static const uint64_t PRIME64_5 = 0x27D4EB2F165667C5u;
+static const uint64_t PRIME_MX1 = 0x165667919E3779F9u;
+static const uint64_t PRIME_MX2 = 0x9FB21C651E98DF25u;
+
+static const uint8_t SECRET[SECRET_SIZE] = {
+    0xb8, 0xfe, 0x6c, 0x39, 0x23, 0xa4, 0x4b, 0xbe, 0x7c, 0x01, 0x81, 0x2c, 0xf7, 0x21, 0xad, 0x1c,
+    0xde, 0xd4, 0x6d, 0xe9, 0x83, 0x90, 0x97, 0xdb, 0x72, 0x40, 0xa4, 0xa4, 0xb7, 0xb3, 0x67, 0x1f,
+    0xcb, 0x79, 0xe6, 0x4e, 0xcc, 0xc0, 0xe5, 0x78, 0x82, 0x5a, 0xd0, 0x7d, 0xcc, 0xff, 0x72, 0x21,
+    0xb8, 0x08, 0x46, 0x74, 0xf7, 0x43, 0x24, 0x8e, 0xe0, 0x35, 0x90, 0xe6, 0x81, 0x3a, 0x26, 0x4c,
+    0x3c, 0x28, 0x52, 0xbb, 0x91, 0xc3, 0x00, 0xcb, 0x88, 0xd0, 0x65, 0x8b, 0x1b, 0x53, 0x2e, 0xa3,
+    0x71, 0x64, 0x48, 0x97, 0xa2, 0x0d, 0xf9, 0x4e, 0x38, 0x19, 0xef, 0x46, 0xa9, 0xde, 0xac, 0xd8,
+    0xa8, 0xfa, 0x76, 0x3f, 0xe3, 0x9c, 0x34, 0x3f, 0xf9, 0xdc, 0xbb, 0xc7, 0xc7, 0x0b, 0x4f, 0x1d,
+    0x8a, 0x51, 0xe0, 0x4b, 0xcd, 0xb4, 0x59, 0x31, 0xc8, 0x9f, 0x7e, 0xc9, 0xd9, 0x78, 0x73, 0x64,
+    0xea, 0xc5, 0xac, 0x83, 0x34, 0xd3, 0xeb, 0xc3, 0xc5, 0x81, 0xa0, 0xff, 0xfa, 0x13, 0x63, 0xeb,
+    0x17, 0x0d, 0xdd, 0x51, 0xb7, 0xf0, 0xda, 0x49, 0xd3, 0x16, 0x55, 0x26, 0x29, 0xd4, 0x68, 0x9e,
+    0x2b, 0x16, 0xbe, 0x58, 0x7d, 0x47, 0xa1, 0xfc, 0x8f, 0xf8, 0xb8, 0xd1, 0x7a, 0xd0, 0x31, 0xce,
+    0x45, 0xcb, 0x3a, 0x8f, 0x95, 0x16, 0x04, 0x28, 0xaf, 0xd7, 0xfb, 0xca, 0xbb, 0x4b, 0x40, 0x7e,
+};
+
+/* ---- words ------------------------------------------------------------------------- */
+
+/* Compilers turn each of these two into a single byte-swap instruction. */
+static inline uint32_t swap32(uint32_t word)
+{
+    return word << 24 | (word & 0xFF00u) << 8 | (word >> 8 & 0xFF00u) | word >> 24;
+}
+
+static inline uint64_t swap64(uint64_t word)
+{
+    return (uint64_t)swap32((uint32_t)word) << 32 | swap32((uint32_t)(word >> 32));
+}
+
+#if defined(__BYTE_ORDER__) && __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__
+#define FROM_LITTLE32(word) swap32(word)
+#define FROM_LITTLE64(word) swap64(word)
+#else
+#define FROM_LITTLE32(word) (word)
+#define FROM_LITTLE64(word) (word)
+#endif
+
+static inline uint32_t load32(const uint8_t *at)
+{
+    uint32_t word;
+    memcpy(&word, at, sizeof word);
+    return FROM_LITTLE32(word);
+}
+
+static inline uint64_t load64(const uint8_t *at)
+{
+    uint64_t word;
+    memcpy(&word, at, sizeof word);
+    return FROM_LITTLE64(word);
+}
+
+static inline void store64(uint8_t *at, uint64_t word)
+{
+    word = FROM_LITTLE64(word);
+    memcpy(at, &word, sizeof word);
+}
+
+static inline uint64_t rotate64(uint64_t word, int bits) { return word << bits | word >> (64 - bits); }
+
+static inline mr_hash128 multiply(uint64_t a, uint64_t b)
+{
+#if defined(__SIZEOF_INT128__)
+    __uint128_t product = (__uint128_t)a * b;
+    return (mr_hash128){(uint64_t)product, (uint64_t)(product >> 64)};
+#else
+    /* Long multiplication in base 2^32. `middle` is at most 3 * (2^32 - 1), so it does not overflow. */
+    uint64_t a_low = (uint32_t)a, a_high = a >> 32, b_low = (uint32_t)b, b_high = b >> 32;
+    uint64_t low = a_low * b_low, cross1 = a_high * b_low, cross2 = a_low * b_high;
+    uint64_t middle = (low >> 32) + (uint32_t)cross1 + (uint32_t)cross2;
+    uint64_t high = a_high * b_high + (cross1 >> 32) + (cross2 >> 32) + (middle >> 32);
+    return (mr_hash128){middle << 32 | (uint32_t)low, high};
+#endif
+}
+
+/* Returns the high half of the 128-bit product XOR its low half. */
+static inline uint64_t fold(uint64_t a, uint64_t b)
+{
+    mr_hash128 product = multiply(a, b);
+    return product.low ^ product.high;
+}
+
+/* The two final mixes: that of XXH3, and that of the older XXH64, which XXH3 keeps for 0 to 3 bytes. */
+static inline uint64_t avalanche(uint64_t hash)
+{
+    hash = (hash ^ hash >> 37) * PRIME_MX1;
+    return hash ^ hash >> 32;
+}
+
+static inline uint64_t avalanche_xxh64(uint64_t hash)
+{
+    hash = (hash ^ hash >> 33) * PRIME64_2;
+    hash = (hash ^ hash >> 29) * PRIME64_3;
+    return hash ^ hash >> 32;
+}
+
+/* ---- 0 to 16 bytes: one expression --------------------------------------------------- */
+
+static inline uint64_t hash_0(uint64_t seed)
+{
+    return avalanche_xxh64(seed ^ load64(SECRET + 56) ^ load64(SECRET + 64));
+}
+
+static inline uint64_t hash_1_to_3(const uint8_t *data, size_t len, uint64_t seed)
+{
+    uint32_t bytes = (uint32_t)data[len - 1] | (uint32_t)len << 8 | (uint32_t)data[0] << 16 |
+                     (uint32_t)data[len >> 1] << 24;
+    return avalanche_xxh64(((load32(SECRET) ^ load32(SECRET + 4)) + seed) ^ bytes);
+}
+
+static inline uint64_t hash_4_to_8(const uint8_t *data, size_t len, uint64_t seed)
+{
+    uint64_t bytes = load32(data + len - 4) | (uint64_t)load32(data) << 32;
+    uint64_t flip = (load64(SECRET + 8) ^ load64(SECRET + 16)) - (seed ^ (uint64_t)swap32((uint32_t)seed) << 32);
+    uint64_t hash = flip ^ bytes;
+
+    hash = (hash ^ rotate64(hash, 49) ^ rotate64(hash, 24)) * PRIME_MX2;
+    hash = (hash ^ ((hash >> 35) + len)) * PRIME_MX2;
+    return hash ^ hash >> 28;
+}
+
+static inline uint64_t hash_9_to_16(const uint8_t *data, size_t len, uint64_t seed)
+{
+    uint64_t first = ((load64(SECRET + 24) ^ load64(SECRET + 32)) + seed) ^ load64(data);
+    uint64_t last = ((load64(SECRET + 40) ^ load64(SECRET + 48)) - seed) ^ load64(data + len - WORD);
+
+    return avalanche(len + swap64(first) + last + fold(first, last));
+}
+
+/* The longer paths are calls. If they were inlined, the short paths would also save their registers and stack
+ * (measured: 2.6 instead of 2.3 ns for a key of 5 bytes on a Zen 4). */
+#define APART __attribute__((noinline))
+
+/* ---- 17 to 240 bytes: a sum of products ---------------------------------------------- */
+
+static inline uint64_t mix_chunk(const uint8_t *chunk, const uint8_t *secret, uint64_t seed)
+{
+    return fold(load64(chunk) ^ (load64(secret) + seed),
+                load64(chunk + WORD) ^ (load64(secret + WORD) - seed));
+}
+
+/* Takes chunks from both ends inward until they meet or overlap. The specification goes from the inside out; the
+ * result is the same, because the order of a sum does not matter. */
+APART static uint64_t hash_17_to_128(const uint8_t *data, size_t len, uint64_t seed)
+{
+    uint64_t sum = len * PRIME64_1;
+    const uint8_t *front = data, *back = data + len - CHUNK, *secret = SECRET;
+    size_t pairs = (len - 1) / (2 * CHUNK) + 1;
+
+    for (; pairs > 0; pairs--, front += CHUNK, back -= CHUNK, secret += 2 * CHUNK) {
+        sum += mix_chunk(front, secret, seed);
+        sum += mix_chunk(back, secret + CHUNK, seed);
+    }
+    return avalanche(sum);
+}
+
+/* Takes eight chunks and mixes. Then it takes the other whole chunks, with the secret from an odd offset on, and the
+ * last 16 bytes as one more chunk. */
+APART static uint64_t hash_129_to_240(const uint8_t *data, size_t len, uint64_t seed)
+{
+    uint64_t sum = len * PRIME64_1;
+    size_t chunks = len / CHUNK;
+
+    for (size_t i = 0; i < 8; i++)
+        sum += mix_chunk(data + i * CHUNK, SECRET + i * CHUNK, seed);
+    sum = avalanche(sum);
+    for (size_t i = 8; i < chunks; i++)
+        sum += mix_chunk(data + i * CHUNK, SECRET + 3 + (i - 8) * CHUNK, seed);
+    return avalanche(sum + mix_chunk(data + len - CHUNK, SECRET + 119, seed));
+}
+
+/* ---- above 240 bytes: eight accumulators ----------------------------------------------- */
+
+static inline void eat_stripe(uint64_t lane[LANES], const uint8_t *stripe, const uint8_t *secret)
+{
+    for (int i = 0; i < LANES; i++) {
+        uint64_t word = load64(stripe + i * WORD), key = word ^ load64(secret + i * WORD);
+
+        lane[i ^ 1] += word;
+        lane[i] += (uint64_t)(uint32_t)key * (key >> 32);
+    }
+}
+
+typedef void stripes_fn(uint64_t lane[LANES], const uint8_t *data, size_t stripes, const uint8_t *secret);
+
+/* Stripe n of a block is combined with the secret from its n-th word on. */
+static inline void eat_stripes(uint64_t lane[LANES], const uint8_t *data, size_t stripes, const uint8_t *secret)
+{
+    for (size_t n = 0; n < stripes; n++)
+        eat_stripe(lane, data + n * STRIPE, secret + n * WORD);
+}
+
+static inline void scramble(uint64_t lane[LANES], const uint8_t *secret)
+{
+    for (int i = 0; i < LANES; i++)
+        lane[i] = (lane[i] ^ lane[i] >> 47 ^ load64(secret + i * WORD)) * PRIME32_1;
+}
+
+static inline uint64_t merge(const uint64_t lane[LANES], const uint8_t *secret, uint64_t sum)
+{
+    for (int i = 0; i < LANES; i += 2)
+        sum += fold(lane[i] ^ load64(secret + i * WORD), lane[i + 1] ^ load64(secret + (i + 1) * WORD));
+    return avalanche(sum);
+}
+
+static void derive_secret(uint8_t secret[SECRET_SIZE], uint64_t seed)
+{
+    for (int i = 0; i < SECRET_SIZE; i += 2 * WORD) {
+        store64(secret + i, load64(SECRET + i) + seed);
+        store64(secret + i + WORD, load64(SECRET + i + WORD) - seed);
+    }
+}
+
+/* The last block is not scrambled, even if it is whole. The last stripe is always the last 64 bytes, which may
+ * overlap the stripe before. */
+static inline void eat_all(uint64_t lane[LANES], const uint8_t *data, size_t len, const uint8_t *secret, stripes_fn eat)
+{
+    const uint64_t first[LANES] = {PRIME32_3, PRIME64_1, PRIME64_2, PRIME64_3,
+                                   PRIME64_4, PRIME32_2, PRIME64_5, PRIME32_1};
+    const uint8_t *last_stripe = data + len - STRIPE;
+    size_t left = len;
+
+    memcpy(lane, first, sizeof first);
+    for (; left > BLOCK; left -= BLOCK, data += BLOCK) {
+        eat(lane, data, BLOCK_STRIPES, secret);
+        scramble(lane, secret + SECRET_SIZE - STRIPE);
+    }
+    eat(lane, data, (left - 1) / STRIPE, secret);
+    eat(lane, last_stripe, 1, secret + SECRET_SIZE - STRIPE - 7);
+}
+
+static uint64_t hash_stripes(const uint8_t *data, size_t len, const uint8_t *secret)
+{
+    uint64_t lane[LANES];
+
+    eat_all(lane, data, len, secret, eat_stripes);
+    return merge(lane, secret + 11, len * PRIME64_1);
+}
+
+APART static uint64_t hash_from_241(const uint8_t *data, size_t len, uint64_t seed)
+{
+    uint8_t secret[SECRET_SIZE];
+
+    if (seed == 0)
+        return hash_stripes(data, len, SECRET);
+    derive_secret(secret, seed);
+    return hash_stripes(data, len, secret);
+}
+
+/* The shortest lengths are tested first, because most keys are words. */
+uint64_t mr_hash_xxh3(const uint8_t *data, size_t len, uint64_t seed)
+{
+    if (len <= 16) {
+        if (len > 8)
+            return hash_9_to_16(data, len, seed);
+        if (len >= 4)
+            return hash_4_to_8(data, len, seed);
+        return len ? hash_1_to_3(data, len, seed) : hash_0(seed);
+    }
+    if (len <= 128)
+        return hash_17_to_128(data, len, seed);
+    if (len <= 240)
+        return hash_129_to_240(data, len, seed);
+    return hash_from_241(data, len, seed);
+}
+
+void mr_hash_xxh3_all(const uint8_t *const *keys, const size_t *lens, size_t n, uint64_t *hashes)
+{
+    for (size_t first = 0; first < n; first += 64) {
+        uint64_t small = 0, middle = 0, others = n - first < 64 ? ((uint64_t)1 << (n - first)) - 1 : UINT64_MAX;
+        for (size_t i = 0; i < 64 && first + i < n; i++) {
+            small |= (uint64_t)(lens[first + i] - 4 <= 4) << i;
+            middle |= (uint64_t)(lens[first + i] - 9 <= 7) << i;
+        }
+        for (others ^= small | middle; small; small &= small - 1) {
+            size_t i = first + (size_t)__builtin_ctzll(small);
+            hashes[i] = hash_4_to_8(keys[i], lens[i], 0);
+        }
+        for (; middle; middle &= middle - 1) {
+            size_t i = first + (size_t)__builtin_ctzll(middle);
+            hashes[i] = hash_9_to_16(keys[i], lens[i], 0);
+        }
+        for (; others; others &= others - 1) {
+            size_t i = first + (size_t)__builtin_ctzll(others);
+            hashes[i] = mr_hash_xxh3(keys[i], lens[i], 0);
+        }
+    }
+}
+
+/* ---- 128 bits: the same words, mixed twice ------------------------------------------------- */
+
+static inline mr_hash128 wide_1_to_3(const uint8_t *data, size_t len)
+{
+    uint32_t bytes = (uint32_t)data[len - 1] | (uint32_t)len << 8 | (uint32_t)data[0] << 16 |
+                     (uint32_t)data[len >> 1] << 24;
+    uint32_t turned = swap32(bytes);
+
+    turned = turned << 13 | turned >> 19;
+    return (mr_hash128){avalanche_xxh64(load32(SECRET) ^ load32(SECRET + 4) ^ bytes),
+                        avalanche_xxh64(load32(SECRET + 8) ^ load32(SECRET + 12) ^ turned)};
+}
+
+static inline mr_hash128 wide_4_to_8(const uint8_t *data, size_t len)
+{
+    uint64_t bytes = load32(data) | (uint64_t)load32(data + len - 4) << 32;
+    mr_hash128 hash = multiply(bytes ^ load64(SECRET + 16) ^ load64(SECRET + 24), PRIME64_1 + (len << 2));
+
+    hash.high += hash.low << 1;
+    hash.low ^= hash.high >> 3;
+    hash.low = (hash.low ^ hash.low >> 35) * PRIME_MX2;
+    hash.low ^= hash.low >> 28;
+    hash.high = avalanche(hash.high);
+    return hash;
+}
+
+static inline mr_hash128 wide_9_to_16(const uint8_t *data, size_t len)
+{
+    uint64_t first = load64(data), last = load64(data + len - WORD);
+    mr_hash128 sum = multiply(first ^ last ^ load64(SECRET + 32) ^ load64(SECRET + 40), PRIME64_1);
+
+    sum.low += (uint64_t)(len - 1) << 54;
+    last ^= load64(SECRET + 48) ^ load64(SECRET + 56);
+    sum.high += last + (uint64_t)(uint32_t)last * (PRIME32_2 - 1);
+    sum.low ^= swap64(sum.high);
+
+    mr_hash128 hash = multiply(sum.low, PRIME64_2);
+    return (mr_hash128){avalanche(hash.low), avalanche(hash.high + sum.high * PRIME64_2)};
+}
+
+/* Each half takes the product of one chunk and the words of the other. */
+static inline void mix_pair(mr_hash128 *sum, const uint8_t *a, const uint8_t *b, const uint8_t *secret, uint64_t seed)
+{
+    sum->low = (sum->low + mix_chunk(a, secret, seed)) ^ (load64(b) + load64(b + WORD));
+    sum->high = (sum->high + mix_chunk(b, secret + CHUNK, seed)) ^ (load64(a) + load64(a + WORD));
+}
+
+static inline mr_hash128 wide_end(mr_hash128 sum, size_t len)
+{
+    uint64_t high = sum.low * PRIME64_1 + sum.high * PRIME64_4 + len * PRIME64_2;
+    return (mr_hash128){avalanche(sum.low + sum.high), 0 - avalanche(high)};
+}
+
+/* Here the order matters: the chunks in the middle come first. */
+APART static mr_hash128 wide_17_to_128(const uint8_t *data, size_t len)
+{
+    mr_hash128 sum = {len * PRIME64_1, 0};
+
+    for (size_t pair = (len - 1) / (2 * CHUNK) + 1; pair-- > 0;)
+        mix_pair(&sum, data + pair * CHUNK, data + len - (pair + 1) * CHUNK, SECRET + 2 * pair * CHUNK, 0);
+    return wide_end(sum, len);
+}
+
+APART static mr_hash128 wide_129_to_240(const uint8_t *data, size_t len)
+{
+    mr_hash128 sum = {len * PRIME64_1, 0};
+    size_t pairs = len / (2 * CHUNK);
+
+    for (size_t i = 0; i < 4; i++)
+        mix_pair(&sum, data + 2 * i * CHUNK, data + (2 * i + 1) * CHUNK, SECRET + 2 * i * CHUNK, 0);
+    sum = (mr_hash128){avalanche(sum.low), avalanche(sum.high)};
+    for (size_t i = 4; i < pairs; i++)
+        mix_pair(&sum, data + 2 * i * CHUNK, data + (2 * i + 1) * CHUNK, SECRET + 3 + 2 * (i - 4) * CHUNK, 0);
+    mix_pair(&sum, data + len - CHUNK, data + len - 2 * CHUNK, SECRET + 103, 0);
+    return wide_end(sum, len);
+}
+
+APART static mr_hash128 wide_from_241(const uint8_t *data, size_t len, stripes_fn eat)
+{
+    uint64_t lane[LANES];
+
+    eat_all(lane, data, len, SECRET, eat);
+    return (mr_hash128){merge(lane, SECRET + 11, len * PRIME64_1),
+                        merge(lane, SECRET + SECRET_SIZE - STRIPE - 11, ~(len * PRIME64_2))};
+}
+
+mr_hash128 mr_hash_xxh3_128(const uint8_t *data, size_t len)
+{
+    if (len > 240)
+        return wide_from_241(data, len, eat_stripes);
+    if (len > 16)
+        return len <= 128 ? wide_17_to_128(data, len) : wide_129_to_240(data, len);
+    if (len > 8)
+        return wide_9_to_16(data, len);
+    if (len >= 4)
+        return wide_4_to_8(data, len);
+    if (len)
+        return wide_1_to_3(data, len);
+    return (mr_hash128){avalanche_xxh64(load64(SECRET + 64) ^ load64(SECRET + 72)),
+                        avalanche_xxh64(load64(SECRET + 80) ^ load64(SECRET + 88))};
+}
+
+#if defined(__x86_64__)
+MR_TARGET_AVX2 static void eat_stripes_avx2(uint64_t lane[LANES], const uint8_t *data, size_t stripes, const uint8_t *secret)
+{
+    for (int first = 0; first < LANES; first += 4) {
+        __m256i sums = _mm256_loadu_si256((const __m256i *)(lane + first)), words = _mm256_setzero_si256();
+        for (size_t n = 0; n < stripes; n++) {
+            __m256i word = _mm256_loadu_si256((const __m256i *)(data + n * STRIPE + first * WORD));
+            __m256i key = _mm256_xor_si256(word, _mm256_loadu_si256((const __m256i *)(secret + n * WORD + first * WORD)));
+            sums = _mm256_add_epi64(sums, _mm256_mul_epu32(key, _mm256_srli_epi64(key, 32)));
+            words = _mm256_add_epi64(words, word);
+        }
+        _mm256_storeu_si256((__m256i *)(lane + first), _mm256_add_epi64(sums, _mm256_shuffle_epi32(words, 0x4E)));
+    }
+}
+
+mr_hash128 mr_hash_xxh3_128_avx2(const uint8_t *data, size_t len)
+{
+    return len > 240 ? wide_from_241(data, len, eat_stripes_avx2) : mr_hash_xxh3_128(data, len);
+}
+#endif

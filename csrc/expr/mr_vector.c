@@ -1,0 +1,320 @@
+/* Most loops are written once, without branches, and the compiler vectorizes a copy for each instruction set. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* memmem */
+#endif
+#include "expr/mr_vector.h"
+
+#include <string.h>
+
+#include "base/mr_bytes.h"
+#include "base/mr_cpu.h"
+
+#if defined(__x86_64__)
+#include <immintrin.h>
+#endif
+
+#define INLINE static inline __attribute__((always_inline))
+#define ROWS for (size_t i = 0; i < rows; i++)
+#define PART_MAX 32 /* memmem() finds longer parts, because its time is linear for any text */
+
+INLINE double real(uint64_t bits)
+{
+    double value;
+    memcpy(&value, &bits, sizeof value);
+    return value;
+}
+
+INLINE uint64_t bits_of(double value)
+{
+    uint64_t bits;
+    memcpy(&bits, &value, sizeof bits);
+    return bits;
+}
+
+/* Returns x, or -x - 1 if x is negative. */
+INLINE uint64_t magnitude(uint64_t x) { return x ^ (0 - (x >> 63)); }
+
+/* No vector instruction reports overflow. If the largest factors have 62 bits together, no product needs a check. */
+INLINE int multiply(uint64_t *restrict to, const uint64_t *x, const uint64_t *y, size_t rows)
+{
+    uint64_t x_bits = 1, y_bits = 1;
+    ROWS {
+        to[i] = x[i] * y[i];
+        x_bits |= magnitude(x[i]);
+        y_bits |= magnitude(y[i]);
+    }
+    if (128 - __builtin_clzll(x_bits) - __builtin_clzll(y_bits) <= 62)
+        return 0;
+    int overflows = 0;
+    int64_t product;
+    ROWS overflows |= __builtin_mul_overflow((int64_t)x[i], (int64_t)y[i], &product);
+    return overflows;
+}
+
+INLINE int apply(mr_operation operation, uint64_t *restrict to, const uint64_t *x, const uint64_t *y, size_t rows)
+{
+    uint64_t faults = 0; /* in the sign bit */
+    switch (operation) {
+    case MR_ADD_INT:
+        ROWS {
+            uint64_t sum = x[i] + y[i];
+            faults |= (x[i] ^ sum) & (y[i] ^ sum);
+            to[i] = sum;
+        }
+        break;
+    case MR_SUBTRACT_INT:
+        ROWS {
+            uint64_t difference = x[i] - y[i];
+            faults |= (x[i] ^ y[i]) & (x[i] ^ difference);
+            to[i] = difference;
+        }
+        break;
+    case MR_DIVIDE_FLOAT:
+        ROWS {
+            faults |= (y[i] & INT64_MAX) - 1;
+            to[i] = bits_of(real(x[i]) / real(y[i]));
+        }
+        break;
+    case MR_MULTIPLY_INT: return multiply(to, x, y, rows);
+    case MR_ADD_FLOAT: ROWS to[i] = bits_of(real(x[i]) + real(y[i])); break;
+    case MR_SUBTRACT_FLOAT: ROWS to[i] = bits_of(real(x[i]) - real(y[i])); break;
+    case MR_MULTIPLY_FLOAT: ROWS to[i] = bits_of(real(x[i]) * real(y[i])); break;
+    case MR_ABSOLUTE_FLOAT: ROWS to[i] = x[i] & INT64_MAX; break;
+    case MR_TO_FLOAT: ROWS to[i] = bits_of((double)(int64_t)x[i]); break;
+    case MR_EQUAL_INT: ROWS to[i] = x[i] == y[i]; break;
+    case MR_LESS_INT: ROWS to[i] = (int64_t)x[i] < (int64_t)y[i]; break;
+    case MR_EQUAL_FLOAT:
+        ROWS {
+            double a = real(x[i]), b = real(y[i]);
+            to[i] = (uint64_t)((a == b) | ((a != a) & (b != b)));
+        }
+        break;
+    case MR_LESS_FLOAT:
+        ROWS {
+            double a = real(x[i]), b = real(y[i]);
+            to[i] = (uint64_t)((a < b) | ((a == a) & (b != b)));
+        }
+        break;
+    case MR_AND: ROWS to[i] = x[i] & y[i]; break;
+    case MR_OR: ROWS to[i] = x[i] | y[i]; break;
+    default: ROWS to[i] = x[i] ^ 1;
+    }
+    return (int)(faults >> 63);
+}
+
+INLINE void choose(uint64_t *restrict to, const uint64_t *wanted, const uint64_t *x, const uint64_t *y, size_t rows)
+{
+    ROWS to[i] = y[i] ^ ((x[i] ^ y[i]) & (0 - wanted[i]));
+}
+
+INLINE int unscale(uint64_t *restrict to, const uint64_t *x, double unit, size_t rows)
+{
+    uint64_t bits = 0;
+    ROWS {
+        bits |= magnitude(x[i]);
+        to[i] = bits_of((double)(int64_t)x[i] / unit);
+    }
+    return !(bits >> 53);
+}
+
+/* Continues a selection of `count` rows from row `first` on. */
+INLINE size_t select_from(const uint64_t *wanted, size_t first, size_t rows, uint16_t *selection, size_t count)
+{
+    for (size_t i = first; i < rows; i++) {
+        selection[count] = (uint16_t)i;
+        count += wanted[i] != 0;
+    }
+    return count;
+}
+
+static size_t select_scalar(const uint64_t *wanted, size_t rows, uint16_t *selection)
+{
+    return select_from(wanted, 0, rows, selection, 0);
+}
+
+static void take_codes_scalar(uint32_t *to, const uint32_t *codes, const uint16_t *selection, size_t count)
+{
+#pragma GCC unroll 8
+    for (size_t i = 0; i < count; i++)
+        to[i] = codes[selection[i]];
+}
+
+__attribute__((noinline)) static size_t find_scalar(mr_string text, mr_string part)
+{
+    const uint8_t *found = text.size < part.size ? NULL : memmem(text.at, text.size, part.at, part.size);
+    return found ? (size_t)(found - text.at) : SIZE_MAX;
+}
+
+#define DEFINE_VECTOR(level, target)                                                                                  \
+    target static int apply_##level(mr_operation operation, uint64_t *to, const uint64_t *x, const uint64_t *y,       \
+                                    size_t rows)                                                                      \
+    {                                                                                                                 \
+        return apply(operation, to, x, y, rows);                                                                      \
+    }                                                                                                                 \
+    target static void choose_##level(uint64_t *to, const uint64_t *wanted, const uint64_t *x, const uint64_t *y,     \
+                                      size_t rows)                                                                    \
+    {                                                                                                                 \
+        choose(to, wanted, x, y, rows);                                                                               \
+    }                                                                                                                 \
+    target static int unscale_##level(uint64_t *to, const uint64_t *x, double unit, size_t rows)                      \
+    {                                                                                                                 \
+        return unscale(to, x, unit, rows);                                                                            \
+    }                                                                                                                 \
+    const mr_vector mr_vector_##level = {apply_##level, choose_##level, unscale_##level, select_##level,              \
+                                         take_codes_##level, find_##level}
+
+DEFINE_VECTOR(scalar, );
+
+#if defined(__x86_64__)
+
+/* Returns the first offset at which a part is, of those that have a bit in `candidates`, counted from `base`. */
+INLINE size_t first_match(mr_string text, mr_string part, size_t base, uint64_t candidates)
+{
+    for (; candidates; candidates &= candidates - 1) {
+        size_t at = base + (size_t)__builtin_ctzll(candidates);
+        if (mr_bytes_same(text.at + at, part.at, part.size))
+            return at;
+    }
+    return SIZE_MAX;
+}
+
+MR_TARGET_AVX2 static size_t select_avx2(const uint64_t *wanted, size_t rows, uint16_t *selection)
+{
+    /* For each set of four bits, the indices of its ones, in 16 bits each. */
+    static const uint64_t indices[16] = {0, 0, 1, 0x10000, 2, 0x20000, 0x20001, 0x200010000, 3, 0x30000, 0x30001,
+                                         0x300010000, 0x30002, 0x300020000, 0x300020001, 0x3000200010000};
+    size_t count = 0, i = 0;
+    for (; i + 4 <= rows; i += 4) {
+        __m256i zeros = _mm256_cmpeq_epi64(_mm256_loadu_si256((const __m256i *)(wanted + i)), _mm256_setzero_si256());
+        unsigned ones = (unsigned)_mm256_movemask_pd(_mm256_castsi256_pd(zeros)) ^ 15;
+        uint64_t found = indices[ones] + i * UINT64_C(0x0001000100010001);
+        memcpy(selection + count, &found, sizeof found);
+        count += (size_t)__builtin_popcount(ones);
+    }
+    return select_from(wanted, i, rows, selection, count);
+}
+
+/* In a dense selection, the rows of one vector nearly always lie within two vectors of codes, which one permutation
+ * then takes. Returns the end of the rows from which such loads are safe; 0 if the selection is too sparse. */
+INLINE size_t dense_end(const uint16_t *selection, size_t count)
+{
+    size_t end = count ? selection[count - 1] + 1u : 0;
+    return 4 * count >= 3 * end ? end : 0;
+}
+
+MR_TARGET_AVX2 static void take_codes_avx2(uint32_t *to, const uint32_t *codes, const uint16_t *selection, size_t count)
+{
+    size_t i = 0, end = dense_end(selection, count);
+    for (; i + 8 <= count && selection[i] + 16u <= end; i += 8) {
+        const uint32_t *from = codes + selection[i];
+        if (selection[i + 7] - selection[i] >= 16) {
+            take_codes_scalar(to + i, codes, selection + i, 8);
+            continue;
+        }
+        __m256i rows = _mm256_cvtepu16_epi32(_mm_loadu_si128((const __m128i *)(selection + i)));
+        rows = _mm256_sub_epi32(rows, _mm256_set1_epi32(selection[i]));
+        __m256i low = _mm256_permutevar8x32_epi32(_mm256_loadu_si256((const __m256i *)from), rows);
+        __m256i high = _mm256_permutevar8x32_epi32(_mm256_loadu_si256((const __m256i *)(from + 8)), rows);
+        __m256i is_high = _mm256_cmpgt_epi32(rows, _mm256_set1_epi32(7));
+        _mm256_storeu_si256((__m256i *)(to + i), _mm256_blendv_epi8(low, high, is_high));
+    }
+    take_codes_scalar(to + i, codes, selection + i, count - i);
+}
+
+/* Candidates are the offsets at which the first and the last byte match. */
+MR_TARGET_AVX2 static size_t find_avx2(mr_string text, mr_string part)
+{
+    if (text.size < part.size || part.size > PART_MAX)
+        return find_scalar(text, part);
+    size_t offsets = text.size - part.size + 1;
+    const uint8_t *ends = text.at + part.size - 1;
+    if (offsets < 16) {
+        uint64_t candidates = 0;
+        for (size_t at = 0; at < offsets; at++)
+            candidates |= (uint64_t)(text.at[at] == part.at[0]) << at;
+        return first_match(text, part, 0, candidates);
+    }
+    __m128i first = _mm_set1_epi8((char)part.at[0]), last = _mm_set1_epi8((char)part.at[part.size - 1]);
+    for (size_t next = 0, final = offsets - 16; next < offsets; next += 64) {
+        size_t base = next < final ? next : final;
+        uint64_t candidates = 0;
+        for (size_t block = 0; block < 64; block += 16) { /* the last blocks overlap, so that no branch depends on the size */
+            size_t at = base + block < final ? base + block : final;
+            __m128i both = _mm_and_si128(_mm_cmpeq_epi8(_mm_loadu_si128((const __m128i *)(text.at + at)), first),
+                                         _mm_cmpeq_epi8(_mm_loadu_si128((const __m128i *)(ends + at)), last));
+            candidates |= (uint64_t)_mm_movemask_epi8(both) << (at - base);
+        }
+        size_t found = first_match(text, part, base, candidates);
+        if (found != SIZE_MAX)
+            return found;
+    }
+    return SIZE_MAX;
+}
+
+MR_TARGET_AVX512 static size_t select_avx512(const uint64_t *wanted, size_t rows, uint16_t *selection)
+{
+    __m256i numbers = _mm256_setr_epi16(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15);
+    size_t count = 0, i = 0;
+    for (; i + 16 <= rows; i += 16) {
+        __m512i low = _mm512_loadu_si512(wanted + i), high = _mm512_loadu_si512(wanted + i + 8);
+        __mmask16 ones = _mm512_kunpackb(_mm512_test_epi64_mask(high, high), _mm512_test_epi64_mask(low, low));
+        _mm256_storeu_si256((__m256i *)(selection + count), _mm256_maskz_compress_epi16(ones, numbers));
+        count += (size_t)__builtin_popcount(ones);
+        numbers = _mm256_add_epi16(numbers, _mm256_set1_epi16(16));
+    }
+    return select_from(wanted, i, rows, selection, count);
+}
+
+MR_TARGET_AVX512 static void take_codes_avx512(uint32_t *to, const uint32_t *codes, const uint16_t *selection,
+                                               size_t count)
+{
+    size_t i = 0, end = dense_end(selection, count);
+    for (; i + 16 <= count && selection[i] + 32u <= end; i += 16) {
+        const uint32_t *from = codes + selection[i];
+        if (selection[i + 15] - selection[i] >= 32) {
+            take_codes_scalar(to + i, codes, selection + i, 16);
+            continue;
+        }
+        __m512i rows = _mm512_cvtepu16_epi32(_mm256_loadu_si256((const __m256i *)(selection + i)));
+        rows = _mm512_sub_epi32(rows, _mm512_set1_epi32(selection[i]));
+        __m512i low = _mm512_loadu_si512(from), high = _mm512_loadu_si512(from + 16);
+        _mm512_storeu_si512(to + i, _mm512_permutex2var_epi32(low, rows, high));
+    }
+    take_codes_scalar(to + i, codes, selection + i, count - i);
+}
+
+/* Returns a bit for each of up to 64 offsets from `base` on at which the first, middle and last byte of a part are. */
+MR_TARGET_AVX512 INLINE uint64_t candidates_avx512(mr_string text, mr_string part, size_t base)
+{
+    size_t offsets = text.size - part.size + 1 - base, places[] = {0, part.size / 2, part.size - 1};
+    uint64_t inside = _bzhi_u64(~UINT64_C(0), offsets < 64 ? (unsigned)offsets : 64);
+    __m512i differences = _mm512_setzero_si512();
+    for (size_t i = 0; i < 3; i++) {
+        __m512i bytes = _mm512_maskz_loadu_epi8(inside, text.at + base + places[i]);
+        differences = _mm512_or_si512(differences, _mm512_xor_si512(bytes, _mm512_set1_epi8((char)part.at[places[i]])));
+    }
+    return _mm512_testn_epi8_mask(differences, differences) & inside;
+}
+
+MR_TARGET_AVX512 __attribute__((noinline)) static size_t search_avx512(mr_string text, mr_string part)
+{
+    size_t found = SIZE_MAX;
+    for (size_t base = 0; found == SIZE_MAX && base + part.size <= text.size; base += 64)
+        found = first_match(text, part, base, candidates_avx512(text, part, base));
+    return found;
+}
+
+/* Most texts are short and have no candidate; this function then needs no stack frame. */
+MR_TARGET_AVX512 static size_t find_avx512(mr_string text, mr_string part)
+{
+    if (text.size < part.size || part.size > PART_MAX)
+        return find_scalar(text, part);
+    if (text.size - part.size < 64 && !candidates_avx512(text, part, 0))
+        return SIZE_MAX;
+    return search_avx512(text, part);
+}
+
+DEFINE_VECTOR(avx2, MR_TARGET_AVX2);
+DEFINE_VECTOR(avx512, MR_TARGET_AVX512);
+
+#endif

@@ -1,0 +1,70 @@
+#include "formats/mr_csv_ends.h"
+
+#include "base/mr_cpu.h"
+
+#define INLINE static inline __attribute__((always_inline))
+#define GROUP 8 /* offsets that are written at a time */
+
+INLINE void find_ends(const uint64_t *masks, size_t lanes, uint32_t at, uint32_t *ends, uint32_t *lines,
+                      uint32_t counts[2])
+{
+    uint32_t found = counts[0], line_count = counts[1];
+    for (; lanes; lanes--, masks += MR_MASK_BYTES, at += MR_MASK_LANE) {
+        uint64_t separators = masks[0] | masks[1], left = masks[1];
+        uint32_t *out = lines + line_count;
+        line_count += (uint32_t)__builtin_popcountll(left);
+        do {
+            for (int i = 0; i < 2; i++, left &= left - 1)
+                *out++ = found + (uint32_t)__builtin_popcountll(separators & ~left & (left - 1));
+        } while (left);
+        out = ends + found;
+        found += (uint32_t)__builtin_popcountll(separators);
+        do {
+            for (int i = 0; i < GROUP; i++, separators &= separators - 1)
+                *out++ = at + (uint32_t)__builtin_ctzll(separators | (uint64_t)1 << 63);
+        } while (separators);
+    }
+    counts[0] = found, counts[1] = line_count;
+}
+
+void mr_csv_ends_scalar(const uint64_t *masks, size_t lanes, uint32_t at, uint32_t *ends, uint32_t *lines,
+                        uint32_t counts[2])
+{
+    find_ends(masks, lanes, at, ends, lines, counts);
+}
+
+#if defined(__x86_64__)
+#include <immintrin.h>
+
+MR_TARGET_AVX2 void mr_csv_ends_avx2(const uint64_t *masks, size_t lanes, uint32_t at, uint32_t *ends, uint32_t *lines,
+                                     uint32_t counts[2])
+{
+    find_ends(masks, lanes, at, ends, lines, counts);
+}
+
+/* Writes `base` plus the index of each set bit, and returns how many there are. */
+MR_TARGET_AVX512 INLINE uint32_t put_indices(uint64_t bits, uint32_t base, uint32_t *out)
+{
+    const __m512i all = _mm512_set_epi64(0x3F3E3D3C3B3A3938, 0x3736353433323130, 0x2F2E2D2C2B2A2928, 0x2726252423222120,
+                                         0x1F1E1D1C1B1A1918, 0x1716151413121110, 0x0F0E0D0C0B0A0908, 0x0706050403020100);
+    __m512i indices = _mm512_mask_compress_epi8(all, bits, all), bases = _mm512_set1_epi32((int)base);
+    uint32_t count = (uint32_t)__builtin_popcountll(bits), done = 0;
+    do {
+        _mm512_storeu_si512(out + done, _mm512_add_epi32(_mm512_cvtepu8_epi32(_mm512_castsi512_si128(indices)), bases));
+        indices = _mm512_alignr_epi32(indices, indices, 4);
+    } while ((done += 16) < count);
+    return count;
+}
+
+MR_TARGET_AVX512 void mr_csv_ends_avx512(const uint64_t *masks, size_t lanes, uint32_t at, uint32_t *ends,
+                                         uint32_t *lines, uint32_t counts[2])
+{
+    uint32_t found = counts[0], line_count = counts[1];
+    for (; lanes; lanes--, masks += MR_MASK_BYTES, at += MR_MASK_LANE) {
+        uint64_t separators = masks[0] | masks[1];
+        line_count += put_indices(_pext_u64(masks[1], separators), found, lines + line_count);
+        found += put_indices(separators, at, ends + found);
+    }
+    counts[0] = found, counts[1] = line_count;
+}
+#endif

@@ -1,0 +1,335 @@
+/* Puts the values of a line of JSON into columns; a part of mr_json.c. */
+#ifndef MR_JSON_VALUES_H
+#define MR_JSON_VALUES_H
+
+#include <string.h>
+
+#include "values/mr_base64.h"
+#include "values/mr_float_digits.h"
+#include "formats/mr_json.h"
+#include "formats/mr_json_text.h"
+#include "values/mr_missing.h"
+#include "values/mr_number.h"
+#include "base/mr_utf8.h"
+#include "values/mr_value.h"
+
+#define BEFORE 16 /* bytes before a number that its fast parser may read */
+
+/* A walk through the marks of a line. */
+typedef struct {
+    mr_json *json;
+    const uint8_t *text;
+    const uint32_t *mark; /* the next one; the last one is the line's end */
+    size_t row;
+    uint8_t *spare;
+    unsigned depth;
+    size_t others;  /* keys of the line that are no columns, if whole lines are wanted */
+    size_t deep_at; /* the last value of the line that is too deep to be read, or 0    */
+    uint32_t within; /* the column of JSON whose value the walk is in, or MR_JSON_NONE */
+    size_t end;     /* of the line; the text may end there                             */
+} line_walk;
+
+/* Returns the byte at the next mark. */
+static inline uint8_t next_byte(const line_walk *walk)
+{
+    return *walk->mark < walk->end ? walk->text[*walk->mark] : '\n';
+}
+
+static int fail(line_walk *walk, mr_json_fault fault, size_t at, uint32_t column)
+{
+    walk->json->fault = fault;
+    walk->json->fault_at = at;
+    walk->json->fault_column = column;
+    return 0;
+}
+
+static int is_blank(uint8_t byte) { return byte == ' ' || byte == '\t' || byte == '\r'; }
+
+/* Compares 4 bytes or more. */
+static inline int are_equal(const uint8_t *a, const uint8_t *b, size_t size)
+{
+    uint32_t first[2], last[2];
+    if (size > 8)
+        return !memcmp(a, b, size);
+    memcpy(&first[0], a, 4);
+    memcpy(&first[1], b, 4);
+    memcpy(&last[0], a + size - 4, 4);
+    memcpy(&last[1], b + size - 4, 4);
+    return !((first[0] ^ first[1]) | (last[0] ^ last[1]));
+}
+
+/* Whether only blanks are in [from, to). */
+static int all_blank(const uint8_t *text, size_t from, size_t to)
+{
+    while (from < to && is_blank(text[from]))
+        from++;
+    return from >= to;
+}
+
+/* Returns the text between two offsets without the blanks around it. */
+static mr_string trimmed(const uint8_t *text, size_t from, size_t to)
+{
+    while (from < to && is_blank(text[from]))
+        from++;
+    while (to > from && is_blank(text[to - 1]))
+        to--;
+    return (mr_string){text + from, to - from};
+}
+
+/* Reads the string whose opening quote is the next mark. *content is what is between its quotes, and the walk is at the
+ * mark behind it. */
+static int take_string(line_walk *walk, size_t from, mr_string *content)
+{
+    size_t start = *walk->mark;
+    mr_string whole = trimmed(walk->text, start, walk->mark[1]);
+    if ((start != from && !all_blank(walk->text, from, start)) || whole.size < 2 || whole.at[whole.size - 1] != '"')
+        return fail(walk, MR_JSON_STRUCTURE, start, MR_JSON_NONE);
+    *content = (mr_string){whole.at + 1, whole.size - 2};
+    walk->mark++;
+    return 1;
+}
+
+/* Replaces a string that has escapes in it by what they stand for, in `spare`. */
+static int unescape(line_walk *walk, mr_string *text)
+{
+    const uint8_t *bad;
+    size_t size = mr_json_unescape(text->at, text->size, walk->spare, &bad);
+    if (bad)
+        return fail(walk, MR_JSON_BAD_ESCAPE, (size_t)(bad - walk->text), MR_JSON_NONE);
+    *text = (mr_string){walk->spare, size};
+    walk->spare += size;
+    return 1;
+}
+
+static void set_null(mr_column *column, size_t row)
+{
+    column->null[row] = 1;
+    column->nulls++;
+    if (column->strings)
+        column->strings[row] = (mr_string){0, 0};
+    else
+        column->numbers[row] = 0;
+}
+
+/* Puts a number of few digits and without an exponent into a column. Returns 0 if it is another one, or none. */
+static inline int put_short_number(line_walk *walk, mr_column *column, mr_string text)
+{
+    const uint8_t *at = text.at + (*text.at == '-'), *last = text.at + text.size - 1;
+    uint64_t *number = &column->numbers[walk->row];
+    if (at > last || (size_t)(text.at - walk->text) < BEFORE || (*at == '0' && at < last && at[1] != '.') ||
+        *at == '.' || *last == '.')
+        return 0;
+    if (column->type == MR_TYPE_INT) {
+        int64_t whole = 0;
+        int is_short = MR_INT64_READ(text.at, text.size, &whole);
+        memcpy(number, &whole, sizeof whole);
+        return is_short;
+    }
+    double real = 0;
+    int is_short = MR_FLOAT64_READ(text.at, text.size, &real);
+    memcpy(number, &real, sizeof real);
+    return is_short;
+}
+
+static int is_word(mr_string text, const char *word)
+{
+    return text.size == strlen(word) && !memcmp(text.at, word, text.size);
+}
+
+static int is_not_finite(mr_string text)
+{
+    return is_word(text, "NaN") || is_word(text, "Infinity") || is_word(text, "-Infinity");
+}
+
+/* Whether a text is a value without quotes or brackets. */
+static int is_plain(mr_string text)
+{
+    return mr_json_is_number(text) || is_word(text, "null") || is_word(text, "true") || is_word(text, "false") ||
+           is_not_finite(text);
+}
+
+/* Makes a value null if its text stands for that; returns whether it does. */
+static int put_null(line_walk *walk, uint32_t c, mr_string text)
+{
+    for (const mr_json_null *null = walk->json->null, *end = null + walk->json->nulls; null < end; null++)
+        if (null->text.size == text.size && !memcmp(null->text.at, text.at, text.size)) {
+            set_null(&walk->json->column[c], walk->row);
+            return 1;
+        }
+    return 0;
+}
+
+/* Whether a number is written as an int, and is beyond 2^53, from where on floats do not have all ints. */
+static int is_long_int(mr_string text)
+{
+    int64_t whole;
+    mr_status status = text.size < 16 ? MR_CORRUPT : mr_int64_parse(text.at, text.size, &whole);
+    if (status == MR_OK)
+        return whole > INT64_C(1) << 53 || whole < -(INT64_C(1) << 53);
+    for (size_t i = 1; status == MR_OVERFLOW && i < text.size; i++)
+        if (text.at[i] < '0' || text.at[i] > '9')
+            return 0;
+    return status == MR_OVERFLOW;
+}
+
+static void count_rounded(line_walk *walk, uint32_t c, mr_string text)
+{
+    mr_json_rounded *rounded = &walk->json->rounded;
+    if (!rounded->count++)
+        *rounded = (mr_json_rounded){1, (size_t)(text.at - walk->text), text.size, c};
+}
+
+/* Counts a number in a value of type JSON if it loses digits when that value is decoded. Ints lose none. */
+static void check_digits(line_walk *walk, uint32_t c, mr_string text)
+{
+    double real;
+    if (text.size > MR_FLOAT_DIGITS_KEPT && c != MR_JSON_NONE && memchr(text.at, '.', text.size) &&
+        mr_float64_parse(text.at, text.size, &real) == MR_OK && mr_float_loses_digits(text, real))
+        count_rounded(walk, c, text);
+}
+
+static int put_number(line_walk *walk, uint32_t c, mr_string text)
+{
+    mr_column *column = &walk->json->column[c];
+    if (put_short_number(walk, column, text))
+        return 1;
+    int fast = (size_t)(text.at - walk->text) >= BEFORE;
+    int64_t whole = 0;
+    double real = 0;
+    mr_status status = MR_CORRUPT;
+    if (mr_json_is_number(text) && column->type == MR_TYPE_INT)
+        status = fast ? mr_int64_parse_before(text.at, text.size, &whole) : mr_int64_parse(text.at, text.size, &whole);
+    else if (column->type == MR_TYPE_FLOAT && (mr_json_is_number(text) || is_not_finite(text)))
+        status = fast ? mr_float64_parse_before(text.at, text.size, &real)
+                      : mr_float64_parse(text.at, text.size, &real);
+    if (column->type == MR_TYPE_INT)
+        memcpy(&column->numbers[walk->row], &whole, sizeof whole);
+    else
+        memcpy(&column->numbers[walk->row], &real, sizeof real);
+    if ((real >= 0x1p53 || real <= -0x1p53) && walk->json->guessed[c] == MR_JSON_GUESSED && is_long_int(text))
+        return fail(walk, MR_JSON_INEXACT, (size_t)(text.at - walk->text), c);
+    if (status == MR_OK && column->type == MR_TYPE_FLOAT && walk->json->guessed[c] && mr_float_loses_digits(text, real))
+        count_rounded(walk, c, text);
+    if (status == MR_OK)
+        return 1;
+    return fail(walk, status == MR_OVERFLOW ? MR_JSON_TOO_LARGE : MR_JSON_OTHER_TYPE, (size_t)(text.at - walk->text), c);
+}
+
+static int put_text(line_walk *walk, uint32_t c, mr_string text)
+{
+    size_t valid = mr_utf8_valid(text.at, text.size);
+    if (valid < text.size)
+        return fail(walk, MR_JSON_NOT_UTF8, (size_t)(text.at - walk->text) + valid, c);
+    walk->json->column[c].strings[walk->row] = text;
+    return 1;
+}
+
+/* Puts a date, timestamp or decimal into a column. */
+static int put_value(line_walk *walk, uint32_t c, mr_string text)
+{
+    mr_column *column = &walk->json->column[c];
+    int64_t value = 0;
+    mr_status status = mr_value_read(column, text, &value);
+    column->numbers[walk->row] = (uint64_t)value;
+    if (status == MR_OK)
+        return 1;
+    return fail(walk, status == MR_OVERFLOW ? MR_JSON_TOO_LARGE : MR_JSON_OTHER_TYPE, (size_t)(text.at - walk->text), c);
+}
+
+/* Puts the bytes that a text of base64 stands for into a column. Some programs write an escape for each slash in it. */
+static int put_binary(line_walk *walk, uint32_t c, mr_string text)
+{
+    size_t start = (size_t)(text.at - walk->text), size;
+    uint8_t *to = walk->spare; /* also of the text without escapes, which is longer than the bytes */
+    if (memchr(text.at, '\\', text.size) && !unescape(walk, &text))
+        return 0;
+    if (mr_base64_get(text, to, &size) != MR_OK)
+        return fail(walk, MR_JSON_OTHER_TYPE, start, c);
+    walk->spare = to + size;
+    walk->json->column[c].strings[walk->row] = (mr_string){to, size};
+    return 1;
+}
+
+/* Puts a number or a word into a column. */
+static int put_plain(line_walk *walk, uint32_t c, mr_string text)
+{
+    mr_column *column = &walk->json->column[c];
+    if (*text.at == 'n' && is_word(text, "null")) {
+        set_null(column, walk->row);
+        return 1;
+    }
+    if (put_null(walk, c, text))
+        return 1;
+    if (column->type == MR_TYPE_INT || column->type == MR_TYPE_FLOAT)
+        return put_number(walk, c, text);
+    if (column->type == MR_TYPE_BOOL && (is_word(text, "true") || is_word(text, "false"))) {
+        column->numbers[walk->row] = *text.at == 't';
+        return 1;
+    }
+    if ((mr_type_is_decimal(column->type) || column->format) && mr_json_is_number(text))
+        return put_value(walk, c, text);
+    if (column->type == MR_TYPE_JSON)
+        check_digits(walk, c, text);
+    if (column->type == MR_TYPE_JSON || (column->type == MR_TYPE_STRING && !walk->json->guessed[c]))
+        return put_text(walk, c, text);
+    return fail(walk, MR_JSON_OTHER_TYPE, (size_t)(text.at - walk->text), c);
+}
+
+/* Puts a number in quotes into a column of numbers, or null for a marker. Returns 0 if the text is neither. */
+static int put_parsed(line_walk *walk, uint32_t c, mr_string text)
+{
+    mr_column *column = &walk->json->column[c];
+    int64_t whole = 0;
+    double real = 0;
+    text = mr_trimmed(text);
+    if (mr_is_missing(text)) {
+        set_null(column, walk->row);
+        return 1;
+    }
+    int is_int = column->type == MR_TYPE_INT;
+    mr_status status = is_int ? mr_int64_parse(text.at, text.size, &whole) : mr_float64_parse(text.at, text.size, &real);
+    memcpy(&column->numbers[walk->row], is_int ? (void *)&whole : (void *)&real, sizeof whole);
+    return status == MR_OK;
+}
+
+/* Puts a string into a column; `content` is what is between its quotes. */
+static int put_string(line_walk *walk, uint32_t c, mr_string content)
+{
+    mr_type type = walk->json->column[c].type;
+    int is_parsed = type <= MR_TYPE_FLOAT && walk->json->guessed[c] == MR_JSON_PARSED;
+    if (walk->json->nulls || is_parsed) {
+        mr_string text = content;
+        uint8_t *spare = walk->spare;
+        if (memchr(text.at, '\\', text.size) && !unescape(walk, &text))
+            walk->json->fault = MR_JSON_SOUND; /* whether that is a fault depends on the type */
+        walk->spare = spare;
+        if (put_null(walk, c, text) || (is_parsed && put_parsed(walk, c, text)))
+            return 1;
+    }
+    if (type == MR_TYPE_JSON)
+        return put_text(walk, c, (mr_string){content.at - 1, content.size + 2});
+    if (type == MR_TYPE_BINARY)
+        return put_binary(walk, c, content);
+    if (type >= MR_TYPE_DATE)
+        return put_value(walk, c, content);
+    if (type == MR_TYPE_FLOAT && !walk->json->guessed[c] && (mr_json_is_number(content) || is_not_finite(content)))
+        return put_number(walk, c, content);
+    if (type != MR_TYPE_STRING)
+        return fail(walk, MR_JSON_OTHER_TYPE, (size_t)(content.at - 1 - walk->text), c);
+    if (!put_text(walk, c, content))
+        return 0;
+    if (mr_json_has_control(content))
+        return fail(walk, MR_JSON_CONTROL, (size_t)(content.at - walk->text), c);
+    return !memchr(content.at, '\\', content.size) || unescape(walk, &walk->json->column[c].strings[walk->row]);
+}
+
+/* Puts an object or array into a column, as it is written. */
+static int put_nested(line_walk *walk, uint32_t c, size_t from, size_t to)
+{
+    mr_type type = walk->json->column[c].type;
+    if (type == MR_TYPE_JSON || (type == MR_TYPE_STRING && !walk->json->guessed[c]))
+        return put_text(walk, c, (mr_string){walk->text + from, to - from});
+    return fail(walk, MR_JSON_OTHER_TYPE, from, c);
+}
+
+#endif

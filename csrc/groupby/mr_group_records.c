@@ -1,0 +1,254 @@
+#include "groupby/mr_group_records.h"
+
+#include "aggregates/mr_hyperloglog.h"
+#include "expr/mr_nulls.h"
+#include "aggregates/mr_top.h"
+
+#define SLACK 32       /* bytes behind a record that may be written or read          */
+#define STATE_BYTES 48 /* most that the state of one row takes, besides a string     */
+#define AHEAD 8        /* rows ahead whose strings are prefetched: a dictionary may be large */
+#define COUNT_BYTES 11 /* most bytes of the value of a record in a series            */
+
+static uint8_t *begin(mr_group_records *records)
+{
+    records->count = records->next = records->want = 0;
+    return records->text;
+}
+
+/* Whether the batch takes another record of at most `size` bytes at `out`. */
+static inline int has_room(mr_group_records *records, const uint8_t *out, size_t size)
+{
+    if (size + SLACK <= (size_t)(records->text + records->room - out))
+        return records->count < MR_GROUP_RECORDS;
+    records->want = records->count ? 0 : size + SLACK;
+    return 0;
+}
+
+static inline uint8_t *add(mr_group_records *records, const uint8_t *key, size_t group_size, const uint8_t *value,
+                           uint8_t *end)
+{
+    const size_t at = records->count++;
+    records->key[at] = key;
+    records->group_size[at] = group_size;
+    records->key_size[at] = (size_t)(value - key);
+    records->value_size[at] = (size_t)(end - value);
+    return end;
+}
+
+static uint8_t *put_count(uint8_t *out, uint64_t times)
+{
+    *out = 0;
+    return mr_varint_put(out + 1, times);
+}
+
+/* ---- tables ---------------------------------------------------------------------------- */
+
+void mr_group_records_of_table(mr_group_records *records, const mr_grouping_table *table, size_t *next)
+{
+    for (uint8_t *out = begin(records); *next < table->used; ++*next) {
+        size_t size;
+        const uint64_t *states = mr_grouping_states(table, *next);
+        const uint8_t *key = mr_grouping_key(table, *next, &size);
+        if (!has_room(records, out, size + (table->series ? COUNT_BYTES : mr_states_size(table->states, states))))
+            return;
+        mr_bytes_copy(out, key, size);
+        if (table->series)
+            out = add(records, out, (size_t)states[1], out + size, put_count(out + size, states[0]));
+        else
+            out = add(records, out, size, out + size, mr_states_encode(table->states, states, out + size));
+    }
+}
+
+/* ---- rows ------------------------------------------------------------------------------ */
+
+static inline uint8_t *put_float_sum(uint64_t bits, uint8_t *out)
+{
+    const uint64_t size = bits & ~MR_SUM_SIGN;
+    if (__builtin_expect(size - 1 < MR_SUM_INFINITY - 1, 1)) {
+        *out = 1 << 3;
+        return mr_double_put(out + 1, bits);
+    }
+    *out = size > MR_SUM_INFINITY ? MR_SUM_HAS_NAN
+           : !size                ? 0
+           : bits == size         ? MR_SUM_HAS_PLUS_INFINITY
+                                  : MR_SUM_HAS_MINUS_INFINITY;
+    return out + 1;
+}
+
+static mr_factor factor_of(const mr_column *column, size_t row)
+{
+    const uint64_t number = column->numbers[row];
+    return column->type == MR_TYPE_FLOAT ? mr_factor_of_double(number) : mr_factor_of_int((int64_t)number);
+}
+
+static uint8_t *put_other_state(const mr_state *state, const mr_column *column, const mr_column *other, size_t row,
+                                uint8_t *out)
+{
+    const int is_text = mr_type_is_text(state->type);
+    if (mr_state_is_products(state)) {
+        mr_products sum = {{0}, 0}; /* the first product always fits */
+        mr_products_add(&sum, factor_of(column, row), factor_of(state->kind == MR_STATE_PRODUCTS ? other : column, row));
+        return mr_products_put(&sum, out);
+    }
+    if (state->kind == MR_STATE_TOP) {
+        const uint64_t words[3] = {
+            1, is_text ? (uint64_t)(uintptr_t)column->strings[row].at : mr_value_word(state->type, column->numbers[row]),
+            is_text ? column->strings[row].size : 0};
+        return mr_top_put(words, is_text, out);
+    }
+    if (mr_state_is_placed(state))
+        out = mr_varint_put(out, other->numbers[row] + 1);
+    if (is_text) {
+        out = mr_varint_put(out, column->strings[row].size + 1);
+        mr_bytes_copy(out, column->strings[row].at, column->strings[row].size);
+        return out + column->strings[row].size;
+    }
+    const uint64_t number = column->numbers[row];
+    *out++ = 1;
+    if (state->type != MR_TYPE_FLOAT)
+        return mr_varint_put(out, mr_zigzag((int64_t)number));
+    return mr_double_put(out, state->kind >= MR_STATE_FIRST ? number : mr_float_of_ordered(mr_ordered_of_float(number)));
+}
+
+/* Writes what mr_states_encode() writes for a group of one row. */
+static inline uint8_t *put_states(const mr_states *states, const mr_column *columns, size_t row, uint8_t *out)
+{
+    *out++ = 1;
+    for (const mr_state *state = states->state + 1, *end = states->state + states->count; state < end; state++) {
+        const mr_column *column = &columns[state->column], *other = &columns[state->other];
+        const int is_null = mr_is_null(column, row) | mr_is_null(other, row);
+        if (state->kind <= MR_STATE_NULLS) {
+            *out++ = (uint8_t)(state->kind == MR_STATE_ROWS || is_null);
+        } else if (state->kind == MR_STATE_SUM && state->type == MR_TYPE_FLOAT) {
+            out = put_float_sum(is_null ? 0 : column->numbers[row], out);
+        } else if (state->kind == MR_STATE_SUM) {
+            out = mr_varint_put(out, is_null ? 0 : mr_zigzag((int64_t)column->numbers[row]));
+            *out++ = 0;
+        } else if (is_null) {
+            *out++ = 0;
+        } else {
+            out = put_other_state(state, column, other, row, out);
+        }
+    }
+    return out;
+}
+
+void mr_group_records_of_rows(mr_group_records *records, const mr_grouping_table *table, const mr_column *columns,
+                              size_t rows, size_t *next)
+{
+    const mr_series *series = table->series;
+    const mr_states states = *table->states;
+    const uint32_t *by = table->by, by_count = table->by_count, last = table->apart ? by_count : by_count - 1;
+    const uint32_t read = by_count + (series ? 1 : states.count);
+    const mr_string *texts[read];
+    size_t text_count = 0, row = *next;
+    for (uint32_t i = 0; i < read; i++) {
+        const mr_state *state = i < by_count || series ? 0 : &states.state[i - by_count];
+        if (state && state->kind < MR_STATE_MIN)
+            continue;
+        const mr_column *column = &columns[state ? state->column : i < by_count ? by[i] : series->column];
+        if (mr_type_is_text(column->type))
+            texts[text_count++] = column->strings;
+    }
+    mr_column keys[by_count + 1]; /* copies, which the bytes that are written cannot alias */
+    for (uint32_t b = 0; b < by_count; b++)
+        keys[b] = columns[by[b]];
+    for (uint8_t *out = begin(records); row < rows; row++) {
+        size_t most = (size_t)(read + 1) * STATE_BYTES;
+        for (size_t i = 0; i < text_count; i++) {
+            most += 2 * texts[i][row].size;
+            __builtin_prefetch(texts[i][row + AHEAD < rows ? row + AHEAD : row].at);
+        }
+        if (!has_room(records, out, most))
+            break;
+        if (series && mr_is_null(&columns[series->column], row))
+            continue;
+        uint8_t *key = out;
+        for (uint32_t b = 0; b < by_count; b++)
+            out = mr_ordered_put(&keys[b], row, b == last, out);
+        uint8_t *value = series ? mr_series_put(series, &columns[series->column], row, out) : out;
+        out = add(records, key, (size_t)(out - key), value,
+                  series ? put_count(value, 1) : put_states(&states, columns, row, value));
+    }
+    *next = row;
+}
+
+/* ---- logs ------------------------------------------------------------------------------ */
+
+void mr_group_records_of_log(mr_group_records *records, const mr_grouping_table *table, const mr_value_log *log,
+                             uint32_t series, mr_type type, mr_tally *tallies, mr_list_cursor *cursor)
+{
+    for (uint8_t *out = begin(records); cursor->group < table->used; cursor->group++, cursor->at = 0) {
+        const size_t first = cursor->group ? log->ends[cursor->group - 1] : 0, values = log->ends[cursor->group] - first;
+        if (!values)
+            continue;
+        if (!cursor->at)
+            cursor->tallied = mr_value_tally(log->sorted + first, values, tallies);
+        size_t size;
+        const uint8_t *group = mr_grouping_key(table, cursor->group, &size);
+        while (cursor->at < (cursor->tallied ? cursor->tallied : values)) {
+            const size_t left = values - cursor->at;
+            const size_t count = cursor->tallied ? 1 : left < MR_PACK_VALUES ? left : MR_PACK_VALUES;
+            if (!has_room(records, out, size + STATE_BYTES + 8 * count))
+                return;
+            mr_bytes_copy(out, group, size);
+            uint8_t *value = mr_ordered_put_int(out + size, series), *end;
+            if (cursor->tallied) {
+                const uint64_t number = mr_value_of_word(type, tallies[cursor->at].value);
+                value = type == MR_TYPE_FLOAT ? mr_ordered_put_float(value, number)
+                                              : mr_ordered_put_int(value, (int64_t)number);
+                end = put_count(value, tallies[cursor->at].times);
+            } else {
+                end = mr_pack_put(log->sorted + first + cursor->at, count, put_count(value, 0));
+            }
+            out = add(records, out, size, value, end);
+            cursor->at += count;
+        }
+    }
+}
+
+/* ---- into buckets ---------------------------------------------------------------------- */
+
+static uint32_t range_of(const mr_string *splitters, uint32_t count, const uint8_t *key, size_t size)
+{
+    uint32_t low = 0;
+    while (low < count) {
+        uint32_t middle = low + (count - low) / 2;
+        if (mr_bytes_compare(splitters[middle].at, splitters[middle].size, key, size) > 0)
+            count = middle;
+        else
+            low = middle + 1;
+    }
+    return low;
+}
+
+void mr_group_records_partition(mr_group_records *records, uint32_t partitions, const mr_string *splitters,
+                                uint8_t *sketch)
+{
+    const size_t count = records->count;
+    uint64_t hashes[MR_GROUP_RECORDS];
+    if (sketch || (partitions > 1 && !splitters))
+        mr_hash_xxh3_all(records->key, records->group_size, count, hashes);
+    for (size_t i = 0; sketch && i < count; i++)
+        mr_hyperloglog_add(sketch, MR_GROUP_SKETCH_PRECISION, hashes[i]);
+    for (size_t i = 0; i < count; i++) {
+        if (splitters || partitions == 1)
+            records->partition[i] = range_of(splitters, partitions - 1, records->key[i], records->group_size[i]);
+        else
+            records->partition[i] =
+                (uint32_t)(partitions & (partitions - 1) ? hashes[i] % partitions : hashes[i] & (partitions - 1));
+    }
+}
+
+int mr_group_records_distribute(mr_group_records *records, mr_buckets_buffer *buffer)
+{
+    mr_buckets_buffer held = *buffer; /* a copy, which the bytes that are written cannot alias */
+    const size_t count = records->count;
+    size_t i = records->next;
+    while (i < count && mr_buckets_add(&held, records->partition[i], records->key[i], records->key_size[i],
+                                       records->key[i] + records->key_size[i], records->value_size[i]))
+        i++;
+    *buffer = held;
+    records->next = i;
+    return i == count;
+}

@@ -1,0 +1,329 @@
+#include "groupby/mr_result.h"
+
+#include <string.h>
+
+#include "groupby/mr_grouping.h"
+#include "aggregates/mr_moments.h"
+#include "values/mr_ordered.h"
+#include "shuffle/mr_record.h"
+#include "values/mr_value.h"
+
+mr_type mr_result_type(const mr_result *result, const mr_type *key, const mr_states *states)
+{
+    switch (result->kind) {
+    case MR_RESULT_KEY: return key[result->index];
+    case MR_RESULT_STATE: return states->state[result->index].type;
+    case MR_RESULT_AT: return result->type;
+    case MR_RESULT_MEAN:
+    case MR_RESULT_VARIANCE:
+    case MR_RESULT_DEVIATION:
+    case MR_RESULT_CORRELATION:
+    case MR_RESULT_BETWEEN: return MR_TYPE_FLOAT;
+    case MR_RESULT_TOP:
+    case MR_RESULT_LARGEST:
+    case MR_RESULT_ALL: return MR_TYPE_JSON;
+    default: return MR_TYPE_INT;
+    }
+}
+
+static void put_null(mr_column *column, size_t row)
+{
+    column->null[row] = 1;
+    column->nulls++;
+    if (mr_type_is_text(column->type))
+        column->strings[row] = (mr_string){0, 0};
+    else
+        column->numbers[row] = 0;
+}
+
+/* Returns the string without the FF after each 00. */
+static mr_string unescaped(mr_string text, uint8_t **spare)
+{
+    mr_string made = {*spare, 0};
+    for (size_t i = 0; i < text.size; i++) {
+        (*spare)[made.size++] = text.at[i];
+        i += !text.at[i];
+    }
+    *spare += made.size;
+    return made;
+}
+
+/* The keys of some rows, which are read column by column. */
+typedef struct {
+    const uint8_t **at, **end; /* the unread bytes of each */
+    const uint8_t *limit;      /* all bytes from a key up to here may be loaded */
+    size_t row, count;
+} key_rows;
+
+/* Each of these reads a common value from at[0, 16), and returns the byte after it; NULL: the value is another one. */
+static inline const uint8_t *get_int(const uint8_t *at, uint64_t *number)
+{
+    const unsigned size = (unsigned)*at - MR_ORDERED_INT;
+    if (size > 7)
+        return 0;
+    *number = mr_load64_be(at) << 8 >> 8 >> (56 - 8 * size);
+    return at + 1 + size;
+}
+
+static inline const uint8_t *get_string(const uint8_t *at, mr_type type, mr_string *text)
+{
+    const uint64_t ones = 0x0101010101010101u, low = mr_double_get(at), high = mr_double_get(at + 8);
+    const uint64_t first = (low - ones) & ~low & ones << 7, second = (high - ones) & ~high & ones << 7;
+    const size_t zero = first ? (size_t)__builtin_ctzll(first) / 8 : 8 + (size_t)__builtin_ctzll(second | 1ull << 63) / 8;
+    if (*at != mr_ordered_first(type) || zero == 15 || at[zero + 1] == 0xFF)
+        return 0;
+    *text = (mr_string){at + 1, zero - 1};
+    return at + zero + 1;
+}
+
+/* Reads column k of the keys into a column, if there is one. With `advances`, the keys move on behind it. */
+static int read_key_column(const mr_result_table *table, uint32_t k, mr_column *column, const key_rows keys, int advances,
+                           uint8_t **spare)
+{
+    const mr_type type = table->key[k];
+    const int last = k + 1 == table->key_count && !table->apart, is_text = mr_type_is_text(type);
+    uint64_t *numbers = column && !is_text ? column->numbers + keys.row : 0;
+    mr_string *strings = column && is_text ? column->strings + keys.row : 0;
+    const int has_ints = numbers && type != MR_TYPE_FLOAT, has_terminators = strings && !last;
+    for (size_t i = 0; i < keys.count; i++) {
+        const uint8_t *at = keys.at[i], *next = 0;
+        if (keys.limit - at >= 16)
+            next = has_ints ? get_int(at, &numbers[i]) : has_terminators ? get_string(at, type, &strings[i]) : 0;
+        if (!next || next > keys.end[i]) {
+            uint64_t number;
+            mr_string text;
+            size_t escapes;
+            int null;
+            if (!(next = mr_ordered_get(at, keys.end[i], type, last, &null, &number, &text, &escapes)))
+                return 0;
+            if (column && null)
+                put_null(column, keys.row + i);
+            else if (strings)
+                strings[i] = escapes ? unescaped(text, spare) : text;
+            else if (numbers)
+                numbers[i] = number;
+        }
+        keys.at[i] = advances ? next : at;
+    }
+    return 1;
+}
+
+/* Reads the columns of keys from one on into those results that show them. */
+static int read_keys(mr_result_table *table, uint32_t first, const key_rows keys, uint8_t **spare)
+{
+    for (uint32_t k = first; k < table->key_count; k++) {
+        mr_column *column = 0;
+        for (uint32_t r = 0; r < table->results; r++) {
+            if (table->result[r].kind != MR_RESULT_KEY || table->result[r].index != k)
+                continue;
+            uint8_t *same = *spare; /* a second result of the column shares the unescaped strings */
+            if (column && !read_key_column(table, k, column, keys, 0, &same))
+                return 0;
+            column = &table->column[r];
+        }
+        if (!read_key_column(table, k, column, keys, 1, spare))
+            return 0;
+    }
+    return !memcmp(keys.at, keys.end, keys.count * sizeof *keys.at);
+}
+
+static int read_key(mr_result_table *table, uint32_t first, const uint8_t *at, const uint8_t *end, size_t row,
+                    uint8_t **spare)
+{
+    return read_keys(table, first, (key_rows){&at, &end, end, row, 1}, spare);
+}
+
+/* Returns the bits of a sum divided by `count`, which is counted in `unit`ths. */
+static uint64_t divided(const mr_sum *sum, uint64_t count, uint64_t unit)
+{
+    uint64_t bits;
+    if (sum->flags & MR_SUM_HAS_NAN || (sum->flags & MR_SUM_HAS_PLUS_INFINITY && sum->flags & MR_SUM_HAS_MINUS_INFINITY))
+        return MR_SUM_NAN;
+    if (sum->flags)
+        return MR_SUM_INFINITY | (sum->flags & MR_SUM_HAS_MINUS_INFINITY ? MR_SUM_SIGN : 0);
+    mr_sum_divide_units(sum, count, unit, &bits); /* infinity if it is too large */
+    return bits;
+}
+
+/* Returns the sum that a state holds. */
+static mr_sum sum_of(const mr_state *state, const uint64_t *group)
+{
+    const uint64_t *words = group + state->at;
+    mr_sum sum = {words[0], words[1], 1074, 0}; /* an int: its lowest bit is 2^0 */
+    if (state->type == MR_TYPE_FLOAT)
+        memcpy(&sum, words, sizeof sum);
+    return sum;
+}
+
+/* Computes a variance, deviation or correlation. Returns 0 if there is none. */
+static int put_moment(const mr_states *states, const mr_result *result, const uint64_t *group, uint64_t values,
+                      uint64_t *number)
+{
+    const mr_products *products[4];
+    int is_pair = result->kind == MR_RESULT_CORRELATION;
+    mr_sum x = sum_of(&states->state[result->index], group);
+    mr_sum y = is_pair ? sum_of(&states->state[result->more[0]], group) : x;
+    for (unsigned i = 0; i < 4; i++)
+        products[i] = (const mr_products *)(const void *)(group + states->state[result->more[i]].at);
+    *number = MR_SUM_NAN;
+    if (values < 2 || x.flags || y.flags)
+        return values >= 2;
+    if (is_pair)
+        return mr_moments_correlation(values, &x, &y, products[1], products[2], products[3], number);
+    uint64_t unit = mr_decimal_unit(states->state[result->index].type);
+    mr_moments_variance(values, &x, products[0], unit, result->kind == MR_RESULT_DEVIATION, number);
+    return 1;
+}
+
+static mr_status put_sum(mr_result_table *table, uint32_t r, const mr_state *state, const uint64_t *group,
+                         uint64_t values, uint64_t *number)
+{
+    mr_result_kind kind = table->result[r].kind;
+    const uint64_t *words = group + state->at;
+    mr_sum sum = sum_of(state, group);
+    if (kind == MR_RESULT_MEAN || state->type == MR_TYPE_FLOAT) {
+        *number = divided(&sum, kind == MR_RESULT_MEAN ? values : 1, mr_decimal_unit(state->type));
+        return MR_OK;
+    }
+    *number = words[0];
+    if (words[1] == 0 - (words[0] >> 63))
+        return MR_OK;
+    table->overflowed = r;
+    return MR_OVERFLOW;
+}
+
+/* Returns the number of values in a group that are not null. */
+static uint64_t values_of(const mr_states *states, uint32_t nulls, const uint64_t *group)
+{
+    uint64_t word = group[states->state[nulls].at];
+    return group[0] - (states->packed ? word >> states->state[nulls].shift & 0xFFFFFFFF : word);
+}
+
+mr_status mr_result_put(mr_result_table *table, uint32_t r, const mr_states *states, const uint64_t *group, size_t row)
+{
+    const mr_result *result = &table->result[r];
+    mr_column *column = &table->column[r];
+    if (result->kind == MR_RESULT_ROWS) {
+        column->numbers[row] = group[0];
+        return MR_OK;
+    }
+    uint64_t values = values_of(states, result->nulls, group);
+    if (result->kind == MR_RESULT_VALUES) {
+        column->numbers[row] = values;
+        return MR_OK;
+    }
+    if (result->kind >= MR_RESULT_TOP) {
+        if (!values && (result->kind == MR_RESULT_AT || result->kind == MR_RESULT_BETWEEN))
+            put_null(column, row);
+        return MR_OK;
+    }
+    if (result->kind >= MR_RESULT_VARIANCE) {
+        if (!put_moment(states, result, group, values, &column->numbers[row]))
+            put_null(column, row);
+        return MR_OK;
+    }
+    const mr_state *state = &states->state[result->index];
+    const uint64_t *words = group + state->at;
+    if (!values)
+        put_null(column, row);
+    else if (state->kind == MR_STATE_SUM)
+        return put_sum(table, r, state, group, values, &column->numbers[row]);
+    else if (mr_type_is_text(column->type))
+        column->strings[row] = (mr_string){(const uint8_t *)(uintptr_t)words[0], (size_t)words[1]};
+    else
+        column->numbers[row] = words[1];
+    return MR_OK;
+}
+
+static inline mr_status read_states(mr_result_table *table, const uint8_t *value, size_t value_size, size_t row)
+{
+    if (!mr_states_load(table->folder, value, value_size))
+        return MR_CORRUPT;
+    for (uint32_t r = 0; r < table->results; r++)
+        if (table->result[r].kind != MR_RESULT_KEY &&
+            mr_result_put(table, r, table->folder->states, table->folder->row, row) != MR_OK)
+            return MR_OVERFLOW;
+    return MR_OK;
+}
+
+mr_status mr_result_read_group(mr_result_table *table, const uint8_t *key, size_t key_size, const uint8_t *value,
+                               size_t value_size, size_t row, uint8_t **spare)
+{
+    return read_key(table, 0, key, key + key_size, row, spare) ? read_states(table, value, value_size, row) : MR_CORRUPT;
+}
+
+void mr_result_begin(mr_result_table *table)
+{
+    for (uint32_t r = 0; r < table->results; r++) {
+        table->column[r].nulls = 0;
+        memset(table->column[r].null, 0, MR_BATCH);
+    }
+}
+
+mr_status mr_result_read(mr_result_table *table, const uint8_t *block, size_t size, size_t *at, size_t *rows)
+{
+    const uint8_t *next = block + *at, *end = block + size, *keys[MR_BATCH], *key_ends[MR_BATCH], *value;
+    size_t row = 0, key_size, value_size;
+    uint8_t *spare = table->spare;
+    mr_result_begin(table);
+    for (*rows = 0; row < MR_BATCH && next < end; row++) {
+        next = mr_record_decode_bytes(next, end, &keys[row], &key_size, &value, &value_size);
+        mr_status status = next ? read_states(table, value, value_size, row) : MR_CORRUPT;
+        if (status != MR_OK)
+            return status;
+        key_ends[row] = keys[row] + key_size;
+    }
+    if (!read_keys(table, 0, (key_rows){keys, key_ends, end, 0, row}, &spare))
+        return MR_CORRUPT;
+    *rows = row;
+    *at = (size_t)(next - block);
+    return MR_OK;
+}
+
+mr_status mr_result_groups(mr_result_table *table, const mr_grouping_table *groups, uint64_t first, size_t count)
+{
+    mr_result_begin(table);
+    for (uint32_t r = 0; r < table->results; r++)
+        if (table->result[r].kind == MR_RESULT_KEY)
+            mr_grouping_column(groups, table->result[r].index, first, count, &table->column[r]);
+    for (size_t row = 0; row < count; row++) {
+        const uint64_t *states = mr_grouping_states(groups, first + row);
+        for (uint32_t r = 0; r < table->results; r++)
+            if (table->result[r].kind != MR_RESULT_KEY && mr_result_put(table, r, groups->states, states, row) != MR_OK)
+                return MR_OVERFLOW;
+    }
+    return MR_OK;
+}
+
+#define AHEAD 8 /* entries ahead whose states are prefetched */
+
+mr_status mr_result_entries(mr_result_table *table, const mr_states *states, const int64_t bounds[2],
+                            const mr_entry *entries, size_t count, size_t *next, size_t room, size_t *rows)
+{
+    uint8_t *spare = table->spare, *end = spare + room;
+    mr_result_begin(table);
+    for (*rows = 0; *rows < MR_BATCH && *next < count; ++*rows, ++*next) {
+        const mr_entry *entry = &entries[*next];
+        const uint64_t *group = (const uint64_t *)(uintptr_t)entry->value;
+        uint8_t *short_key = spare; /* strings point into it */
+        if (*next + AHEAD < count)
+            __builtin_prefetch((const void *)(uintptr_t)entries[*next + AHEAD].value);
+        if ((size_t)(end - spare) < sizeof(uint64_t))
+            break;
+        size_t size;
+        const uint8_t *key = mr_entry_key(entry, short_key, &size);
+        spare += key == short_key ? sizeof(uint64_t) : 0;
+        if ((size_t)(end - spare) < size)
+            break;
+        if (!read_key(table, 2, key, key + size, *rows, &spare))
+            return MR_CORRUPT;
+        for (uint32_t r = 0; r < table->results; r++) {
+            const mr_result *result = &table->result[r];
+            if (result->kind == MR_RESULT_KEY && result->index < 2)
+                table->column[r].numbers[*rows] = (uint64_t)bounds[result->index];
+            else if (result->kind != MR_RESULT_KEY && mr_result_put(table, r, states, group, *rows) != MR_OK)
+                return MR_OVERFLOW;
+        }
+    }
+    return MR_OK;
+}

@@ -1,0 +1,448 @@
+#include "shuffle/mr_buckets.h"
+
+#define OVERSAMPLING 4
+#define AHEAD 40    /* records ahead that are prefetched                          */
+#define HEAD_MAX 32 /* bytes of a chunk besides its bound and its records         */
+#define COPY 64     /* bytes of a record that are copied at once, if it is no longer */
+
+typedef mr_bucket_entry entry;
+
+/* ---- chunks ---------------------------------------------------------------------------- */
+
+/* Returns the size of a record from its key on. */
+static inline size_t size_from_key(const uint8_t *data, entry record)
+{
+    size_t size;
+    const uint8_t *key = data + record.at, *value = mr_buckets_value(key + record.len, &size);
+    return (size_t)(value + size - key);
+}
+
+static uint8_t *put_head(uint8_t *out, const uint8_t *bound, size_t len, size_t count, size_t bytes)
+{
+    out = mr_varint_put(out, len);
+    mr_bytes_copy(out, bound, len);
+    return mr_varint_put(mr_varint_put(out + len, mr_varint_size(count) + bytes), count);
+}
+
+static inline uint8_t *put_record(uint8_t *out, const uint8_t *data, entry record, size_t size)
+{
+    out = mr_varint_put(out, record.len);
+    mr_bytes_copy(out, data + record.at, size);
+    return out + size;
+}
+
+size_t mr_buckets_put_chunks(mr_bucket_sorter *sorter, uint8_t *out, size_t room, size_t *want)
+{
+    const uint8_t *data = sorter->data;
+    uint8_t *at = out;
+    for (*want = 0; sorter->next < sorter->count;) {
+        const entry *first = sorter->entries + sorter->next;
+        size_t count = 0, bytes = 0;
+        for (; sorter->next + count < sorter->count; count++) {
+            size_t size = mr_varint_size(first[count].len) + size_from_key(data, first[count]);
+            if (count && bytes + size + (count + 1) * MR_BUCKETS_ENTRY > MR_BUCKETS_WEIGHT)
+                break;
+            bytes += size;
+        }
+        const size_t needed = HEAD_MAX + bytes + (count > 1 ? first->len : 0);
+        if (needed > room - (size_t)(at - out)) {
+            *want = needed;
+            break;
+        }
+        sorter->next += count;
+        if (count == 1) {
+            bytes = size_from_key(data, *first) - first->len;
+            at = put_head(at, data + first->at, first->len, 0, bytes);
+            at = (uint8_t *)memcpy(at, data + first->at + first->len, bytes) + bytes;
+            continue;
+        }
+        at = put_head(at, data + first->at, first->len, count, bytes);
+        for (size_t i = 0; i < count; i++)
+            at = put_record(at, data, first[i], size_from_key(data, first[i]));
+    }
+    return (size_t)(at - out);
+}
+
+size_t mr_buckets_put_records(mr_bucket_sorter *sorter, uint8_t *out, size_t room, size_t *want)
+{
+    const mr_bucket_sorter held = *sorter; /* a copy, which the bytes that are written cannot alias */
+    size_t next = held.next, needed = 0;
+    uint8_t *at = out;
+    for (; next < held.count; next++) {
+        size_t size = size_from_key(held.data, held.entries[next]);
+        if (size + MR_RECORD_OVERHEAD > room - (size_t)(at - out)) {
+            needed = size + MR_RECORD_OVERHEAD;
+            break;
+        }
+        at = put_record(at, held.data, held.entries[next], size);
+    }
+    sorter->next = next;
+    *want = needed;
+    return (size_t)(at - out);
+}
+
+/* ---- writing --------------------------------------------------------------------------- */
+
+/* Returns the entry of the record at an offset of a buffer. */
+static inline entry entry_at(const uint8_t *data, uint32_t at)
+{
+    size_t len;
+    const uint8_t *key = mr_buckets_value(data + at, &len);
+    return (entry){mr_word_padded(key, len), (uint32_t)(key - data), (uint32_t)len};
+}
+
+mr_buckets_bound mr_buckets_keep_first(mr_buckets_buffer *buffer, size_t count)
+{
+    uint8_t *data = buffer->data;
+    mr_buckets_start *starts = (mr_buckets_start *)(void *)(data + buffer->room) - 1;
+    const size_t n = buffer->count;
+    entry *entries = (void *)(data + (buffer->used + COPY) / 8 * 8);
+    for (size_t i = 0; i < n; i++)
+        entries[i] = entry_at(data, (starts - i)->at);
+    mr_bucket_sort(&(mr_bucket_sorter){.data = data, .entries = entries, .scratch = entries + n, .count = n});
+    const entry last = entries[count - 1];
+    mr_buckets_bound bound = {data + last.at, last.len};
+    (starts - n)->at = (uint32_t)buffer->used;
+    buffer->used = buffer->count = 0;
+    for (size_t i = 0; i < n; i++) {
+        const mr_buckets_start start = *(starts - i);
+        const entry record = entry_at(data, start.at);
+        const size_t size = (starts - i - 1)->at - start.at;
+        const int order = mr_bytes_compare(data + record.at, record.len, bound.key, bound.len);
+        if (order > 0 || (!order && record.at > last.at))
+            continue;
+        if (record.at == last.at)
+            bound.key -= start.at - buffer->used;
+        memmove(data + buffer->used, data + start.at, size);
+        *(starts - buffer->count++) = (mr_buckets_start){(uint32_t)buffer->used, start.bucket};
+        buffer->used += size;
+    }
+    return bound;
+}
+
+/* Takes splitters from a sample with a record at a random place in each stretch of equal weight. The position of a
+ * splitter is the offset of its key, so a frequent key is spread over several ranges. */
+static void choose_splitters(mr_buckets_buffer *buffer, const mr_buckets_start *starts, entry *sample)
+{
+    const size_t weight = buffer->used + buffer->count * MR_BUCKETS_ENTRY;
+    size_t ranges = mr_buckets_ranges(weight, buffer->partitions), taken = 0;
+    const size_t stretch = weight / (ranges * OVERSAMPLING) + 1;
+    uint64_t random = weight;
+    for (size_t from = 0, record = 0; ranges > 1 && from < weight && record < buffer->count; from += stretch) {
+        random = random * 6364136223846793005u + 1442695040888963407u;
+        const size_t place = from + (size_t)((random >> 32) * stretch >> 32);
+        while (record + 1 < buffer->count && (starts - record - 1)->at + (record + 1) * MR_BUCKETS_ENTRY <= place)
+            record++;
+        if (!taken || sample[taken - 1].at != (starts - record)->at)
+            sample[taken++].at = (starts - record)->at;
+    }
+    for (size_t i = 0; i < taken; i++)
+        sample[i] = entry_at(buffer->data, sample[i].at);
+    mr_bucket_sorter sorter = {.data = buffer->data, .entries = sample, .scratch = sample + taken, .count = taken};
+    mr_bucket_sort(&sorter);
+    if (ranges > taken)
+        ranges = taken ? taken : 1;
+    for (size_t i = 1; i < ranges; i++) {
+        const entry chosen = sample[i * taken / ranges];
+        buffer->keys[i - 1] = (mr_splitter){buffer->data + chosen.at, chosen.len, 0, chosen.at};
+    }
+    buffer->splitters.keys = buffer->keys;
+    buffer->splitters.count = (uint32_t)ranges - 1;
+    mr_splitters_index(&buffer->splitters);
+}
+
+/* Sets the bucket of each record, and counts the records of each bucket. */
+static void find_buckets(const mr_buckets_buffer *buffer, mr_buckets_start *starts)
+{
+    const uint32_t ranges = buffer->splitters.count + 1;
+    const uint8_t *data = buffer->data;
+    mr_buckets_total *totals = buffer->totals;
+    mr_key_batch batch = {0};
+    for (size_t first = 0; first < buffer->count; first += MR_KEY_BATCH) {
+        const size_t n = batch.count = buffer->count - first < MR_KEY_BATCH ? buffer->count - first : MR_KEY_BATCH;
+        for (size_t i = 0; i < n; i++) {
+            batch.key[i] = mr_buckets_value(data + (starts - first - i)->at, &batch.len[i]);
+            batch.offset[i] = (uint64_t)(batch.key[i] - data);
+            __builtin_prefetch(batch.key[i] + 4096);
+        }
+        mr_splitters_find_all(&buffer->splitters, &batch);
+        for (size_t i = 0; i < n; i++) {
+            mr_buckets_start *start = starts - first - i;
+            totals[start->bucket = start->bucket * ranges + batch.range[i]].end++;
+        }
+    }
+}
+
+/* Behind the records are their places, and then two entries for each: for the sample, and later for a large bucket. */
+void mr_buckets_distribute(mr_buckets_buffer *buffer)
+{
+    const size_t count = buffer->count;
+    mr_buckets_start *starts = (mr_buckets_start *)(void *)(buffer->data + buffer->room) - 1; /* they descend */
+    mr_buckets_place *places = buffer->places = (void *)(buffer->data + (buffer->used + COPY) / 8 * 8);
+    mr_buckets_total *totals = buffer->totals;
+    (starts - count)->at = (uint32_t)buffer->used;
+    choose_splitters(buffer, starts, (entry *)(void *)(places + count));
+
+    const size_t buckets = (size_t)buffer->partitions * (buffer->splitters.count + 1);
+    memset(totals, 0, buckets * sizeof *totals);
+    find_buckets(buffer, starts);
+    for (uint32_t bucket = 0, before = 0; bucket < buckets; bucket++) {
+        uint32_t records = totals[bucket].end;
+        totals[bucket].end = before;
+        before += records;
+    }
+    for (size_t i = 0; i < count; i++) {
+        const uint32_t at = (starts - i)->at, size = (starts - i - 1)->at - at;
+        mr_buckets_total *total = &totals[(starts - i)->bucket];
+        mr_bytes_prefetch(places + totals[(starts - (i + AHEAD < count ? i + AHEAD : i))->bucket].end);
+        places[total->end++] = (mr_buckets_place){at, size};
+        total->bytes += size;
+    }
+    buffer->large = (mr_bucket_sorter){.data = buffer->data, .entries = (entry *)(void *)(places + count)};
+    buffer->bucket = 0;
+}
+
+static void sort_large(mr_bucket_sorter *large, const mr_buckets_place *places, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        large->entries[i] = entry_at(large->data, places[i].at);
+    large->scratch = large->entries + count;
+    large->count = count;
+    mr_bucket_sort(large);
+}
+
+/* Copies the records of places[from, to), and up to COPY bytes more. */
+static uint8_t *gather(uint8_t *out, const mr_buckets_buffer *buffer, size_t from, size_t to)
+{
+    const uint8_t *data = buffer->data;
+    const mr_buckets_place *places = buffer->places;
+    const size_t last = buffer->count - 1;
+    for (size_t i = from; i < to; i++) {
+        const mr_buckets_place place = places[i], ahead = places[i + AHEAD < last ? i + AHEAD : last];
+        __builtin_prefetch(data + ahead.at);
+        __builtin_prefetch(data + ahead.at + (ahead.size < COPY / 2 ? COPY / 2 : ahead.size) - 1);
+        if (place.size <= COPY / 2)
+            memcpy(out, data + place.at, COPY / 2);
+        else
+            mr_bytes_copy(out, data + place.at, place.size);
+        out += place.size;
+    }
+    return out;
+}
+
+size_t mr_buckets_block(mr_buckets_buffer *buffer, uint32_t partition, uint8_t *out, size_t room, size_t *want)
+{
+    const uint32_t ranges = buffer->splitters.count + 1;
+    size_t filled = 0;
+    for (;; buffer->bucket++) {
+        filled += mr_buckets_put_chunks(&buffer->large, out + filled, room - filled, want);
+        if (*want || buffer->bucket >= (partition + 1) * ranges)
+            return filled;
+        const mr_buckets_total total = buffer->totals[buffer->bucket];
+        const uint32_t range = buffer->bucket % ranges;
+        const uint32_t from = buffer->bucket ? buffer->totals[buffer->bucket - 1].end : 0;
+        const mr_splitter bound = range ? buffer->keys[range - 1] : (mr_splitter){0};
+        const size_t count = total.end - from, size = bound.len + total.bytes;
+        if (!count)
+            continue;
+        if (size + count * MR_BUCKETS_ENTRY > MR_BUCKETS_WEIGHT_MAX) {
+            sort_large(&buffer->large, buffer->places + from, count);
+            continue;
+        }
+        if (size + HEAD_MAX + COPY > room - filled) {
+            *want = size + HEAD_MAX + COPY;
+            return filled;
+        }
+        uint8_t *records = put_head(out + filled, bound.key, bound.len, count, total.bytes);
+        filled = (size_t)(gather(records, buffer, from, total.end) - out);
+    }
+}
+
+/* ---- reading --------------------------------------------------------------------------- */
+
+/* Stands before the records of a loaded chunk. */
+typedef struct {
+    uint32_t next; /* the records of the run's next chunk; 0: there is none */
+    uint32_t size;
+    uint32_t is_early; /* its bound is before the start                     */
+} link;
+
+static inline int compare(const uint8_t *key, size_t len, mr_buckets_bound bound)
+{
+    return mr_bytes_compare(key, len, bound.key, bound.len);
+}
+
+static inline int is_before(const mr_buckets_run *runs, uint32_t a, uint32_t b)
+{
+    if (runs[a].word != runs[b].word)
+        return runs[a].word < runs[b].word;
+    int order = compare(runs[a].bound.key, runs[a].bound.len, runs[b].bound);
+    return order ? order < 0 : a < b;
+}
+
+/* Puts a run into the heap, at a vacant place or above it. */
+static void sift_up(mr_buckets_reader *reader, uint32_t place, uint32_t run)
+{
+    for (; place && is_before(reader->runs, run, reader->heap[(place - 1) / 2]); place = (place - 1) / 2)
+        reader->heap[place] = reader->heap[(place - 1) / 2];
+    reader->heap[place] = run;
+}
+
+static uint32_t pop(mr_buckets_reader *reader)
+{
+    uint32_t *heap = reader->heap, least = heap[0], count = --reader->heap_count, place = 0;
+    for (uint32_t child; (child = 2 * place + 1) < count; place = child) {
+        child += child + 1 < count && is_before(reader->runs, heap[child + 1], heap[child]);
+        heap[place] = heap[child];
+    }
+    if (count)
+        sift_up(reader, place, heap[count]);
+    return least;
+}
+
+mr_status mr_buckets_feed(mr_buckets_reader *reader, uint32_t run, const uint8_t *block, size_t size)
+{
+    mr_buckets_run *from = &reader->runs[run];
+    uint64_t count;
+    reader->run = run;
+    from->end = block + size;
+    from->at = mr_record_decode_bytes(block, from->end, &from->bound.key, &from->bound.len, &from->records, &size);
+    if (!from->at || !(from->records = mr_varint_get(from->records, from->at, &count)) || count > size)
+        return MR_CORRUPT;
+    from->count = (size_t)count;
+    for (size_t at = 0; at < size && at < MR_BUCKETS_WEIGHT; at += 64) /* other chunks are loaded before this one */
+        __builtin_prefetch(from->records + at, 0, 2);
+    from->word = mr_word_at(from->bound.key, from->bound.len, 0);
+    if (!reader->stop.key || compare(from->bound.key, from->bound.len, reader->stop) < 0)
+        sift_up(reader, reader->heap_count++, run);
+    return MR_OK;
+}
+
+/* Appends a chunk to those of a run. Returns the place for its records, or NULL if there is no room. */
+static uint8_t *open_chunk(mr_bucket_sorter *sorter, mr_buckets_run *run, size_t size, int is_early)
+{
+    if (size + sizeof(link) > sorter->room - sorter->used)
+        return 0;
+    const uint32_t records = (uint32_t)(sorter->used + sizeof(link));
+    memcpy(sorter->data + sorter->used, &(link){0, (uint32_t)size, (uint32_t)is_early}, sizeof(link));
+    if (run->first)
+        memcpy(sorter->data + run->last - sizeof(link), &records, sizeof records);
+    else
+        run->first = records;
+    run->last = records;
+    sorter->used = records + size;
+    return sorter->data + records;
+}
+
+mr_status mr_buckets_begin(mr_buckets_reader *reader)
+{
+    const uint8_t *carry = reader->carry;
+    reader->sorter.used = reader->sorter.count = reader->sorter.next = reader->weight = reader->carried = 0;
+    for (mr_buckets_run *run = reader->runs; run < reader->runs + reader->run_count; run++) {
+        run->first = 0;
+        if (!run->carried)
+            continue;
+        uint8_t *records = open_chunk(&reader->sorter, run, run->carried, 0);
+        if (!records)
+            return MR_CORRUPT;
+        memcpy(records, carry, run->carried);
+        carry += run->carried;
+        run->carried = 0;
+    }
+    return MR_OK;
+}
+
+static mr_status load_chunk(mr_buckets_reader *reader, mr_buckets_run *run)
+{
+    const mr_buckets_bound bound = run->bound;
+    const size_t size = (size_t)(run->at - run->records);
+    const size_t key_size = run->count ? 0 : mr_varint_size(bound.len) + bound.len;
+    const int is_early = reader->start.key && compare(bound.key, bound.len, reader->start) < 0;
+    uint8_t *records = open_chunk(&reader->sorter, run, key_size + size, is_early);
+    if (!records)
+        return MR_CORRUPT;
+    if (!run->count)
+        memcpy(mr_varint_put(records, bound.len), bound.key, bound.len);
+    memcpy(records + key_size, run->records, size);
+    reader->weight += key_size + size + (run->count + 1) * MR_BUCKETS_ENTRY;
+    return MR_OK;
+}
+
+/* Reads a LEB128 number, which is mostly one byte. The byte at `end` must be readable. */
+static inline const uint8_t *number(const uint8_t *at, const uint8_t *end, uint64_t *value)
+{
+    *value = *at;
+    return __builtin_expect(*value < 0x80 && at < end, 1) ? at + 1 : mr_varint_get(at, end, value);
+}
+
+/* Adds the entries of a chunk's records. With `start`, earlier keys are dropped. With `cut`, keys are carried over
+ * whose comparison with it is at least `least`. */
+static inline __attribute__((always_inline)) mr_status add_entries(mr_buckets_reader *reader, const uint8_t *at,
+                                                                   size_t size, const mr_buckets_bound *start,
+                                                                   const mr_buckets_bound *cut, int least)
+{
+    mr_bucket_sorter *sorter = &reader->sorter;
+    const uint8_t *data = sorter->data, *end = at + size;
+    const uint64_t cut_word = cut ? mr_word_at(cut->key, cut->len, 0) : 0;
+    entry *next = sorter->entries + sorter->count, *stop = sorter->entries + sorter->capacity;
+    while (at < end) {
+        uint64_t len, value_size;
+        const uint8_t *record = at, *key = number(at, end, &len);
+        if (next == stop || !key || len >= (uint64_t)(end - key) || !(at = number(key + len, end, &value_size)) ||
+            value_size > (uint64_t)(end - at))
+            return MR_CORRUPT;
+        at += value_size;
+        const uint64_t word = mr_word_padded(key, len);
+        if (start && compare(key, len, *start) < 0)
+            continue;
+        if (!cut || word < cut_word || (word == cut_word && compare(key, len, *cut) < least)) {
+            *next++ = (entry){word, (uint32_t)(key - data), (uint32_t)len};
+            continue;
+        }
+        if ((size_t)(at - record) > reader->carry_room - reader->carried)
+            return MR_CORRUPT;
+        mr_bytes_copy(reader->carry + reader->carried, record, (size_t)(at - record));
+        reader->carried += (size_t)(at - record);
+    }
+    sorter->count = (size_t)(next - sorter->entries);
+    return MR_OK;
+}
+
+static mr_status sort_load(mr_buckets_reader *reader)
+{
+    mr_bucket_sorter *sorter = &reader->sorter;
+    const mr_buckets_bound *cut = reader->heap_count ? &reader->runs[reader->heap[0]].bound
+                                  : reader->stop.key ? &reader->stop
+                                                     : 0;
+    for (uint32_t run = 0; run < reader->run_count; run++) {
+        const size_t carried = reader->carried;
+        link chunk;
+        for (uint32_t at = reader->runs[run].first; at; at = chunk.next) {
+            memcpy(&chunk, sorter->data + at - sizeof chunk, sizeof chunk);
+            const mr_buckets_bound *start = chunk.is_early ? &reader->start : 0, *end = chunk.next ? 0 : cut;
+            const int least = reader->heap_count && run <= reader->heap[0];
+            reader->run = run;
+            if (start || end ? add_entries(reader, sorter->data + at, chunk.size, start, end, least)
+                             : add_entries(reader, sorter->data + at, chunk.size, 0, 0, 0))
+                return MR_CORRUPT;
+        }
+        reader->runs[run].carried = reader->heap_count ? (uint32_t)(reader->carried - carried) : 0;
+    }
+    sorter->scratch = sorter->entries + sorter->count;
+    mr_bucket_sort(sorter);
+    return MR_OK;
+}
+
+mr_status mr_buckets_load(mr_buckets_reader *reader)
+{
+    while (reader->heap_count && reader->weight < reader->load_weight) {
+        mr_buckets_run *run = &reader->runs[reader->run = pop(reader)];
+        if (load_chunk(reader, run))
+            return MR_CORRUPT;
+        if (run->at == run->end)
+            return MR_NEED_INPUT;
+        if (mr_buckets_feed(reader, reader->run, run->at, (size_t)(run->end - run->at)))
+            return MR_CORRUPT;
+    }
+    return sort_load(reader);
+}

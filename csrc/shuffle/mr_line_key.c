@@ -1,0 +1,526 @@
+/* A key is the encodings of its fields, one after the other. Each encoding is prefix-free, so inverting its bytes
+ * reverses its order. The function that writes an encoding describes it.
+ */
+#include "shuffle/mr_line_key.h"
+
+#include <float.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+typedef struct {
+    const uint8_t *at, *end;
+} span;
+
+static inline int is_digit(uint8_t c) { return (uint8_t)(c - '0') < 10; }
+static inline int is_letter(uint8_t c) { return (uint8_t)((c | 0x20) - 'a') < 26; }
+static inline int is_blank(uint8_t c) { return c == ' ' || c == '\t' || c == '\n'; } /* LF occurs only with -z */
+static inline uint8_t upper(uint8_t c) { return (uint8_t)(c - 'a') < 26 ? c - 32 : c; }
+static inline size_t size_of(span text) { return (size_t)(text.end - text.at); }
+
+static inline void invert(uint8_t *at, const uint8_t *end)
+{
+    for (; at < end; at++)
+        *at = ~*at;
+}
+
+static inline uint8_t *put_big_endian(uint8_t *out, uint64_t number, int size)
+{
+    while (size--)
+        *out++ = (uint8_t)(number >> 8 * size);
+    return out;
+}
+
+/* Fields */
+
+static inline const uint8_t *skip_blanks(const uint8_t *at, const uint8_t *end)
+{
+    while (at < end && is_blank(*at))
+        at++;
+    return at;
+}
+
+#define ONES 0x0101010101010101ull
+
+/* Returns the first byte that is below `limit` after an XOR with `mask`, or `end`. The limit is at most 128. */
+static inline const uint8_t *find_below(const uint8_t *at, const uint8_t *end, uint8_t mask, uint8_t limit)
+{
+    for (; end - at >= 8; at += 8) {
+        uint64_t word;
+        memcpy(&word, at, 8);
+        word ^= mask * ONES;
+        uint64_t found = (word - limit * ONES) & ~word & ONES << 7; /* a borrow marks only bytes after a true match */
+        if (found)
+            return at + __builtin_ctzll(found) / 8;
+    }
+    while (at < end && (*at ^ mask) >= limit)
+        at++;
+    return at;
+}
+
+static inline const uint8_t *field_end(int separator, const uint8_t *at, const uint8_t *end)
+{
+    if (separator >= 0)
+        return find_below(at, end, (uint8_t)separator, 1);
+    at = skip_blanks(at, end);
+    while ((at = find_below(at, end, 0, ' ' + 1)) < end && !is_blank(*at))
+        at++;
+    return at;
+}
+
+static inline const uint8_t *skip_fields(int separator, const uint8_t *at, const uint8_t *end, size_t count)
+{
+    for (; count && at < end; count--) {
+        at = field_end(separator, at, end);
+        at += separator >= 0 && at < end;
+    }
+    return at;
+}
+
+/* A character position may lie beyond its field, but not beyond the line. */
+static inline const uint8_t *skip_chars(const uint8_t *at, const uint8_t *end, int after_blanks, size_t count)
+{
+    if (after_blanks)
+        at = skip_blanks(at, end);
+    return count < (size_t)(end - at) ? at + count : end;
+}
+
+static inline span locate(const mr_key_field *field, int separator, const uint8_t *line, const uint8_t *end,
+                          int needs_end)
+{
+    const uint8_t *first = skip_fields(separator, line, end, field->start_field - 1);
+    span text = {skip_chars(first, end, field->skip_start_blanks, field->start_char - 1), end};
+    if (!field->end_field || !needs_end)
+        return text;
+    const uint8_t *last = field->end_field >= field->start_field
+                              ? skip_fields(separator, first, end, field->end_field - field->start_field)
+                              : skip_fields(separator, line, end, field->end_field - 1);
+    text.end = field->end_char ? skip_chars(last, end, field->skip_end_blanks, field->end_char)
+                               : field_end(separator, last, end);
+    if (text.end < text.at)
+        text.end = text.at;
+    return text;
+}
+
+/* Text */
+
+/* Copies the bytes that -d and -i keep, in upper case with -f. None of them is NUL if either of the two is set. */
+static uint8_t *put_filtered(const mr_key_field *field, span text, uint8_t *out)
+{
+    for (; text.at < text.end; text.at++) {
+        uint8_t c = *text.at;
+        *out = field->ignore_case ? upper(c) : c;
+        out += field->ignore == MR_IGNORE_NONDICTIONARY ? is_letter(c) | is_digit(c) | is_blank(c)
+               : field->ignore == MR_IGNORE_NONPRINTING ? c >= ' ' && c <= '~'
+                                                        : 1;
+    }
+    return out;
+}
+
+/* The bytes, then 00. A line never contains its terminator, so the bytes below that move up by one to make 00 free, and
+ * nothing needs an escape. A range of a record has a fixed size, and needs no 00. */
+static inline uint8_t *put_text(const mr_line_order *order, const mr_key_field *field, span text, uint8_t *restrict out)
+{
+    if (field->ignore) {
+        out = put_filtered(field, text, out);
+        *out = 0;
+        return out + 1;
+    }
+    const uint8_t unused = order->record_size ? 0 : order->terminator;
+    const size_t size = size_of(text);
+    if (field->ignore_case)
+        for (size_t i = 0; i < size; i++)
+            out[i] = upper(text.at[i]) + (upper(text.at[i]) < unused);
+    else
+        for (size_t i = 0; i < size; i++)
+            out[i] = text.at[i] + (text.at[i] < unused);
+    out[size] = 0;
+    return out + size + !order->record_size;
+}
+
+/* -n and -h */
+
+/* The C locale has no thousands separator, but GNU sort 9.1 on x86-64 takes this byte for one. */
+#define THOUSANDS 0x80
+
+typedef struct {
+    span whole, fraction; /* without leading zeros, and without trailing zeros */
+    size_t digits;        /* of `whole`, which may contain separators */
+    const uint8_t *after;
+    int is_negative;
+} decimal;
+
+static inline decimal read_decimal(span text)
+{
+    decimal number = {0};
+    const uint8_t *at = skip_blanks(text.at, text.end), *end = text.end;
+    number.is_negative = at < end && *at == '-';
+    at += number.is_negative;
+    while (at < end && (*at == '0' || *at == THOUSANDS))
+        at++;
+    number.whole.at = at;
+    for (; at < end && (is_digit(*at) || *at == THOUSANDS); at++)
+        number.digits += *at != THOUSANDS;
+    number.whole.end = number.fraction.at = number.fraction.end = at;
+    if (at < end && *at == '.')
+        for (number.fraction.at = number.fraction.end = ++at; at < end && is_digit(*at); at++)
+            if (*at != '0')
+                number.fraction.end = at + 1;
+    number.after = at;
+    return number;
+}
+
+static inline int is_zero(const decimal *number) { return !number->digits && !size_of(number->fraction); }
+
+/* Zero is 80. A positive number is 81 plus the count of its whole digits (FF and 8 bytes for 126 or more), then all its
+ * digits in pairs: twice the pair's value, plus one if another pair follows. A negative number is the inverse. */
+static inline uint8_t *put_decimal(const decimal *number, uint8_t *out)
+{
+    uint8_t *start = out;
+    if (is_zero(number)) {
+        *out = 0x80;
+        return out + 1;
+    }
+    *out++ = number->digits < 126 ? 0x81 + number->digits : 0xFF;
+    if (number->digits >= 126)
+        out = put_big_endian(out, number->digits, 8);
+    int is_second = 0;
+    for (int part = 0; part < 2; part++) {
+        for (span digits = part ? number->fraction : number->whole; digits.at < digits.end; digits.at++) {
+            if (*digits.at == THOUSANDS)
+                continue;
+            if (is_second)
+                out[-1] += 2 * (*digits.at - '0');
+            else
+                *out++ = 20 * (*digits.at - '0') + 1;
+            is_second = !is_second;
+        }
+    }
+    out[-1]--;
+    if (number->is_negative)
+        invert(start, out);
+    return out;
+}
+
+/* 80 plus the rank of the unit, or minus it for a negative number, then the number. Neither zero nor a number with a
+ * separator has a unit. */
+static uint8_t *put_human(const mr_key_field *field, span text, uint8_t *out)
+{
+    static const uint8_t RANKS[256] = {['k'] = 1, ['K'] = 1, ['M'] = 2, ['G'] = 3, ['T'] = 4,
+                                       ['P'] = 5, ['E'] = 6, ['Z'] = 7, ['Y'] = 8};
+    decimal number = read_decimal(text);
+    int rank = 0;
+    if (!is_zero(&number) && number.after < text.end)
+        rank = RANKS[field->ignore_case ? upper(*number.after) : *number.after];
+    if (rank && memchr(text.at, THOUSANDS, (size_t)(number.after - text.at)))
+        rank = 0;
+    *out = number.is_negative ? 0x80 - rank : 0x80 + rank;
+    return put_decimal(&number, out + 1);
+}
+
+/* -g */
+
+#define GENERAL_BYTES_MAX 11
+#define DIGITS_MAX 11600 /* more than any value halfway between two long doubles has, also at 113 bits */
+
+static inline int starts_with(span text, const char *lower)
+{
+    for (; *lower; lower++)
+        if (text.at == text.end || (*text.at++ | 0x20) != *lower)
+            return 0;
+    return 1;
+}
+
+static inline int is_digit_of(uint8_t c, int is_hex)
+{
+    return is_digit(c) || (is_hex && (uint8_t)((c | 0x20) - 'a') < 6);
+}
+
+/* Reads the optional exponent after a mantissa, and saturates far outside the range of any line's digits. */
+static int64_t read_exponent(span text, uint8_t letter)
+{
+    int64_t exponent = 0;
+    if (size_of(text) < 2 || (*text.at++ | 0x20) != letter)
+        return 0;
+    int is_negative = *text.at == '-';
+    for (text.at += is_negative || *text.at == '+'; text.at < text.end && is_digit(*text.at); text.at++)
+        if (exponent < INT64_MAX / 100)
+            exponent = 10 * exponent + (*text.at - '0');
+    return is_negative ? -exponent : exponent;
+}
+
+/* Reads an unsigned number as strtold() does in the C locale. Returns -1 if there is none. strtold() gets a copy, which
+ * ends in NUL, has a bounded size, and has no decimal point, so that the locale of the process does not matter. */
+static long double read_magnitude(span text, int is_hex)
+{
+    static const long double POWERS[] = {1e0L,  1e1L,  1e2L,  1e3L,  1e4L,  1e5L,  1e6L,  1e7L,  1e8L,  1e9L,
+                                         1e10L, 1e11L, 1e12L, 1e13L, 1e14L, 1e15L, 1e16L, 1e17L, 1e18L, 1e19L,
+                                         1e20L, 1e21L, 1e22L, 1e23L, 1e24L, 1e25L, 1e26L, 1e27L};
+    char copy[DIGITS_MAX + 32], *digits = copy + 2;
+    size_t count = 0;
+    uint64_t value = 0;
+    int64_t scale = 0;
+    int has_digit = 0, has_point = 0, has_more = 0;
+    for (; text.at < text.end; text.at++) {
+        uint8_t c = *text.at;
+        if (c == '.' && !has_point) {
+            has_point = 1;
+            continue;
+        }
+        if (!is_digit_of(c, is_hex))
+            break;
+        has_digit = 1;
+        scale -= has_point;
+        if (count == DIGITS_MAX) {
+            has_more |= c != '0';
+            scale++;
+        } else if (count || c != '0') {
+            digits[count++] = (char)c;
+            value = 10 * value + (c - '0');
+        }
+    }
+    if (!count)
+        return has_digit || is_hex ? 0 : -1; /* "0x" alone is the number 0 */
+    if (has_more) {                          /* one digit stands for the rest, which only breaks a tie in rounding */
+        digits[count++] = '1';
+        scale--;
+    }
+    scale = is_hex ? 4 * scale + read_exponent(text, 'p') : scale + read_exponent(text, 'e');
+    if (LDBL_MANT_DIG >= 64 && !is_hex && count <= 19 && scale >= -27 && scale <= 27) /* both operands are exact */
+        return scale < 0 ? value / POWERS[-scale] : value * POWERS[scale];
+    memcpy(copy, is_hex ? "0x" : "00", 2);
+    snprintf(digits + count, 24, "%c%lld", is_hex ? 'p' : 'e', (long long)scale);
+    return strtold(copy, NULL);
+}
+
+/* GNU sort orders NaNs by their bytes in memory: the payload of "nan(123)", lowest byte first, then the sign. */
+static uint8_t *put_nan(span after, int is_negative, uint8_t *out)
+{
+    uint64_t payload = 0;
+    if (after.at < after.end && *after.at++ == '(') {
+        unsigned base = after.at < after.end && *after.at == '0' ? 8 : 10;
+        if (base == 8 && starts_with((span){after.at + 1, after.end}, "x"))
+            base = 16, after.at += 2;
+        for (; after.at < after.end && is_digit_of(*after.at, base == 16); after.at++) {
+            unsigned digit = is_digit(*after.at) ? *after.at - '0' : (*after.at | 0x20) - 'a' + 10;
+            if (digit >= base)
+                break;
+            payload = payload > (UINT64_MAX - digit) / base ? UINT64_MAX : payload * base + digit;
+        }
+        if (after.at == after.end || *after.at != ')')
+            payload = 0;
+    }
+    out = put_big_endian(out, __builtin_bswap64(payload & UINT64_MAX >> 2), 8);
+    *out = (uint8_t)is_negative;
+    return out + 1;
+}
+
+/* 00 is text that is no number, 01 starts a NaN, and 80 is zero. A positive number starts with its binary exponent: 81
+ * and 2 bytes below -128, 82 and 1 byte up to 127, or 83 and 2 bytes. 64 bits of mantissa follow. 84 is infinity. A
+ * negative number is the inverse. */
+static uint8_t *put_general(span text, uint8_t *out)
+{
+    uint8_t *start = out;
+    while (text.at < text.end && (*text.at == ' ' || (*text.at >= '\t' && *text.at <= '\r')))
+        text.at++;
+    int is_negative = text.at < text.end && *text.at == '-';
+    text.at += is_negative || (text.at < text.end && *text.at == '+');
+    if (starts_with(text, "nan")) {
+        *out = 1;
+        return put_nan((span){text.at + 3, text.end}, is_negative, out + 1);
+    }
+    int is_hex = size_of(text) >= 2 && text.at[0] == '0' && (text.at[1] | 0x20) == 'x';
+    span digits = {text.at + 2 * is_hex, text.end};
+    long double number = starts_with(text, "inf") ? HUGE_VALL : read_magnitude(digits, is_hex);
+    if (number <= 0) {
+        *out = number < 0 ? 0 : 0x80;
+        return out + 1;
+    }
+    if (number > LDBL_MAX) {
+        *out++ = 0x84;
+    } else {
+        int exponent;
+        number = frexpl(number, &exponent) * 0x1p64L;
+        if (LDBL_MANT_DIG > 64 && (number = rintl(number)) == 0x1p64L) { /* to the precision of x86-64 */
+            number = 0x1p63L;
+            exponent++;
+        }
+        *out = exponent < -128 ? 0x81 : exponent < 128 ? 0x82 : 0x83;
+        out = *out == 0x82 ? put_big_endian(out + 1, exponent + 128, 1) : put_big_endian(out + 1, exponent + 0x8000, 2);
+        out = put_big_endian(out, (uint64_t)number, 8);
+    }
+    if (is_negative)
+        invert(start, out);
+    return out;
+}
+
+/* -M: one byte, which is 0 for an unknown name. */
+
+static uint8_t month_of(span text)
+{
+    static const char NAMES[12][4] = {"jan", "feb", "mar", "apr", "may", "jun",
+                                      "jul", "aug", "sep", "oct", "nov", "dec"};
+    text.at = skip_blanks(text.at, text.end);
+    for (int month = 0; month < 12; month++)
+        if (starts_with(text, NAMES[month]))
+            return (uint8_t)(month + 1);
+    return 0;
+}
+
+/* -V, by "Version sort ordering" in the manual of GNU Coreutils */
+
+#define VERSION_EXTRA 16 /* bytes beyond 3 for every 2 of the text */
+
+/* The tilde is 0, letters follow from 11, and then all other bytes. The ten digits leave 1 to 10 free for numbers. */
+static inline uint8_t version_rank(uint8_t c)
+{
+    if (is_letter(c))
+        return c < 'a' ? 11 + c - 'A' : 37 + c - 'a';
+    return c == '~' ? 0 : 63 + c - 10 * (c > '9') - 26 * (c > 'Z') - 26 * (c > 'z') - (c > '~');
+}
+
+/* 1 plus the count of digits without leading zeros (10 and the count for 9 or more), then the digits in pairs. */
+static inline uint8_t *put_version_number(span *text, uint8_t *out)
+{
+    while (text->at < text->end && *text->at == '0')
+        text->at++;
+    const uint8_t *at = text->at;
+    while (text->at < text->end && is_digit(*text->at))
+        text->at++;
+    size_t count = (size_t)(text->at - at);
+    *out++ = count < 9 ? 1 + count : 10;
+    if (count >= 9)
+        *out++ = count < 255 ? count : 255;
+    if (count >= 255)
+        out = put_big_endian(out, count, 8);
+    if (count % 2)
+        *out++ = *at++ - '0';
+    for (; at < text->at; at += 2)
+        *out++ = 10 * (at[0] - '0') + (at[1] - '0');
+    return out;
+}
+
+/* Pairs of non-digits and a number, which is 0 if it is missing. The final 1 sorts after the tilde and before the other
+ * bytes with which a further pair can start. */
+static uint8_t *put_version_parts(span text, uint8_t *out)
+{
+    do {
+        while (text.at < text.end && !is_digit(*text.at))
+            *out++ = version_rank(*text.at++);
+        out = put_version_number(&text, out);
+    } while (text.at < text.end);
+    *out = 1;
+    return out + 1;
+}
+
+/* Returns the start of the longest match of (\.[A-Za-z~][A-Za-z0-9~]*)*$. */
+static const uint8_t *version_suffix(span text)
+{
+    const uint8_t *suffix = text.end;
+    for (const uint8_t *at = text.end; at > text.at;) {
+        uint8_t c = *--at;
+        if (c == '.' && at + 1 < suffix && !is_digit(at[1]))
+            suffix = at;
+        else if (!is_letter(c) && !is_digit(c) && c != '~')
+            break;
+    }
+    return suffix;
+}
+
+/* 0, 1 and 2 are "", "." and "..". Other text is 3 if it starts with a dot and else 4, then its parts without the
+ * suffix. A tie is decided by the whole text, where only this can still differ: 0 for no suffix, 1 for one after a
+ * digit, or 2 for one that continues non-digits; then the parts of the suffix. */
+static uint8_t *put_version(const mr_key_field *field, span text, uint8_t *out)
+{
+    if (field->ignore || field->ignore_case) { /* a copy at the end of the room, which the output never overtakes */
+        uint8_t *copy = out + size_of(text) / 2 + VERSION_EXTRA;
+        text = (span){copy, put_filtered(field, text, copy)};
+    }
+    size_t size = size_of(text);
+    if (size <= 2 && (!size || (text.at[0] == '.' && text.end[-1] == '.'))) {
+        *out = (uint8_t)size;
+        return out + 1;
+    }
+    const uint8_t *suffix = version_suffix(text);
+    uint8_t tie = suffix == text.end ? 0 : suffix > text.at && is_digit(suffix[-1]) ? 1 : 2;
+    *out = *text.at == '.' ? 3 : 4;
+    out = put_version_parts((span){text.at, suffix}, out + 1);
+    *out++ = tie;
+    return tie ? put_version_parts((span){suffix, text.end}, out) : out;
+}
+
+/* Keys */
+
+static inline size_t field_bound(const mr_key_field *field, size_t size)
+{
+    switch (field->ordering) {
+    case MR_ORDERING_TEXT:
+        return size + 1;
+    case MR_ORDERING_GENERAL:
+        return GENERAL_BYTES_MAX;
+    case MR_ORDERING_MONTH:
+        return 1;
+    case MR_ORDERING_VERSION:
+        return size + size / 2 + VERSION_EXTRA;
+    default:
+        return size / 2 + 11;
+    }
+}
+
+size_t mr_line_key_bound(const mr_line_order *order, size_t len)
+{
+    size_t bound = 0;
+    for (const mr_key_field *field = order->fields; field < order->fields + order->field_count; field++) {
+        size_t end = len, start = field->start_char - 1;
+        if (field->end_field == 1 && field->end_char && !field->skip_end_blanks && field->end_char < len)
+            end = field->end_char;
+        bound += field_bound(field, end > start ? end - start : 0);
+    }
+    return bound;
+}
+
+size_t mr_line_key_room(const mr_line_order *order, const uint8_t *line, size_t len)
+{
+    size_t room = 0;
+    for (const mr_key_field *field = order->fields; field < order->fields + order->field_count; field++)
+        room += field_bound(field, size_of(locate(field, order->separator, line, line + len, 1)));
+    return room;
+}
+
+size_t mr_line_key(const mr_line_order *order, const uint8_t *line, size_t len, uint8_t *out)
+{
+    uint8_t *at = out;
+    for (const mr_key_field *field = order->fields; field < order->fields + order->field_count; field++) {
+        /* A number that starts with a field ends at the next blank at the latest, so it needs no search for that. */
+        int ends_itself = field->ordering == MR_ORDERING_NUMERIC && order->separator < 0 && field->start_char == 1 &&
+                          !field->end_char && field->end_field >= field->start_field;
+        span text = locate(field, order->separator, line, line + len, !ends_itself);
+        uint8_t *start = at;
+        switch (field->ordering) {
+        case MR_ORDERING_TEXT:
+            at = put_text(order, field, text, at);
+            break;
+        case MR_ORDERING_NUMERIC: {
+            decimal number = read_decimal(text);
+            at = put_decimal(&number, at);
+            break;
+        }
+        case MR_ORDERING_GENERAL:
+            at = put_general(text, at);
+            break;
+        case MR_ORDERING_HUMAN:
+            at = put_human(field, text, at);
+            break;
+        case MR_ORDERING_MONTH:
+            *at++ = month_of(text);
+            break;
+        case MR_ORDERING_VERSION:
+            at = put_version(field, text, at);
+            break;
+        }
+        if (field->reverse)
+            invert(start, at);
+    }
+    return (size_t)(at - out);
+}

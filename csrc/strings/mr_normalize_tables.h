@@ -1,0 +1,33 @@
+/* What normalization needs to know of code points. generate_normalize_tables.py writes the tables.
+ *
+ * Properties and decompositions are two-stage tables, with blocks of 128 code points.
+ */
+#ifndef MR_NORMALIZE_TABLES_H
+#define MR_NORMALIZE_TABLES_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#define MR_NORMALIZE_END 0x2FA80 /* code points from here on have no properties and no decomposition */
+
+/* The low byte of a property is the canonical combining class. */
+enum {
+    MR_NORMALIZE_FAILS_CHECK = 0x100, /* shifted left by a form: its quick check says No or Maybe */
+    MR_NORMALIZE_COMPOSES_BACKWARD = 0x1000
+};
+
+extern const uint8_t mr_normalize_property_index[];
+extern const uint16_t mr_normalize_properties[];
+
+/* The offset of a code point's entry in mr_normalize_decomposed. An entry is the length of the full canonical
+ * decomposition plus 256 times that of the full compatibility decomposition, and then their code points. A length is 0
+ * if the decomposition equals the code point itself, or the canonical one. Hangul syllables are computed instead. */
+extern const uint8_t mr_normalize_entry_index[];
+extern const uint16_t mr_normalize_entries[];
+extern const uint32_t mr_normalize_decomposed[];
+
+/* The primary composites, sorted: first << 42 | second << 21 | composite. */
+extern const uint64_t mr_normalize_composites[];
+extern const size_t mr_normalize_composite_count;
+
+#endif

@@ -1,0 +1,137 @@
+/* AVX2: two registers of 32 bytes per lane; a table has the indices of words, TZCNT and BLSR find those of lines. */
+#include "base/mr_cpu.h"
+#if defined(__x86_64__)
+#define MR_TARGET MR_TARGET_AVX2
+#include <immintrin.h>
+
+#include "text/mr_tokenize_impl.h"
+
+MR_INLINE uint64_t lane_join(__m256i low, __m256i high)
+{
+    return (uint32_t)_mm256_movemask_epi8(low) | (uint64_t)(uint32_t)_mm256_movemask_epi8(high) << 32;
+}
+
+/* A byte is a separator if the table's entry for its low four bits is the byte itself. This works because the six
+ * separators differ in these bits. Bytes from 0x80 on look up 0, and the byte 0 looks up ' ', so no other byte equals
+ * its entry. */
+MR_INLINE __m256i separators(__m256i bytes)
+{
+    const __m256i table = _mm256_setr_epi8(' ', 0, 0, 0, 0, 0, 0, 0, 0, 9, 10, 11, 12, 13, 0, 0,
+                                           ' ', 0, 0, 0, 0, 0, 0, 0, 0, 9, 10, 11, 12, 13, 0, 0);
+    return _mm256_cmpeq_epi8(_mm256_shuffle_epi8(table, bytes), bytes);
+}
+
+MR_INLINE uint64_t mask_whitespace(const uint8_t *lane)
+{
+    __m256i low = _mm256_loadu_si256((const __m256i *)lane);
+    __m256i high = _mm256_loadu_si256((const __m256i *)(lane + 32));
+    return ~lane_join(separators(low), separators(high));
+}
+
+/* Each class of token bytes has a bit: 1 for digits (3_), 2 for letters (4_ 6_), 4 for letters (5_ 7_), 8 for the
+ * underscore (5_). The high four bits select the classes, and a byte is a token byte if its low four bits are in one
+ * of them. */
+MR_INLINE __m256i not_ascii(__m256i bytes)
+{
+    const __m256i by_low = _mm256_setr_epi8(5, 7, 7, 7, 7, 7, 7, 7, 7, 7, 6, 2, 2, 2, 2, 10,
+                                            5, 7, 7, 7, 7, 7, 7, 7, 7, 7, 6, 2, 2, 2, 2, 10);
+    const __m256i by_high = _mm256_setr_epi8(0, 0, 0, 1, 2, 12, 2, 4, 0, 0, 0, 0, 0, 0, 0, 0,
+                                             0, 0, 0, 1, 2, 12, 2, 4, 0, 0, 0, 0, 0, 0, 0, 0);
+    __m256i high = _mm256_and_si256(_mm256_srli_epi16(bytes, 4), _mm256_set1_epi8(15));
+    __m256i classes = _mm256_and_si256(_mm256_shuffle_epi8(by_low, bytes), _mm256_shuffle_epi8(by_high, high));
+    return _mm256_cmpeq_epi8(classes, _mm256_setzero_si256());
+}
+
+MR_INLINE uint64_t mask_ascii(const uint8_t *lane)
+{
+    __m256i low = _mm256_loadu_si256((const __m256i *)lane);
+    __m256i high = _mm256_loadu_si256((const __m256i *)(lane + 32));
+    return ~lane_join(not_ascii(low), not_ascii(high));
+}
+
+MR_INLINE uint64_t mask_lines(const uint8_t *lane)
+{
+    const __m256i newline = _mm256_set1_epi8('\n');
+    __m256i low = _mm256_loadu_si256((const __m256i *)lane);
+    __m256i high = _mm256_loadu_si256((const __m256i *)(lane + 32));
+    return ~lane_join(_mm256_cmpeq_epi8(low, newline), _mm256_cmpeq_epi8(high, newline));
+}
+
+MR_INLINE uint64_t write_eight(uint16_t *out, uint64_t bits, uint32_t base)
+{
+    for (int i = 0; i < 8; i++, bits = _blsr_u64(bits))
+        out[i] = (uint16_t)(base + (uint32_t)_tzcnt_u64(bits));
+    return bits;
+}
+
+/* The lowest byte of nth_bits[b] is the index of the first set bit of b, the next one that of the second, and so on. */
+static const uint64_t nth_bits[256] = {
+    0x0, 0x0, 0x1, 0x100, 0x2, 0x200, 0x201, 0x20100, 0x3, 0x300, 0x301, 0x30100, 0x302, 0x30200, 0x30201, 0x3020100,
+    0x4, 0x400, 0x401, 0x40100, 0x402, 0x40200, 0x40201, 0x4020100, 0x403, 0x40300, 0x40301, 0x4030100, 0x40302,
+    0x4030200, 0x4030201, 0x403020100, 0x5, 0x500, 0x501, 0x50100, 0x502, 0x50200, 0x50201, 0x5020100, 0x503, 0x50300,
+    0x50301, 0x5030100, 0x50302, 0x5030200, 0x5030201, 0x503020100, 0x504, 0x50400, 0x50401, 0x5040100, 0x50402,
+    0x5040200, 0x5040201, 0x504020100, 0x50403, 0x5040300, 0x5040301, 0x504030100, 0x5040302, 0x504030200,
+    0x504030201, 0x50403020100, 0x6, 0x600, 0x601, 0x60100, 0x602, 0x60200, 0x60201, 0x6020100, 0x603, 0x60300,
+    0x60301, 0x6030100, 0x60302, 0x6030200, 0x6030201, 0x603020100, 0x604, 0x60400, 0x60401, 0x6040100, 0x60402,
+    0x6040200, 0x6040201, 0x604020100, 0x60403, 0x6040300, 0x6040301, 0x604030100, 0x6040302, 0x604030200,
+    0x604030201, 0x60403020100, 0x605, 0x60500, 0x60501, 0x6050100, 0x60502, 0x6050200, 0x6050201, 0x605020100,
+    0x60503, 0x6050300, 0x6050301, 0x605030100, 0x6050302, 0x605030200, 0x605030201, 0x60503020100, 0x60504,
+    0x6050400, 0x6050401, 0x605040100, 0x6050402, 0x605040200, 0x605040201, 0x60504020100, 0x6050403, 0x605040300,
+    0x605040301, 0x60504030100, 0x605040302, 0x60504030200, 0x60504030201, 0x6050403020100, 0x7, 0x700, 0x701,
+    0x70100, 0x702, 0x70200, 0x70201, 0x7020100, 0x703, 0x70300, 0x70301, 0x7030100, 0x70302, 0x7030200, 0x7030201,
+    0x703020100, 0x704, 0x70400, 0x70401, 0x7040100, 0x70402, 0x7040200, 0x7040201, 0x704020100, 0x70403, 0x7040300,
+    0x7040301, 0x704030100, 0x7040302, 0x704030200, 0x704030201, 0x70403020100, 0x705, 0x70500, 0x70501, 0x7050100,
+    0x70502, 0x7050200, 0x7050201, 0x705020100, 0x70503, 0x7050300, 0x7050301, 0x705030100, 0x7050302, 0x705030200,
+    0x705030201, 0x70503020100, 0x70504, 0x7050400, 0x7050401, 0x705040100, 0x7050402, 0x705040200, 0x705040201,
+    0x70504020100, 0x7050403, 0x705040300, 0x705040301, 0x70504030100, 0x705040302, 0x70504030200, 0x70504030201,
+    0x7050403020100, 0x706, 0x70600, 0x70601, 0x7060100, 0x70602, 0x7060200, 0x7060201, 0x706020100, 0x70603,
+    0x7060300, 0x7060301, 0x706030100, 0x7060302, 0x706030200, 0x706030201, 0x70603020100, 0x70604, 0x7060400,
+    0x7060401, 0x706040100, 0x7060402, 0x706040200, 0x706040201, 0x70604020100, 0x7060403, 0x706040300, 0x706040301,
+    0x70604030100, 0x706040302, 0x70604030200, 0x70604030201, 0x7060403020100, 0x70605, 0x7060500, 0x7060501,
+    0x706050100, 0x7060502, 0x706050200, 0x706050201, 0x70605020100, 0x7060503, 0x706050300, 0x706050301,
+    0x70605030100, 0x706050302, 0x70605030200, 0x70605030201, 0x7060503020100, 0x7060504, 0x706050400, 0x706050401,
+    0x70605040100, 0x706050402, 0x70605040200, 0x70605040201, 0x7060504020100, 0x706050403, 0x70605040300,
+    0x70605040301, 0x7060504030100, 0x70605040302, 0x7060504030200, 0x7060504030201, 0x706050403020100,
+};
+
+/* Looks up the indices of eight bits at a time (Lemire, "Iterating over set bits quickly (SIMD edition)", 2018). It
+ * writes eight, of which the next ones overwrite those that are too many. So there is no branch. */
+MR_INLINE uint32_t write_indices(uint16_t *out, uint64_t bits, uint32_t base)
+{
+    uint16_t *at = out;
+    __m128i first = _mm_set1_epi16((short)base);
+    for (int i = 0; i < 8; i++, bits >>= 8) {
+        __m128i found = _mm_cvtepu8_epi16(_mm_loadl_epi64((const __m128i *)&nth_bits[bits & 255]));
+        _mm_storeu_si128((__m128i *)at, _mm_add_epi16(found, first));
+        at += _mm_popcnt_u32((uint32_t)bits & 255);
+        first = _mm_add_epi16(first, _mm_set1_epi16(8));
+    }
+    return (uint32_t)(at - out);
+}
+
+/* Writes the indices of all bits, because lines are longer than words, or many of them are empty. */
+MR_INLINE uint32_t write_indices_all(uint16_t *out, uint64_t bits, uint32_t base)
+{
+    uint32_t count = (uint32_t)_mm_popcnt_u64(bits);
+    for (uint32_t written = 0; written < count; written += 8)
+        bits = write_eight(out + written, bits, base);
+    return count;
+}
+
+MR_TARGET void mr_tokenize_whitespace_avx2(const uint8_t *text, size_t len, mr_token_block *block)
+{
+    lanes_scan(text, len, block, mask_whitespace, write_indices, 0);
+}
+
+MR_TARGET void mr_tokenize_ascii_avx2(const uint8_t *text, size_t len, mr_token_block *block)
+{
+    lanes_scan(text, len, block, mask_ascii, write_indices, 0);
+}
+
+MR_TARGET void mr_tokenize_lines_avx2(const uint8_t *text, size_t len, mr_token_block *block)
+{
+    lanes_scan(text, len, block, mask_lines, write_indices_all, 1);
+}
+#else
+typedef int mr_tokenize_avx2_empty; /* ISO C requires at least one declaration in a file */
+#endif

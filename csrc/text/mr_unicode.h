@@ -1,0 +1,47 @@
+/* The Unicode tokenizer: turns text in UTF-8 into its tokens, one per line.
+ *
+ * A token is a maximal run of code points of general category L*, M* or N* (letters, marks, numbers) of Unicode 16.0.
+ * Folding replaces each of its code points by its simple case folding: CaseFolding.txt, statuses C and S, one code
+ * point for one, independent of the language. The folded UTF-8 may take more or fewer bytes: U+023A has two bytes and
+ * folds to three, U+212A has three and folds to one. No code point grows by more than half.
+ *
+ * Valid sequences are those of table 3-7 of the Unicode Standard, "Well-Formed UTF-8 Byte Sequences". A byte that
+ * begins none of them is a separator by itself, and decoding continues at the next byte. This gives the same tokens
+ * as the standard's "U+FFFD Substitution of Maximal Subparts" (section 3.9): after its first byte, a maximal subpart
+ * has only continuation bytes, which begin no sequence and so are separators, too, and whatever comes next is kept.
+ *
+ * ASCII is mapped by a table, eight bytes at a time. A byte in a token maps to itself (or its folding), and any other
+ * byte to LF. Each result is stored, but the output position advances only if this byte or the one before it is in a
+ * token. So a run of separators after a token leaves one LF, without a branch that depends on the text. Other code
+ * points are decoded, and looked up in two-stage tables.
+ */
+#ifndef MR_UNICODE_H
+#define MR_UNICODE_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/mr_status.h"
+
+/* Whether this code point (any value) is in a token. */
+int mr_unicode_is_token(uint32_t point);
+
+/* Returns the simple case folding of a code point. */
+uint32_t mr_unicode_fold(uint32_t point);
+
+/* Writes every token that ends inside text[0, len), followed by LF, to out[0, room); with `final`, also a token that
+ * reaches the end. With `mark_lines`, it also writes each LF of the text, after the tokens before it. Then an empty
+ * line of the output stands for an end of line of the text.
+ *
+ * *consumed is the offset of the first byte that the caller must give again: the first byte of an unfinished token,
+ * or of an unfinished sequence at the end. *written is the number of bytes in out; the contents after them are
+ * undefined.
+ *
+ * MR_OK: the text was expanded as far as its end allows. MR_NEED_FLUSH: the next token or mark did not fit into out;
+ * everything before it is in out and consumed. If that is nothing (*written == 0), the token needs *want bytes of
+ * room. Otherwise *want is 0, and the token may turn out to be unfinished. The time of one call is proportional to
+ * len, however long the tokens are. */
+mr_status mr_unicode_expand(const uint8_t *text, size_t len, int final, int fold, int mark_lines, uint8_t *out,
+                            size_t room, size_t *consumed, size_t *written, size_t *want);
+
+#endif

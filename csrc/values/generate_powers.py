@@ -1,0 +1,84 @@
+"""Writes mr_powers.c and .h, the powers of ten by which csrc/values/mr_number.c and csrc/values/mr_number_format.c
+multiply.
+
+    python csrc/values/generate_powers.py
+
+writes beside itself, and needs nothing but Python's integers. The bounds say which powers the two files need.
+"""
+from __future__ import annotations
+
+from pathlib import Path
+
+# The parser multiplies up to 19 digits by a power. With one below 10^-342 the product is less than half of the smallest
+# double, and with one above 10^308 it is more than the largest. The formatter needs 10^-292 to 10^324.
+LOWEST, HIGHEST = -342, 324
+
+HEADER = """\
+/* The powers of ten as 128-bit numbers.
+ *
+ * generate_powers.py wrote this file and mr_powers.c: change that script, not these.
+ */
+#ifndef MR_POWERS_H
+#define MR_POWERS_H
+
+#include <stdint.h>
+
+#define MR_POWERS_LOWEST {lowest}
+#define MR_POWERS_HIGHEST {highest}
+
+typedef struct {{
+    uint64_t high, low;
+}} mr_power;
+
+/* 10^e is mr_powers[e - MR_POWERS_LOWEST] * 2^(mr_power_exponent(e) - 127), and the top bit of each number is set. The
+ * numbers are rounded up; those from 10^0 to 10^55 are exact. */
+extern const mr_power mr_powers[MR_POWERS_HIGHEST - MR_POWERS_LOWEST + 1];
+
+/* Returns the exponent of the largest power of two that is not above 10^e: floor(e * log2(10)). */
+static inline int mr_power_exponent(int e) {{ return e * {factor} >> {shift}; }}
+
+#endif
+"""
+SHIFT = 16
+
+
+def exponent(e: int) -> int:
+    """The exponent of the largest power of two that is not above 10^e."""
+    return (10**e).bit_length() - 1 if e >= 0 else -(10**-e).bit_length()
+
+
+def power(e: int) -> int:
+    """The 128 highest bits of 10^e, rounded up."""
+    numerator, denominator = 10 ** max(e, 0) << 2000, 10 ** max(-e, 0) << 2000 - 127 + exponent(e)
+    return -(-numerator // denominator)
+
+
+def exponent_factor() -> int:
+    """Returns the f for which e * f >> SHIFT is the exponent of 10^e, for all e of the table."""
+    for factor in range(3 << SHIFT, 4 << SHIFT):
+        if all(e * factor >> SHIFT == exponent(e) for e in range(LOWEST, HIGHEST + 1)):
+            return factor
+    raise SystemExit(f"no factor: SHIFT = {SHIFT} is too small")
+
+
+def write(folder: Path) -> None:
+    """Writes both files."""
+    numbers = [power(e) for e in range(LOWEST, HIGHEST + 1)]
+    lines = [
+        "/* generate_powers.py wrote this file; mr_powers.h describes it. */",
+        '#include "values/mr_powers.h"',
+        "",
+        "const mr_power mr_powers[MR_POWERS_HIGHEST - MR_POWERS_LOWEST + 1] = {",
+        *(
+            "    " + " ".join(f"{{{number >> 64:#x}, {number & 2**64 - 1:#x}}}," for number in numbers[at : at + 2])
+            for at in range(0, len(numbers), 2)
+        ),
+        "};",
+    ]
+    header = HEADER.format(lowest=LOWEST, highest=HIGHEST, factor=exponent_factor(), shift=SHIFT)
+    (folder / "mr_powers.c").write_text("\n".join(lines) + "\n", encoding="ascii")
+    (folder / "mr_powers.h").write_text(header, encoding="ascii")
+
+
+if __name__ == "__main__":
+    write(Path(__file__).parent)

@@ -1,0 +1,37 @@
+/* The texts that people and programs write in place of a missing number. */
+#ifndef MR_MISSING_H
+#define MR_MISSING_H
+
+#include <string.h>
+
+#include "base/mr_column.h"
+
+/* Returns a text without the blanks and tabs around it. */
+static inline mr_string mr_trimmed(mr_string text)
+{
+    while (text.size && (text.at[text.size - 1] == ' ' || text.at[text.size - 1] == '\t'))
+        text.size--;
+    while (text.size && (*text.at == ' ' || *text.at == '\t'))
+        text = (mr_string){text.at + 1, text.size - 1};
+    return text;
+}
+
+/* Whether a text is such a marker, in any case and with any blanks around it. The empty text is one. */
+static inline int mr_is_missing(mr_string text)
+{
+    static const char markers[][8] = {
+        "", "na", "n/a", "n.a.", "<na>", "null", "none", "nil", "missing", "\\n", "-", "--", "---", "?", ".", "..",
+        "\xE2\x80\x93", "\xE2\x80\x94", "#n/a", "#div/0!", "#value!", "#ref!", "#num!", "#name?", "#null!"};
+    char lower[sizeof *markers] = {0};
+    text = mr_trimmed(text);
+    if (text.size >= sizeof lower || (text.size && memchr(text.at, 0, text.size)))
+        return 0;
+    for (size_t i = 0; i < text.size; i++)
+        lower[i] = (char)(text.at[i] >= 'A' && text.at[i] <= 'Z' ? text.at[i] | 0x20 : text.at[i]);
+    for (size_t i = 0; i < sizeof markers / sizeof *markers; i++)
+        if (!memcmp(markers[i], lower, sizeof lower))
+            return 1;
+    return 0;
+}
+
+#endif

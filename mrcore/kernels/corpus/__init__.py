@@ -1,0 +1,1 @@
+"""Deduplication, quality rules and decontamination of documents."""

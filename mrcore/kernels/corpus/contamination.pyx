@@ -1,0 +1,477 @@
+"""Finds the word n-grams of test examples in documents; see ``docs/internals/design/corpus.md``.
+
+An index is a hash table with chaining behind a Bloom filter, in native byte order::
+
+    index := Head filter:u64{slots / 4} first:u32{slots} Gram{grams} Example{examples + 1} ids
+
+Grams are numbered from 1 in links. Chains ascend, so the first gram with a hash is that of the first example.
+The filter has the *tail* of each gram (``csrc/corpus/mr_grams.h``), so that one probe serves grams of all lengths. It
+also has the whole of each example that is shorter than an n-gram.
+"""
+from libc.string cimport memchr, memcpy
+
+from mrcore.errors import CorruptionError
+from mrcore.kernels._c cimport mr_string, uint8_t, uint16_t, uint32_t, uint64_t
+from mrcore.kernels.shuffle.buckets cimport BucketWriter
+from mrcore.kernels.corpus.documents cimport *
+from mrcore.kernels.base.memory cimport Scratch
+
+cdef extern from "corpus/mr_grams.h" nogil:
+    enum:
+        MR_WEIGHT_WORD, MR_TAIL_SPACED
+    const size_t MR_GRAM_NONE
+    ctypedef struct mr_gram_total:
+        uint64_t hash, weight
+    ctypedef struct mr_grams:
+        unsigned n
+    ctypedef struct mr_gram_window:
+        uint64_t dropped
+        mr_gram_total *totals
+    void mr_grams_init(mr_grams *grams, unsigned n)
+    bint mr_grams_needs_weights(const uint8_t *text, size_t size)
+    void mr_grams_append(mr_gram_total *last, const mr_words *words)
+    void mr_grams_copy_word(mr_gram_total *last, const mr_gram_total *total)
+    size_t mr_grams_start(const mr_grams *grams, const mr_gram_total *totals, size_t end)
+    size_t mr_grams_tail_start(const mr_grams *grams, const mr_gram_total *totals, size_t end)
+    uint64_t mr_grams_hash(const mr_grams *grams, const mr_gram_total *totals, size_t start, size_t end)
+    size_t mr_grams_probe(const mr_grams *grams, mr_gram_window *window, const mr_words *words, const uint64_t *bloom,
+                          size_t mask, uint16_t *ends)
+
+cdef enum:
+    SHOWN_MAX = 200  # bytes of a matching word
+    GRAM_COST = 48   # bytes of memory, with the table, the filter and the counter
+    EXAMPLE_COST = 32
+    RECORD_GRAMS = 2048
+
+cdef enum:  # flags of a record of grams, and of an index that has such a record
+    HAS_GRAMS = 1     # so that the first byte of the record is not NUL
+    HAS_WHOLE = 2     # examples that are shorter than an n-gram
+    HAS_UNSPACED = 4  # words of a script without spaces
+
+cdef packed struct GramRecord:
+    uint8_t flags, n
+    uint64_t[2 * RECORD_GRAMS] hashes  # of each gram and of its tail
+
+cdef struct Head:
+    uint64_t slots, grams, examples
+    uint32_t flags, n
+
+cdef struct Gram:
+    uint64_t hash
+    uint32_t example, next
+
+cdef struct Example:
+    uint64_t position, id  # the offset of the id
+
+cdef struct Counter:
+    uint64_t last, documents  # the last document's position + 1
+
+cdef struct Match:
+    size_t example
+    size_t start, end  # words of the document
+
+cdef uint64_t COMMON = <uint64_t>-1  # as the last document: the gram is ignored
+
+
+def add_examples(Documents batch not None, BucketWriter to not None, uint32_t checked, uint32_t short, unsigned n,
+                 size_t fields=1, bint skips_fields=True):
+    """Writes the grams of examples to a partition, or their ids to another. Returns their bytes in an index.
+
+    The records of an example are a NUL and its id, and then ``GramRecord``s.
+
+    Args:
+        fields: each text is so many fields, with a NUL between them. Its grams are those of every selection of its
+            fields, joined in their order, so that a further field only adds grams.
+        skips_fields: else only adjacent fields are joined.
+    """
+    if not (0 < n <= MR_SHINGLE_MAX and 0 < fields <= MR_DOCUMENT_FIELDS):
+        raise ValueError(f"{n}-grams of {fields} fields")
+    cdef ExampleWriter writer = ExampleWriter(batch, to, checked, n, fields, skips_fields)
+    cdef size_t index
+    for index in range(batch.count):
+        if batch.reasons[index] is None:
+            writer.add(index, short)
+    return writer.cost
+
+
+cdef class ExampleWriter:
+    """Finds the grams of examples.
+
+    A *chain* is a selection of fields, joined. It contributes only the grams that begin in its first field and end in
+    its last one, because shorter chains have the others. So long fields end the search, and no gram is hashed twice.
+    """
+
+    cdef Documents batch
+    cdef BucketWriter to
+    cdef uint32_t partition
+    cdef size_t fields
+    cdef bint skips_fields
+    cdef mr_grams grams
+    cdef size_t cost
+    cdef Arena words_memory
+    cdef mr_gram_total *words  # of all fields of the example
+    cdef size_t[MR_DOCUMENT_FIELDS + 1] field_starts  # in these
+    cdef Arena chain_memory
+    cdef mr_gram_total *chain
+    cdef uint8_t[8] key
+    cdef uint8_t[8 + ID_MAX] id_record  # 8 NULs and the id
+    cdef size_t id_size
+    cdef bint is_checked  # the example has a gram, so its id is written
+    cdef GramRecord record
+    cdef size_t record_grams
+
+    def __init__(self, Documents batch, BucketWriter to, uint32_t partition, unsigned n, size_t fields, bint skips_fields):
+        self.batch = batch
+        self.to = to
+        self.partition = partition
+        self.fields = fields
+        self.skips_fields = skips_fields
+        self.words_memory = Arena(batch.texts.allocate)
+        self.chain_memory = Arena(batch.texts.allocate)
+        self.record.n = n
+        mr_grams_init(&self.grams, n)
+
+    cdef int add(self, size_t index, uint32_t short_partition) except -1:
+        cdef mr_string id = self.batch.id(index)
+        cdef size_t field, end
+        put(self.key, self.batch.rows[index].position)
+        if id.size:
+            memcpy(self.id_record + 8, id.at, id.size)
+        self.id_size = id.size
+        self.is_checked = False
+        self.read_fields(self.batch.text(index))
+        self.chain[0] = mr_gram_total(0, 0)
+        for field in range(self.fields):
+            end = self.field_starts[field + 1] - self.field_starts[field]
+            if end:
+                self.extend_chain(field, end, 0)
+        self.flush()
+        if not self.is_checked:
+            self.to.add_to(short_partition, self.key, 8, self.id_record, 8 + id.size)
+        return 0
+
+    cdef int read_fields(self, mr_string text) except -1:
+        cdef mr_words *piece = &self.batch.words
+        cdef const uint8_t *start = text.at
+        cdef const uint8_t *text_end = text.at + text.size
+        cdef const uint8_t *stop
+        cdef size_t field, count = 0
+        self.words = <mr_gram_total *>self.words_memory.bytes
+        self.words[0] = mr_gram_total(0, 0)
+        for field in range(self.fields):
+            stop = <const uint8_t *>memchr(start, 0, text_end - start) if field + 1 < self.fields else NULL
+            if stop == NULL:
+                stop = text_end
+            mr_words_begin(piece, start, stop - start)
+            while self.batch.shingles.next(piece):
+                self.words_memory.reserve(
+                    (1 + count + piece.count) * sizeof(mr_gram_total), (1 + count) * sizeof(mr_gram_total)
+                )
+                self.words = <mr_gram_total *>self.words_memory.bytes
+                mr_grams_append(self.words + count, piece)
+                count += piece.count
+            self.field_starts[field + 1] = count
+            start = stop + (stop < text_end)
+        self.chain_memory.reserve((1 + count) * sizeof(mr_gram_total))
+        self.chain = <mr_gram_total *>self.chain_memory.bytes
+        return 0
+
+    cdef int extend_chain(self, size_t field, size_t first_end, size_t end) except -1:
+        """Appends a field to the chain up to ``end``, and adds the grams of that chain and of all longer ones.
+
+        Args:
+            first_end: where the chain's first field ends.
+        """
+        cdef uint64_t gram_weight = self.grams.n * MR_WEIGHT_WORD
+        cdef size_t word, start, following
+        for word in range(self.field_starts[field] + 1, self.field_starts[field + 1] + 1):
+            mr_grams_copy_word(self.chain + end, self.words + word)
+            end += 1
+            start = mr_grams_start(&self.grams, self.chain, end)
+            if start == MR_GRAM_NONE:
+                continue
+            if start >= first_end:
+                return 0
+            self.add_gram(start, end, HAS_GRAMS)
+        if self.chain[end].weight < gram_weight:
+            self.add_gram(0, end, HAS_GRAMS | HAS_WHOLE)
+        for following in range(field + 1, self.fields):
+            if self.field_starts[following] < self.field_starts[following + 1]:
+                self.extend_chain(following, first_end, end)
+                if not self.skips_fields:
+                    break
+        return 0
+
+    cdef int add_gram(self, size_t start, size_t end, uint8_t flags) except -1:
+        """Adds a run of the chain, unless it is too short to have a tail."""
+        cdef size_t tail_start = mr_grams_tail_start(&self.grams, self.chain, end)
+        if tail_start == MR_GRAM_NONE:
+            return 0
+        if self.record_grams == RECORD_GRAMS or (flags ^ self.record.flags) & HAS_WHOLE:
+            self.flush()
+        if self.chain[end].weight - self.chain[start].weight != (end - start) * MR_WEIGHT_WORD:
+            flags |= HAS_UNSPACED
+        self.record.flags |= flags
+        self.record.hashes[2 * self.record_grams] = mr_grams_hash(&self.grams, self.chain, start, end)
+        self.record.hashes[2 * self.record_grams + 1] = mr_grams_hash(&self.grams, self.chain, tail_start, end)
+        self.record_grams += 1
+        return 0
+
+    cdef int flush(self) except -1:
+        if not self.record_grams:
+            return 0
+        if not self.is_checked:
+            self.to.add_to(self.partition, self.key, 8, self.id_record + 7, 1 + self.id_size)
+            self.cost += EXAMPLE_COST + self.id_size
+            self.is_checked = True
+        self.to.add_to(self.partition, self.key, 8, <uint8_t *>&self.record, 2 + 16 * self.record_grams)
+        self.cost += GRAM_COST * self.record_grams
+        self.record_grams = 0
+        self.record.flags = 0
+        return 0
+
+
+def write_index(Records records not None, allocate, size_t start, size_t stop, write):
+    """Writes the index of the examples that begin in a range of the bytes that :func:`add_examples` has counted."""
+    cdef Arena all_grams = Arena(allocate), tails = Arena(allocate), examples = Arena(allocate), ids = Arena(allocate)
+    cdef Head head = Head(64, 0, 0, 0, 1)
+    cdef size_t cost = 0, id_bytes = 0, size, index, at
+    cdef bint is_wanted = False
+    cdef Gram *grams = NULL
+    records.expect(1)
+    while not records.is_over and (cost < stop or records.value.at[0]):
+        size = records.value.size - 1
+        if not records.value.at[0]:
+            is_wanted, cost = cost >= start, cost + EXAMPLE_COST + size
+            if is_wanted:
+                examples.reserve((head.examples + 2) * sizeof(Example), head.examples * sizeof(Example))
+                (<Example *>examples.bytes)[head.examples] = Example(records.first, id_bytes)
+                ids.reserve(id_bytes + size, id_bytes)
+                memcpy(ids.bytes + id_bytes, records.value.at + 1, size)
+                head.examples, id_bytes = head.examples + 1, id_bytes + size
+        else:
+            cost += size // 16 * GRAM_COST
+            if is_wanted and size:
+                head.flags |= records.value.at[0]
+                head.n = records.value.at[1]
+                all_grams.reserve((head.grams + size // 16) * sizeof(Gram), head.grams * sizeof(Gram))
+                tails.reserve(8 * (head.grams + size // 16), 8 * head.grams)
+                grams = <Gram *>all_grams.bytes
+                for index in range(size // 16):
+                    grams[head.grams] = Gram(0, head.examples - 1, records.value.at[0] & HAS_WHOLE)  # until it is linked
+                    memcpy(&grams[head.grams].hash, records.value.at + 2 + 16 * index, 8)
+                    memcpy(tails.bytes + 8 * head.grams, records.value.at + 10 + 16 * index, 8)
+                    head.grams += 1
+        records.advance()
+    (<Example *>examples.bytes)[head.examples] = Example(0, id_bytes)
+    while head.slots < head.grams:
+        head.slots *= 2
+    table = allocate(6 * head.slots)
+    cdef uint8_t[::1] memory = table
+    cdef uint64_t *bloom = <uint64_t *>&memory[0]
+    cdef uint32_t *first = <uint32_t *>(bloom + head.slots // 4)
+    cdef uint32_t *slot
+    cdef uint64_t tail
+    for index in reversed(range(head.grams)):
+        tail = (<uint64_t *>tails.bytes)[index]
+        bloom[tail & (head.slots // 4 - 1)] |= mr_shingles_bits(tail)
+        if grams[index].next == HAS_WHOLE:
+            grams[index].next = 0
+            bloom[grams[index].hash & (head.slots // 4 - 1)] |= mr_shingles_bits(grams[index].hash)
+        slot = first + (grams[index].hash & (head.slots - 1))
+        at = slot[0]
+        while at and grams[at - 1].example == grams[index].example and grams[at - 1].hash != grams[index].hash:
+            at = grams[at - 1].next
+        if not at or grams[at - 1].example != grams[index].example:  # else the example repeats the gram
+            grams[index].next, slot[0] = slot[0], index + 1
+    write((<uint8_t *>&head)[:sizeof(Head)])
+    write(table)
+    write(all_grams.view[:head.grams * sizeof(Gram)])
+    write(examples.view[:(head.examples + 1) * sizeof(Example)])
+    write(ids.view[:id_bytes])
+
+
+cdef class Index:
+    """Looks up the n-grams of documents, and counts the documents of each gram and each example."""
+
+    cdef const uint8_t[::1] data
+    cdef uint8_t[::1] memory
+    cdef Head head
+    cdef const uint64_t *bloom
+    cdef const uint32_t *first
+    cdef const Gram *grams
+    cdef const Example *examples
+    cdef mr_string ids
+    cdef Counter *counters  # of the grams, and then of the examples
+    cdef mr_grams gram_shape
+    cdef mr_gram_window window
+    cdef Match match  # of the document that is searched
+
+    def __init__(self, const uint8_t[::1] data not None, allocate):
+        cdef size_t size = data.shape[0]
+        memcpy(&self.head, &data[0], min(size, sizeof(Head)))
+        cdef Head head = self.head
+        cdef size_t fixed = sizeof(Head) + 6 * head.slots + 16 * (head.grams + head.examples + 1)
+        if max(head.slots, head.grams, head.examples, fixed) > size or head.slots < 4 or head.slots & (head.slots - 1):
+            raise damaged()
+        if not 0 < head.n <= MR_SHINGLE_MAX:
+            raise damaged()
+        mr_grams_init(&self.gram_shape, head.n)
+        self.data, self.memory = data, allocate((head.grams + head.examples + 1) * sizeof(Counter))
+        self.bloom, self.counters = <const uint64_t *>&data[sizeof(Head)], <Counter *>&self.memory[0]
+        self.first = <const uint32_t *>(self.bloom + head.slots // 4)
+        self.grams = <const Gram *>(self.first + head.slots)
+        self.examples, self.ids = <const Example *>(self.grams + head.grams), mr_string(&data[0] + fixed, size - fixed)
+
+    def ignore(self, Records common not None):
+        """Ignores the grams that :func:`find_common` has found."""
+        while common.first < self.head.grams:
+            self.counters[common.first].last = COMMON
+            common.advance()
+
+    cdef mr_string id(self, size_t example) except *:
+        cdef const Example *one = self.examples + example
+        if not one[0].id <= one[1].id <= self.ids.size:
+            raise damaged()
+        return mr_string(self.ids.at + one.id, one[1].id - one.id)
+
+    cdef size_t find(self, uint64_t hash, uint64_t document, bint counts_examples) except? 0:
+        """Returns the first example with a gram that is new to the document; else the number of examples."""
+        cdef size_t at = self.first[hash & (self.head.slots - 1)], before = 0, found = self.head.examples
+        cdef const Gram *gram
+        while at:
+            gram = self.grams + at - 1
+            if not before < at <= self.head.grams or gram.example >= self.head.examples:
+                raise damaged()
+            if gram.hash == hash:
+                if found == self.head.examples and not (count(self.counters + at - 1, document) and counts_examples):
+                    break
+                found = min(found, gram.example)
+                count(self.counters + self.head.grams + gram.example, document)
+            before, at = at, gram.next
+        return found
+
+    def search(self, Documents batch not None, BucketWriter to, uint32_t partition):
+        """Writes a verdict for each kept document with a gram, which names its first example. None: only count grams."""
+        cdef size_t index
+        cdef uint64_t position
+        cdef mr_string text
+        cdef bint needs_weights
+        cdef Scratch scratch = Scratch()
+        for index in range(batch.count):
+            if batch.reasons[index] is not None:
+                continue
+            position = batch.rows[index].position
+            text = batch.text(index)
+            needs_weights = self.head.flags & HAS_UNSPACED and mr_grams_needs_weights(text.at, text.size)
+            self.match.example = self.head.examples
+            mr_words_begin(&batch.words, text.at, text.size)
+            while batch.shingles.next(&batch.words):
+                if needs_weights:
+                    self.search_by_weight(&batch.words, position + 1, to is not None)
+                else:
+                    self.search_by_count(batch, position + 1, to is not None)
+            if self.match.example < self.head.examples:
+                shown = b',"match":"%b"' % words_between(batch, index, self.match.start, self.match.end)
+                add_verdict(to, partition, position, 0, self.examples[self.match.example].position,
+                            self.id(self.match.example), scratch, shown)
+
+    cdef int search_by_count(self, Documents batch, uint64_t document, bint counts_examples) except -1:
+        """Looks up the grams of a piece that can only match in scripts with spaces, where they have ``n`` words."""
+        cdef uint16_t[MR_SHINGLES_WORDS] hits
+        cdef mr_words *words = &batch.words
+        cdef size_t n = self.head.n
+        cdef size_t tail = min(n, <size_t>MR_TAIL_SPACED)
+        cdef size_t shortest = tail if self.head.flags & HAS_WHOLE else n
+        cdef size_t hit, length, end
+        cdef uint64_t hash
+        for hit in range(batch.shingles.probe(words, tail, self.bloom, self.head.slots // 4 - 1, hits)):
+            end = words.before + hits[hit] + 1
+            for length in range(shortest, min(n, end) + 1):
+                hash = mr_words_shingle(words, length, hits[hit] + 1)
+                if length == n or self.is_in_filter(hash):
+                    self.look_up(hash, document, counts_examples, end - length, end)
+        return 0
+
+    cdef int search_by_weight(self, const mr_words *words, uint64_t document, bint counts_examples) except -1:
+        """Does the same for a piece in any script."""
+        cdef uint16_t[MR_SHINGLES_WORDS] ends
+        cdef const mr_gram_total *totals = self.window.totals
+        cdef size_t hit, start, end, gram_start, last_start
+        cdef uint64_t hash
+        for hit in range(mr_grams_probe(&self.gram_shape, &self.window, words, self.bloom, self.head.slots // 4 - 1, ends)):
+            end = ends[hit]
+            gram_start = mr_grams_start(&self.gram_shape, totals, end)
+            if self.head.flags & HAS_WHOLE:
+                last_start = mr_grams_tail_start(&self.gram_shape, totals, end)
+            elif gram_start != MR_GRAM_NONE:
+                last_start = gram_start
+            else:
+                continue
+            for start in reversed(range(0 if gram_start == MR_GRAM_NONE else gram_start, last_start + 1)):
+                hash = mr_grams_hash(&self.gram_shape, totals, start, end)
+                if start == gram_start or self.is_in_filter(hash):
+                    self.look_up(hash, document, counts_examples, self.window.dropped + start, self.window.dropped + end)
+        return 0
+
+    cdef inline bint is_in_filter(self, uint64_t hash) noexcept:
+        return not mr_shingles_bits(hash) & ~self.bloom[hash & (self.head.slots // 4 - 1)]
+
+    cdef inline int look_up(self, uint64_t hash, uint64_t document, bint counts_examples, size_t start, size_t end) except -1:
+        cdef size_t example = self.find(hash, document, counts_examples)
+        if example < self.match.example:
+            self.match = Match(example, start, end)
+        return 0
+
+    def write_counts(self, BucketWriter to not None, uint32_t partition, bint of_examples):
+        """Writes the number of documents by the position of each example, with its id, or by the number of a gram."""
+        cdef const Counter *counters = self.counters + (self.head.grams if of_examples else 0)
+        cdef Scratch record = Scratch()
+        cdef size_t index
+        record.reserve(16)
+        for index in range(self.head.examples if of_examples else self.head.grams):
+            if counters[index].documents:
+                put(record.bytes, self.examples[index].position if of_examples else index)
+                put(record.bytes + 8, counters[index].documents)
+                record.used = 16
+                if of_examples:
+                    record.put(self.id(index).at, self.id(index).size)
+                to.add_to(partition, record.bytes, 8, record.bytes + 8, record.used - 8)
+
+
+cdef damaged():
+    return CorruptionError("the index of the examples is damaged: run the job again")
+
+
+cdef inline bint count(Counter *counter, uint64_t document) noexcept:
+    if counter.last >= document:
+        return False
+    counter.last, counter.documents = document, counter.documents + 1
+    return True
+
+
+cdef bytes words_between(Documents batch, size_t index, size_t start, size_t stop):
+    cdef mr_words *words = &batch.words
+    cdef size_t at
+    cdef list found = []
+    mr_words_begin(words, batch.text(index).at, batch.text(index).size)
+    while words.before + words.count < stop and batch.shingles.next(words):
+        for at in range(max(start, words.before) - words.before, min(stop - words.before, words.count)):
+            found.append(words.folded[words.edges[2 * at]:words.edges[2 * at + 1]][:SHOWN_MAX])
+    return b" ".join(found).decode(errors="ignore").encode()
+
+
+def find_common(Records counts not None, BucketWriter to not None, uint64_t most):
+    """Writes the numbers of the grams that more than ``most`` documents have."""
+    cdef uint8_t[8] key
+    cdef uint64_t total
+    counts.expect(8)
+    while not counts.is_over:
+        put(key, counts.first)
+        total = 0
+        while not counts.is_over and counts.first == get(key):
+            total += get(counts.value.at)
+            counts.advance()
+        if total > most:
+            to.add_to(0, key, 8, key, 0)
+    return ()

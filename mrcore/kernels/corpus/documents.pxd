@@ -1,0 +1,137 @@
+from libc.string cimport memcpy
+
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport int64_t, mr_hash128, mr_string, uint8_t, uint16_t, uint32_t, uint64_t
+from mrcore.kernels.shuffle.buckets cimport BucketReader, BucketWriter
+from mrcore.kernels.base.memory cimport Pages, Scratch
+
+
+cdef extern from "corpus/mr_document.h" nogil:
+    enum:
+        MR_DOCUMENT_SLACK, MR_DOCUMENT_FIELDS, MR_DOCUMENT_NOT_UTF8
+    ctypedef struct mr_document:
+        mr_string *names
+        uint32_t count
+        int text, keeps_last
+        mr_string *values
+        uint8_t *out
+        size_t size
+    ctypedef struct mr_document_path:
+        int parse(mr_document *document, const uint8_t *line)
+        int is_utf8(const uint8_t *text, size_t size)
+        size_t escape(const uint8_t *text, size_t size, uint8_t *out)
+    mr_string mr_document_unit(const uint8_t **at, const uint8_t *end, int paragraphs)
+
+cdef extern from "corpus/mr_shingles.h" nogil:
+    enum:
+        MR_SHINGLE_MAX, MR_SHINGLES_WORDS, MR_MINHASH_MAX
+    ctypedef struct mr_words:
+        uint64_t before
+        uint32_t count
+        uint16_t *edges
+        uint8_t *folded
+    ctypedef struct mr_minhash:
+        uint32_t hashes
+    ctypedef struct mr_shingles_path:
+        int next(mr_words *words)
+        size_t probe(const mr_words *words, unsigned n, const uint64_t *bloom, size_t mask, uint16_t *found)
+        mr_hash128 hash(const uint8_t *text, size_t size)
+    uint64_t mr_shingles_mix(uint64_t a, uint64_t b)
+    void mr_words_begin(mr_words *words, const uint8_t *text, size_t size)
+    uint64_t mr_shingles_bits(uint64_t hash)
+    uint64_t mr_words_shingle(const mr_words *words, unsigned n, size_t end)
+    mr_hash128 mr_words_hash(const mr_shingles_path *path, mr_words *words, const uint8_t *text, size_t size)
+    void mr_minhash_seed(mr_minhash *minhash, unsigned hashes, unsigned n, uint64_t seed)
+    void mr_minhash_sign(const mr_shingles_path *path, mr_minhash *minhash, mr_words *words, const uint8_t *text,
+                         size_t size, uint16_t *signature)
+
+cdef extern from "strings/mr_characters.h" nogil:
+    size_t mr_characters_count(mr_string text)
+
+cdef extern from "<endian.h>" nogil:
+    uint64_t htobe64(uint64_t number)
+
+cdef enum:
+    TASK_SHIFT = 40  # a position is the number of a task, and below it that of a line or row in the task's input
+    ID_MAX = 4096    # bytes of an id that reports show
+    COPY = -1        # the number of a verdict that only counts a copy of a kept document
+
+cdef struct Row:
+    const uint8_t *line
+    size_t size  # with the LF
+    uint64_t position, place
+    bint is_parsed
+
+
+cdef inline void put(uint8_t *out, uint64_t number) noexcept nogil:
+    """Writes a number so that bytes compare as numbers do."""
+    number = htobe64(number)
+    memcpy(out, &number, 8)
+
+
+cdef inline uint64_t get(const uint8_t *at) noexcept nogil:
+    cdef uint64_t number
+    memcpy(&number, at, 8)
+    return htobe64(number)
+
+
+cdef inline uint32_t scaled(uint64_t hash, uint64_t count) noexcept nogil:
+    """Maps hashes to ``[0, count)``, in their order."""
+    return (hash >> 32) * count >> 32
+
+
+cdef class Arena:
+    cdef object allocate
+    cdef readonly object view
+    cdef uint8_t *bytes
+    cdef size_t room
+    cpdef int reserve(self, size_t size, size_t kept=*) except -1
+
+
+cdef class Records:
+    cdef BucketReader reader
+    cdef mr_string key, value
+    cdef size_t value_least
+    cdef uint64_t first  # 8 bytes of the key; all ones at the end
+    cdef bint is_over
+    cdef int advance(self) except -1
+    cdef int expect(self, size_t value_least) except -1
+
+
+cdef class Places:
+    cdef list starts, spans
+    cdef uint64_t start, stop, shift
+    cdef bytes head
+    cdef int put(self, Scratch out, uint64_t position) except -1
+
+
+cdef class Documents:
+    cdef readonly Arena raw, texts
+    cdef Arena spare
+    cdef Pages state
+    cdef Scratch out
+    cdef mr_document parser
+    cdef mr_words words
+    cdef const mr_document_path *path
+    cdef const mr_shingles_path *shingles
+    cdef Row *rows
+    cdef mr_string *values
+    cdef int64_t *ends
+    cdef object names, ends_view
+    cdef bint is_json
+    cdef readonly size_t count
+    cdef readonly int field
+    cdef readonly uint64_t position
+    cdef readonly list reasons
+    cdef readonly dict edits, notes
+    cdef public dict columns
+    cdef void begin(self, size_t count) except *
+    cdef mr_string text(self, size_t index) noexcept
+    cdef mr_string value(self, size_t index, size_t field) except *
+    cdef mr_string id(self, size_t index) except *
+    cdef int emit(self, write, const uint8_t *data, size_t size) except -1
+    cdef int flush(self, write) except -1
+
+
+cdef int add_verdict(BucketWriter to, uint32_t partition, uint64_t position, int64_t number, uint64_t cause,
+                     mr_string id, Scratch scratch, bytes more=*) except -1

@@ -1,0 +1,646 @@
+"""A batch of the documents of a corpus: their records, their decoded texts, and the reasons for their removal.
+
+``docs/internals/design/corpus.md`` describes the records that tasks exchange about them.
+"""
+from libc.string cimport memchr, memmove
+from posix.unistd cimport pread
+
+from bisect import bisect_right
+
+from mrcore.errors import CorruptionError
+from mrcore.kernels.base.cpu cimport dispatch
+
+cdef enum:
+    ROWS = 4096
+    RULE_AT = 9  # in a reason, behind ,"rule":"
+    PIECE = 32 << 10
+    OUT_BYTES = 128 << 10
+    REFERRED_LEAST = 1 << 10  # bytes of a line that is read again faster than it is shuffled
+
+cdef packed struct Reference:  # to a line of the input; no piece of a line goes on behind an LF
+    uint8_t newline
+    uint32_t file, size
+    uint64_t offset
+
+BATCH, POSITION_BITS, FIELDS_MAX = ROWS, TASK_SHIFT, MR_DOCUMENT_FIELDS
+SKIPPED = b""  # the reason of a malformed record
+
+
+cdef class Arena:
+    """A buffer that grows, and shrinks after a large document. ``allocate(size)`` returns a writable memoryview."""
+
+    def __init__(self, allocate):
+        self.allocate = allocate
+        self.reserve(1)
+
+    cpdef int reserve(self, size_t size, size_t kept=0) except -1:
+        """Makes room for so many bytes and the slack of kernels, and keeps the first ``kept`` ones."""
+        cdef uint8_t[::1] made
+        if size <= self.room and (self.room <= 4 << 20 or size >= self.room // 16):
+            return 0
+        cdef size_t room = max(size + size // 2, <size_t>PIECE)
+        view = self.allocate(room + MR_DOCUMENT_SLACK)
+        made = view
+        if kept:
+            memcpy(&made[0], self.bytes, min(kept, room, self.room))
+        self.view, self.bytes, self.room = view, &made[0], room
+        return 0
+
+
+cdef class Records:
+    """A cursor on sorted records whose keys have at least 8 bytes. Iteration yields their keys and values."""
+
+    def __init__(self, BucketReader reader not None):
+        self.reader = reader
+        self.advance()
+
+    cdef int advance(self) except -1:
+        cdef _c.mr_bucket_sorter *sorter = self.reader.sorter
+        if sorter.next >= sorter.count and not self.reader.load():
+            self.is_over, self.first = True, <uint64_t>-1
+            return 0
+        self.key = mr_string(sorter.data + sorter.entries[sorter.next].at, sorter.entries[sorter.next].len)
+        self.value.at = _c.mr_buckets_value(self.key.at + self.key.size, &self.value.size)
+        sorter.next += 1
+        self.first = get(self.key.at)
+        return self.expect(self.value_least) if self.key.size < 8 or self.value.size < self.value_least else 0
+
+    cdef int expect(self, size_t value_least) except -1:
+        """Checks that this value and all later ones have at least so many bytes."""
+        self.value_least = value_least
+        if not self.is_over and (self.key.size < 8 or self.value.size < value_least):
+            raise CorruptionError(f"{self.reader.names[0]}: a record is too short: run the job again")
+        return 0
+
+    def __iter__(self):
+        while not self.is_over:
+            yield self.key.at[:self.key.size], self.value.at[:self.value.size]
+            self.advance()
+
+    def write_lines(self, write, descriptor_of):
+        """Writes what :meth:`Documents.scatter` has sent, and returns the number of lines.
+
+        Raises:
+            EOFError: the input of this number cannot be read again.
+        """
+        cdef Reference line
+        cdef Scratch out = Scratch()
+        cdef size_t lines = 0
+        self.expect(1)
+        while not self.is_over:
+            if self.value.size == sizeof(Reference) and self.value.at[0] == b"\n":
+                memcpy(&line, self.value.at, sizeof(Reference))
+                out.reserve(8 * OUT_BYTES)
+                if not (0 < line.size <= 8 * OUT_BYTES
+                        and pread(descriptor_of(line.file), out.bytes + out.used, line.size, line.offset) == line.size):
+                    raise EOFError(line.file)
+                out.used += line.size
+            else:
+                out.put(self.value.at, self.value.size)
+            lines += out.bytes[out.used - 1] == b"\n"
+            self.advance()
+            if out.used >= OUT_BYTES or self.is_over:
+                write(view_of(out.bytes, out.used))
+                out.used = 0
+        return lines
+
+
+cdef extern from "Python.h":
+    object PyMemoryView_FromMemory(char *data, Py_ssize_t size, int flags)
+    int PyBUF_READ
+
+
+cdef object view_of(const uint8_t *data, size_t size):
+    return PyMemoryView_FromMemory(<char *>data, size, PyBUF_READ)
+
+
+cdef int put_bytes(Scratch out, bytes data) except -1:
+    return out.put(data, len(data))
+
+
+cdef int put_number(Scratch out, double number, bint is_whole=True) except -1:
+    out.reserve(64)
+    if is_whole:
+        out.used += _c.mr_int64_format(<int64_t>number, out.bytes + out.used)
+    else:
+        out.used += _c.mr_float64_format(number, out.bytes + out.used)
+    return 0
+
+
+cdef class Places:
+    """Names positions by file and row. A span is its first position, the rows before it, and its file in JSON."""
+
+    def __init__(self, spans):
+        self.spans = list(spans)
+        self.starts = [span[0] for span in self.spans]
+
+    cdef int put(self, Scratch out, uint64_t position) except -1:
+        """Writes the beginning of an object of JSON."""
+        if not self.start <= position < self.stop:
+            at = bisect_right(self.starts, position)
+            self.start, before, name = self.spans[at - 1]
+            self.stop = self.starts[at] if at < len(self.starts) else <uint64_t>-1
+            self.shift, self.head = before + 1, b'{"file":' + name + b',"row":'
+        put_bytes(out, self.head)
+        return put_number(out, position - self.start + self.shift)
+
+    def head_of(self, uint64_t position):
+        """Returns the same."""
+        cdef Scratch out = Scratch()
+        self.put(out, position)
+        return out.bytes[:out.used]
+
+    def complete(self, bytes listed not None):
+        """Returns the lines of JSON for a text of :meth:`Documents.account`, and the incomplete rest of the text."""
+        cdef Scratch out = Scratch()
+        cdef const uint8_t *at = listed
+        cdef const uint8_t *end = at + len(listed)
+        cdef const uint8_t *stop
+        out.reserve(2 * len(listed))
+        while end - at > 8:
+            stop = <const uint8_t *>memchr(at + 8, b"\n", end - at - 8)
+            if stop == NULL:
+                break
+            self.put(out, get(at))
+            out.put(at + 8, stop + 1 - at - 8)
+            at = stop + 1
+        return out.bytes[:out.used], at[:end - at]
+
+
+cdef int add_verdict(BucketWriter to, uint32_t partition, uint64_t position, int64_t number, uint64_t cause,
+                     mr_string id, Scratch scratch, bytes more=b"") except -1:
+    """Says that the document or example at ``cause``, which has ``id``, removes the one at ``position``."""
+    cdef uint8_t[16] key
+    put(key, position)
+    put(key + 8, number)
+    scratch.used = 0
+    scratch.reserve(8)
+    put(scratch.bytes, cause)
+    scratch.used = 8
+    if id.size:
+        put_bytes(scratch, b',"id":')
+        scratch.put(id.at, id.size)
+    put_bytes(scratch, b"}")
+    put_bytes(scratch, more)
+    return to.add_to(partition, key, 16, scratch.bytes, scratch.used)
+
+
+cdef class Documents:
+    """The documents of one task, a batch at a time.
+
+    Args:
+        names: of the fields that are read; the first is the id.
+        is_json: the lines are objects; else each is a text.
+
+    Attributes:
+        raw: the caller reads lines into it.
+        field: whose values the texts are; -1: none, but the lines are known to be well-formed; -2: not even that.
+        position: of the next line or row.
+        reasons: None for each document that is kept so far. Else members of a JSON object, of which the rule is the
+            first, each behind a comma.
+        edits: by index, the reasons for which a text has lost lines.
+        notes: by index, a dict of further values for a mark.
+        columns: by field, values in JSON that replace those of the lines.
+    """
+
+    def __init__(self, allocate, names, bint is_json, bint keeps_last, uint64_t task):
+        cdef int64_t[::1] ends
+        self.names = tuple(names)
+        if not 0 < len(self.names) <= MR_DOCUMENT_FIELDS:
+            raise ValueError(f"{len(self.names)} fields")
+        for name in self.names:
+            self.parser.names[self.parser.count] = mr_string(<bytes?>name, len(name))
+            self.parser.count += 1
+        self.raw, self.texts, self.spare, self.out = Arena(allocate), Arena(allocate), Arena(allocate), Scratch()
+        self.state = Pages(ROWS * (sizeof(Row) + self.parser.count * sizeof(mr_string)))
+        self.rows = <Row *>self.state.address
+        self.values = <mr_string *>(self.rows + <size_t>ROWS)
+        self.ends_view = memoryview(bytearray(8 * (ROWS + 1))).cast("q")
+        ends = self.ends_view
+        self.ends = &ends[0]
+        self.path, self.shingles = <mr_document_path *>dispatch().document, <mr_shingles_path *>dispatch().shingles
+        self.is_json, self.parser.keeps_last, self.position = is_json, keeps_last, task << TASK_SHIFT
+        self.begin(0)
+
+    cdef void begin(self, size_t count) except *:
+        self.count, self.field, self.reasons, self.edits, self.notes, self.columns = count, -2, [None] * count, {}, {}, {}
+
+    def split(self, size_t at, size_t stop, size_t end, uint64_t base):
+        """Takes the lines of ``raw[at:end]`` that begin before ``stop``, and returns the offset behind them.
+
+        ``base`` is the offset of ``raw`` in its file. Blank lines of JSON are counted, but are no documents.
+        """
+        cdef size_t count = 0
+        cdef const uint8_t *line
+        cdef const uint8_t *last
+        cdef const uint8_t *first
+        end = min(end, self.raw.room)
+        while at < min(stop, end) and count < ROWS:
+            first = line = self.raw.bytes + at
+            last = <const uint8_t *>memchr(line, b"\n", end - at)
+            if last == NULL:
+                break
+            while first[0] in b" \t\r":
+                first += 1
+            self.rows[count] = Row(line, last + 1 - line, self.position, base + at, not self.is_json)
+            count += first < last or not self.is_json
+            at += last + 1 - line
+            self.position += 1
+        self.begin(count)
+        return at
+
+    def load(self, uint64_t first, list sizes not None):
+        """Takes rows of a table, from its row ``first`` on, whose texts have these sizes."""
+        cdef size_t index
+        if len(sizes) > ROWS:
+            raise ValueError(f"{len(sizes)} rows")
+        for index in range(len(sizes)):
+            self.rows[index] = Row(NULL, sizes[index] or 0, self.position + index, first + index, True)
+        self.position += len(sizes)
+        self.begin(len(sizes))
+
+    def parse(self, int field):
+        """Decodes a field of the lines that are kept, or with -1 checks them. Returns index and fault of bad ones."""
+        cdef size_t index, used = 0
+        cdef Row *row
+        cdef int fault
+        cdef list faults = []
+        if not -1 <= field < <int>self.parser.count:
+            raise ValueError(f"field {field}")
+        if self.count:
+            self.texts.reserve(self.rows[self.count - 1].line + self.rows[self.count - 1].size - self.rows[0].line)
+        self.field = self.parser.text = field
+        for index in range(self.count):
+            row, fault, self.parser.size = &self.rows[index], 0, 0
+            if self.reasons[index] is None and self.is_json:
+                self.parser.values, self.parser.out = self.values + index * self.parser.count, self.texts.bytes + used
+                fault, row.is_parsed = self.path.parse(&self.parser, row.line), True
+            elif self.reasons[index] is None and field >= 0:
+                self.parser.size = row.size - 1 - (row.size > 1 and row.line[row.size - 2] == b"\r")
+                memcpy(self.texts.bytes + used, row.line, self.parser.size)
+                fault = 0 if self.path.is_utf8(row.line, self.parser.size) else MR_DOCUMENT_NOT_UTF8
+            if fault:
+                faults.append((index, fault))
+            else:
+                used += self.parser.size
+            self.ends[index + 1] = used
+        return faults
+
+    def set_texts(self, int field, const uint8_t[::1] data not None, const int64_t[::1] ends not None, bytes edit=None):
+        """Copies the texts of the documents that are kept, and returns the faults as :meth:`parse` does.
+
+        Args:
+            edit: the reason for each text that gets shorter.
+        """
+        cdef size_t index, size, used = 0, before = 0
+        cdef list faults = []
+        self.texts.reserve(max(0, min(data.shape[0], ends[self.count] - ends[0])))
+        for index in range(self.count):
+            if not 0 <= ends[index] <= ends[index + 1] <= ends[self.count] <= data.shape[0]:
+                raise ValueError(f"text {index} is outside its buffer")
+            size = ends[index + 1] - ends[index] if self.reasons[index] is None else 0
+            if size and not self.path.is_utf8(&data[ends[index]], size):
+                faults.append((index, MR_DOCUMENT_NOT_UTF8))
+            elif size:
+                memcpy(self.texts.bytes + used, &data[ends[index]], size)
+                used += size
+            if edit is not None and self.reasons[index] is None and size != self.ends[index + 1] - before:
+                self.edits.setdefault(index, []).append(edit)
+            before, self.ends[index + 1] = self.ends[index + 1], used
+        self.field = field
+        return faults
+
+    @property
+    def offsets(self):
+        """Of the texts in ``texts``, and of their end."""
+        return self.ends_view[:self.count + 1]
+
+    @property
+    def places(self):
+        """The offset of each line in its file, or the number of each row."""
+        return [self.rows[index].place for index in range(self.count)]
+
+    def record(self, size_t index):
+        """Returns the position and the place of a document, and the first bytes of its line."""
+        cdef Row *row = &self.rows[<size_t>range(self.count)[index]]
+        return row.position, row.place, b"" if row.line == NULL else row.line[:min(row.size, <size_t>1 << 20)]
+
+    cdef mr_string text(self, size_t index) noexcept:
+        return mr_string(self.texts.bytes + self.ends[index], self.ends[index + 1] - self.ends[index])
+
+    cdef mr_string value(self, size_t index, size_t field) except *:
+        if self.columns and field in self.columns:
+            found = <bytes?>self.columns[field][index]
+            return mr_string(found, len(found))
+        if not self.rows[index].is_parsed:
+            self.spare.reserve(self.rows[index].size)
+            self.parser.text, self.parser.out = -1, self.spare.bytes
+            self.parser.values = self.values + index * self.parser.count
+            self.path.parse(&self.parser, self.rows[index].line)
+            self.rows[index].is_parsed = True
+        return self.values[index * self.parser.count + field]
+
+    cdef mr_string id(self, size_t index) except *:
+        cdef mr_string found = self.value(index, 0)
+        return found if found.size <= ID_MAX else mr_string(NULL, 0)
+
+    def column(self, size_t field):
+        """Returns the values of a field as they are written; no bytes where it is absent."""
+        cdef mr_string found
+        cdef list made = []
+        field = range(self.parser.count)[field]
+        for index in range(self.count):
+            found = self.value(index, field)
+            made.append(found.at[:found.size] if found.size else b"")
+        return made
+
+    def measure(self, list groups not None, size_t bins):
+        """Adds each kept document to its group, a pair of counters and a HyperLogLog.
+
+        The counters are uint64: documents, bytes, characters, words, blank texts, and then a histogram of the
+        characters, with ``bins`` bins for each power of two.
+        """
+        cdef bytearray numbers
+        cdef uint64_t *counters
+        cdef mr_string text
+        cdef mr_hash128 hash
+        cdef size_t index, length, at
+        for index in range(self.count):
+            if self.reasons[index] is not None:
+                continue
+            numbers, sketch = groups[index]
+            text, counters = self.text(index), <uint64_t *><uint8_t *>numbers
+            length, at = mr_characters_count(text), 5
+            hash = self.shingles.hash(text.at, text.size)
+            sketch.add((<uint8_t *>&hash)[:16])
+            mr_words_begin(&self.words, text.at, text.size)
+            while self.shingles.next(&self.words):
+                counters[3] += self.words.count
+            counters[0] += 1
+            counters[1] += text.size
+            counters[2] += length
+            counters[4] += not mr_document_unit(&text.at, text.at + text.size, 0).size
+            while length >= 2 * bins:
+                length, at = length >> 1, at + bins
+            counters[min(at + length, <size_t>len(numbers) // 8 - 1)] += 1
+
+    # ---- verdicts
+
+    def reject(self, const int[::1] failed not None, const double[::1] values not None, list rules not None):
+        """Removes the documents that have failed a rule. A rule is the text before its value, and that behind it."""
+        cdef size_t index
+        for index in range(self.count):
+            if failed[index] >= 0 and self.reasons[index] is None:
+                before, behind, is_whole = rules[failed[index]]
+                self.out.used = 0
+                put_bytes(self.out, before)
+                put_number(self.out, values[index], is_whole and values[index] == <int64_t>values[index])
+                put_bytes(self.out, behind)
+                self.reasons[index] = self.out.bytes[:self.out.used]
+
+    def apply(self, Records verdicts not None, Places places not None, list heads not None, bint counts):
+        """Removes each document for its first verdict, whose number chooses the beginning of the reason.
+
+        Args:
+            counts: note the number of copies.
+        """
+        cdef size_t index, copies
+        cdef int64_t number
+        verdicts.expect(8)
+        for index in range(self.count):
+            copies = 0
+            while verdicts.first <= self.rows[index].position:
+                number = get(verdicts.key.at + 8)
+                if verdicts.first == self.rows[index].position and self.reasons[index] is None:
+                    copies += number == COPY
+                    if number != COPY:
+                        self.reasons[index] = reason_of(verdicts, places, heads[number], self.out)
+                verdicts.advance()
+            if counts and self.reasons[index] is None:
+                notes = self.notes.setdefault(index, {})
+                notes["copies"] = notes.get("copies", 0) + copies
+
+    def cut(self, Records verdicts not None, Records repeats not None, Places places not None, bytes head not None,
+            bint paragraphs):
+        """Removes the lines or paragraphs that verdicts number or repeats have a bit for, and emptied documents."""
+        cdef size_t index, used = 0, removed
+        cdef uint64_t number, position, bits
+        cdef mr_string unit
+        cdef const uint8_t *start = self.texts.bytes  # of what is kept, but not yet moved
+        cdef const uint8_t *at
+        cdef const uint8_t *end
+        repeats.expect(8)
+        verdicts.expect(8)
+        for index in range(self.count):
+            position, at, end = self.rows[index].position, start, self.texts.bytes + self.ends[index + 1]
+            number = removed = bits = 0
+            while repeats.first < position:
+                repeats.advance()
+            while verdicts.first < position:
+                verdicts.advance()
+            while (verdicts.first == position or repeats.first == position or bits) and self.reasons[index] is None:
+                unit = mr_document_unit(&at, end, paragraphs)
+                if not unit.size:
+                    raise CorruptionError("a document has fewer lines than before: run the job again")
+                if repeats.first == position and number == get(repeats.key.at + 8):
+                    memcpy(&bits, repeats.value.at, 8)
+                    repeats.advance()
+                if verdicts.first == position and number == get(verdicts.key.at + 8):
+                    if not removed:
+                        cause = reason_of(verdicts, places, b',"kept":', self.out)
+                    bits |= 1
+                    verdicts.advance()
+                if bits & 1:
+                    memmove(self.texts.bytes + used, start, unit.at - start)
+                    used, start, removed = used + (unit.at - start), unit.at + unit.size + 1, removed + 1
+                number, bits = number + 1, bits >> 1
+            if removed:
+                reason = b"%b%d%b" % (head, removed, cause)
+                if removed == number and not mr_document_unit(&at, end, 0).size:
+                    self.reasons[index] = reason
+                else:
+                    self.edits.setdefault(index, []).append(reason)
+            if start <= end:
+                memmove(self.texts.bytes + used, start, end - start)
+                used += end - start
+            elif used > <size_t>self.ends[index]:  # the last line takes the LF before it along
+                used -= 1
+            start, self.ends[index + 1] = end, used
+
+    def log(self, BucketWriter to not None, uint32_t partition, bint only_skipped):
+        """Writes the reasons, for :meth:`replay` in the next pass."""
+        cdef uint8_t[8] key
+        cdef size_t index
+        for index in range(self.count):
+            reason = self.reasons[index]
+            if reason is not None and not (only_skipped and reason):
+                put(key, self.rows[index].position)
+                to.add_to(partition, key, 8, <bytes?>reason, len(reason))
+
+    def replay(self, Records log not None):
+        """Removes what the last pass has removed."""
+        cdef size_t index
+        for index in range(self.count):
+            if log.first == self.rows[index].position:
+                self.reasons[index] = log.value.at[:log.value.size]
+                log.advance()
+
+    # ---- output
+
+    def account(self, dict totals not None, list groups):
+        """Adds to ``[documents, bytes]`` by group, rule and whether they stay; the rule of all kept ones is empty.
+
+        Returns:
+            A line for each removal, whose beginning is a position; see :meth:`Places.complete`.
+        """
+        cdef size_t index, count = 0, size = 0
+        cdef uint8_t[8] position
+        cdef mr_string id
+        cdef bytes one, head = b"?", rule = b""
+        self.out.used = 0
+        self.out.reserve(0)
+        for index in range(self.count):
+            reason, group = self.reasons[index], None if groups is None else groups[index]
+            if reason is None:
+                count, size = count + 1, size + self.rows[index].size
+            if count and (index + 1 == self.count or (groups is not None and groups[index + 1] is not group)):
+                add_to(totals, (group, b"", True), count, size)
+                count = size = 0
+            if not (reason or (reason is None and self.edits and index in self.edits)):
+                continue
+            id = self.id(index)
+            put(position, self.rows[index].position)
+            for one in (reason,) if reason else self.edits[index]:
+                if not one.startswith(head):
+                    head = one[:one.index(b'"', RULE_AT) + 1]
+                    rule = head[RULE_AT:-1]
+                add_to(totals, (group, rule, reason is None), 1, self.rows[index].size)
+                self.out.put(position, 8)
+                if id.size:
+                    put_bytes(self.out, b',"id":')
+                    self.out.put(id.at, id.size)
+                put_bytes(self.out, one)
+                put_bytes(self.out, b"}\n" if reason else b',"partial":true}\n')
+        return self.out.bytes[:self.out.used]
+
+    cdef int emit(self, write, const uint8_t *data, size_t size) except -1:
+        if size >= OUT_BYTES or self.out.used >= 2 * OUT_BYTES:
+            self.flush(write)
+        if size < OUT_BYTES:
+            return self.out.put(data, size)
+        write(view_of(data, size))
+        return 0
+
+    cdef int flush(self, write) except -1:
+        if self.out.used:
+            write(view_of(self.out.bytes, self.out.used))
+        self.out.used = 0
+        return 0
+
+    def write(self, write, list marks=None, size_t start=0, size_t stop=ROWS):
+        """Writes the lines that are kept, and returns how many. A view is valid only during the call that gets it.
+
+        Args:
+            marks: instead, write all objects that have a mark, which is a last member.
+        """
+        cdef size_t index, at, count = 0
+        cdef mr_string old, new
+        cdef const uint8_t *end
+        cdef const uint8_t *last
+        cdef Row *row
+        self.out.used = 0
+        for index in range(start, min(stop, self.count)):
+            row = &self.rows[index]
+            if (self.reasons[index] is not None) if marks is None else (marks[index] is None):
+                continue
+            count, end = count + 1, row.line + row.size
+            if marks is not None:
+                last = end - 1
+                while last > row.line and last[0] != b"}":
+                    last -= 1
+                while last > row.line and last[-1] in b" \t\r":
+                    last -= 1
+                self.emit(write, row.line, last - row.line)
+                self.out.put(b",", last > row.line and last[-1] != b"{")
+                put_bytes(self.out, marks[index])
+                self.emit(write, last, end - last)
+            elif not (self.edits and index in self.edits):
+                self.emit(write, row.line, row.size)
+            elif self.is_json:
+                old, new = self.values[index * self.parser.count + self.field], self.text(index)
+                self.emit(write, row.line, old.at + 1 - row.line)
+                at = 0
+                while at < new.size:
+                    self.emit(write, NULL, 0)
+                    self.out.reserve(6 * PIECE + MR_DOCUMENT_SLACK)
+                    self.out.used += self.path.escape(new.at + at, min(<size_t>PIECE, new.size - at),
+                                                      self.out.bytes + self.out.used)
+                    at += PIECE
+                self.emit(write, old.at + old.size - 1, end - (old.at + old.size - 1))
+            else:
+                self.emit(write, self.text(index).at, self.text(index).size)
+                put_bytes(self.out, b"\n")
+        self.flush(write)
+        return count
+
+    def scatter(self, BucketWriter to not None, uint32_t first, uint64_t salt, int file, record_of):
+        """Sends the kept records, in pieces, to the partitions from ``first`` on, by a hash of salt and place.
+
+        Args:
+            file: the number of the input, if long lines may be read from it again; else -1.
+            record_of: returns the record of a row by its index.
+        """
+        cdef size_t index
+        cdef Reference line
+        cdef Scattered record = Scattered()
+        cdef uint64_t[2] both = [salt, 0]
+        record.to = to
+        for index in range(self.count):
+            if self.reasons[index] is not None:
+                continue
+            both[1] = self.rows[index].place
+            put(record.key, _c.mr_hash_xxh3(<uint8_t *>both, 16, 0))
+            record.partition = first + scaled(get(record.key), to.buffer.partitions - first)
+            if record_of is not None:
+                record.write(record_of(index))
+            elif self.edits and index in self.edits:
+                self.write(record.write, None, index, index + 1)
+            elif file >= 0 and REFERRED_LEAST <= self.rows[index].size <= 8 * OUT_BYTES:
+                line = Reference(ord("\n"), file, self.rows[index].size, self.rows[index].place)
+                record.add(<uint8_t *>&line, sizeof(Reference))
+            else:
+                record.add(self.rows[index].line, self.rows[index].size)
+
+
+cdef class Scattered:
+    """Writes one record of a shuffle. Its pieces stay together, because the sort is stable."""
+
+    cdef BucketWriter to
+    cdef uint32_t partition
+    cdef uint8_t[8] key
+
+    cdef int add(self, const uint8_t *data, size_t size) except -1:
+        while size > PIECE:
+            self.to.add_to(self.partition, self.key, 8, data, PIECE)
+            data, size = data + <size_t>PIECE, size - PIECE
+        return self.to.add_to(self.partition, self.key, 8, data, size)
+
+    def write(self, const uint8_t[::1] data not None):
+        self.add(&data[0], data.shape[0])
+
+
+cdef bytes reason_of(Records verdict, Places places, bytes head, Scratch out):
+    out.used = 0
+    put_bytes(out, head)
+    places.put(out, get(verdict.value.at))
+    out.put(verdict.value.at + 8, verdict.value.size - 8)
+    return out.bytes[:out.used]
+
+
+cdef int add_to(dict totals, tuple key, size_t count, size_t size) except -1:
+    cdef list found = totals.get(key)
+    if found is None:
+        found = totals[key] = [0, 0]
+    found[0] += count
+    found[1] += size
+    return 0

@@ -1,0 +1,1 @@
+"""Expressions on batches of rows, with a kernel for each namespace of operations."""

@@ -1,0 +1,22 @@
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport mr_column
+from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base.memory cimport Pages
+
+
+cdef class Computer:
+    cdef readonly list failures
+    cdef tuple watched
+    cdef Columns results
+    cdef Pages memory, made
+    cdef list texts
+    cdef bytearray steps, wanted
+    cdef size_t read, count, columns
+    cdef _c.mr_computer computer
+    cdef int make_caches(self, list steps, set fixed) except -1
+    cdef int fill_set(self, mr_column *column, values, bint as_it_is) except -1
+    cdef int fill(self, mr_column *column, value) except -1
+    cdef int grow(self) except -1
+    cdef int watch(self, size_t step, const mr_column *given, const mr_column *made) except -1
+    cdef int compute(self, const mr_column *given, size_t rows) except -1
+    cdef const mr_column *result(self, size_t index) noexcept

@@ -1,0 +1,225 @@
+"""The operations of the namespace ``dt``; ``csrc/expr/mr_times.h`` computes them.
+
+:mod:`mrcore.engine.expr.dt_operations` makes their options. Its Python functions call :meth:`TimeFunction.of`.
+"""
+from libc.string cimport memcpy, memset
+
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport int64_t, mr_arena, mr_column, mr_status, mr_string, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.expr.function cimport Function
+from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.values.value cimport count_of, number_of_type, object_of
+
+from mrcore.kernels.base.cpu import active
+
+
+cdef extern from "expr/mr_times.h" nogil:
+    ctypedef enum mr_cpu_level:
+        MR_CPU_SCALAR
+        MR_CPU_AVX2
+    ctypedef enum mr_time_part:
+        pass
+    ctypedef enum mr_zone_choice:
+        pass
+    enum:
+        MR_ZONE_DAYS
+        MR_ZONE_FIRST
+    ctypedef struct mr_zone_day:
+        int day
+        int before
+        int after
+        int change
+    ctypedef struct mr_zone:
+        mr_zone_day *days
+        int to_utc
+        mr_zone_choice twice
+        mr_zone_choice never
+        size_t row
+        int wanted
+    mr_status mr_times_part(mr_cpu_level, mr_column *, const mr_column *, size_t, mr_time_part)
+    mr_status mr_times_floor_to(mr_cpu_level, mr_column *, const mr_column *, size_t, int, int64_t, int64_t, int64_t)
+    mr_status mr_times_move(mr_cpu_level, mr_column *, const mr_column *, size_t, int, uint32_t, int64_t)
+    mr_status mr_times_scale(mr_cpu_level, mr_column *, const mr_column *, size_t, int64_t, int64_t)
+    mr_status mr_times_total(mr_cpu_level, mr_column *, const mr_column *, size_t, int64_t)
+    size_t mr_times_parse(mr_column *, const mr_column *, size_t, const char *)
+    mr_status mr_times_format(mr_column *, const mr_column *, size_t, mr_string, mr_arena *)
+    mr_status mr_times_convert(mr_zone *, mr_column *, const mr_column *, size_t)
+
+PARTS = (
+    "weekday", "week", "iso_year", "quarter", "ordinal_day", "days_in_month", "is_leap_year", "millisecond",
+    "microsecond", "nanosecond",
+)
+CHOICES = ("raise", "null", "earliest", "latest")
+"""What becomes of a time that the clocks of a zone show twice, or never."""
+
+cdef enum Kind:
+    PART, FLOOR_TO, MOVE, SCALE, TOTAL, PARSE, FORMAT, CONVERT
+
+KINDS = ("part", "floor_to", "move", "scale", "total", "parse", "format", "convert")
+
+
+cdef class TimeFunction(Function):
+    """An operation on one column.
+
+    Args:
+        kind: one of :data:`KINDS`, which is the function ``mr_times_KIND``.
+        given, made: the types of the argument and of the result.
+        numbers: the function's further arguments. Of ``parse``, whether it fails instead of giving null; of
+            ``convert``, ``to_utc`` and the indices of two :data:`CHOICES`.
+        text: the format, the pattern, or the name of the zone.
+        explain: returns the message for a value that fails, given also whether a range is the cause. A time that
+            Python cannot hold is None.
+    """
+
+    cdef Kind kind
+    cdef mr_cpu_level level
+    cdef _c.mr_type given, made
+    cdef int64_t numbers[4]
+    cdef bytes text
+    cdef mr_string pattern
+    cdef mr_zone zone
+    cdef object explain, clocks
+    cdef Pages days
+
+    def __init__(self, str kind not None, str given not None, str made not None, numbers, bytes text not None, explain):
+        self.kind, self.text, self.explain = <Kind><int>KINDS.index(kind), text, explain
+        self.level = MR_CPU_AVX2 if active().startswith("avx") else MR_CPU_SCALAR
+        self.given, self.made = <_c.mr_type>number_of_type(given), <_c.mr_type>number_of_type(made)
+        self.pattern = mr_string(<const uint8_t *><const char *>text, len(text))
+        for index, number in zip(range(4), numbers):
+            self.numbers[index] = number
+        if self.kind == CONVERT:
+            import zoneinfo
+
+            self.clocks, self.days = zoneinfo.ZoneInfo(text.decode()), Pages(MR_ZONE_DAYS * sizeof(mr_zone_day))
+            self.zone.days, self.zone.to_utc = <mr_zone_day *>self.days.address, self.numbers[0]
+            self.zone.twice, self.zone.never = <mr_zone_choice>self.numbers[1], <mr_zone_choice>self.numbers[2]
+
+    def of(self, value):
+        """Returns the result for one value of the given type.
+
+        Raises:
+            OverflowError: it fails.
+        """
+        cdef uint64_t number = 0, result = 0
+        cdef uint8_t null = 0
+        cdef double real
+        cdef mr_string string, written
+        cdef mr_column a, out
+        cdef bytes text = b""
+        cdef bytearray room = bytearray(8 * self.pattern.size + 1 if self.kind == FORMAT else 0)
+        cdef mr_arena arena = mr_arena(room, len(room), 0)
+        if self.given == _c.MR_TYPE_STRING:
+            text = value.encode(errors="replace")
+        elif self.given == _c.MR_TYPE_FLOAT:
+            real = value
+            memcpy(&number, &real, sizeof(real))
+        elif self.given == _c.MR_TYPE_INT:
+            number = <uint64_t><int64_t>value
+        elif count_of(value, <int64_t *>&number) != self.given:
+            raise TypeError(f"a value of another type: {value!r}")
+        string = mr_string(<const uint8_t *><const char *>text, len(text))
+        memset(&a, 0, sizeof(a))
+        out = a
+        a.type, a.numbers, a.strings = self.given, &number, &string
+        out.type, out.numbers, out.strings, out.null = self.made, &result, &written, &null
+        if self.run(&out, &a, &a, &a, 1, &arena):
+            raise self.error
+        if out.nulls:
+            return None
+        if self.made == _c.MR_TYPE_STRING:
+            return (<const char *>written.at)[:written.size].decode()
+        return value_at(&out, 0)
+
+    cdef mr_status run(
+        self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
+    ) noexcept nogil:
+        cdef size_t row = 0
+        cdef mr_status status = self.attempt(out, a, rows, text, &row)
+        if status == _c.MR_OK or status == _c.MR_NEED_ROOM:
+            return status
+        if status == _c.MR_OVERFLOW:
+            row = self.first_out_of_range(out, a, rows)
+        with gil:
+            try:
+                if status != _c.MR_FAULT:
+                    self.error = OverflowError(self.explain(value_at(a, row), status == _c.MR_OVERFLOW))
+            except BaseException as error:
+                self.error = error
+        return _c.MR_CORRUPT
+
+    cdef size_t first_out_of_range(self, mr_column *out, const mr_column *a, size_t rows) noexcept nogil:
+        cdef mr_column one = a[0]
+        cdef mr_arena none = mr_arena(NULL, 0, 0)
+        cdef size_t row, ignored
+        one.nulls = 0
+        for row in range(rows):
+            one.numbers = a.numbers + row
+            if not (a.nulls and a.null[row]) and self.attempt(out, &one, 1, &none, &ignored) == _c.MR_OVERFLOW:
+                return row
+        return 0
+
+    cdef mr_status attempt(
+        self, mr_column *out, const mr_column *a, size_t rows, mr_arena *text, size_t *row
+    ) noexcept nogil:
+        """Computes a batch. ``MR_CORRUPT`` sets the row, and ``MR_FAULT`` the error."""
+        cdef const int64_t *n = self.numbers
+        cdef mr_status status
+        cdef mr_zone zone = self.zone  # threads may share the table, but not the place in their batches
+        if self.kind == PART:
+            return mr_times_part(self.level, out, a, rows, <mr_time_part>n[0])
+        if self.kind == FLOOR_TO:
+            return mr_times_floor_to(self.level, out, a, rows, <int>n[0], n[1], n[2], n[3])
+        if self.kind == MOVE:
+            return mr_times_move(self.level, out, a, rows, <int>n[0], <uint32_t>n[1], n[2])
+        if self.kind == SCALE:
+            return mr_times_scale(self.level, out, a, rows, n[0], n[1])
+        if self.kind == TOTAL:
+            return mr_times_total(self.level, out, a, rows, n[0])
+        if self.kind == FORMAT:
+            return mr_times_format(out, a, rows, self.pattern, text)
+        if self.kind == PARSE:
+            row[0] = mr_times_parse(out, a, rows, <const char *>self.pattern.at)
+            return _c.MR_CORRUPT if row[0] < rows and n[0] else _c.MR_OK
+        while True:
+            status = mr_times_convert(&zone, out, a, rows)
+            if status != _c.MR_NEED_ROOM:
+                row[0] = zone.row
+                return status
+            with gil:
+                try:
+                    self.learn(zone.wanted)
+                except BaseException as error:
+                    self.error = error
+                    return _c.MR_FAULT
+
+    cdef int learn(self, int day) except -1:
+        """Puts a day into the table of the zone."""
+        cdef mr_zone_day *known = &self.zone.days[<uint32_t>(day - MR_ZONE_FIRST) % MR_ZONE_DAYS]
+        cdef int64_t start = <int64_t>min(max(day, _c.MR_DATE_MIN + 2), _c.MR_DATE_MAX - 2) * 86400
+        cdef int low = 0, high = 86400, middle, before = self.shift_at(start), after = self.shift_at(start + high)
+        while before != after and high - low > 1:
+            middle = (low + high) // 2
+            if self.shift_at(start + middle) == before:
+                low = middle
+            else:
+                high = middle
+        known.day, known.before, known.after, known.change = day - MR_ZONE_FIRST, before, after, high
+        return 0
+
+    cdef object shift_at(self, int64_t second):
+        at = object_of(_c.MR_TYPE_TIMESTAMP, second * 1000000).replace(tzinfo=self.clocks)
+        return int(self.clocks.fromutc(at).utcoffset().total_seconds())
+
+
+cdef object value_at(const mr_column *column, size_t row):
+    cdef double real
+    if column.type == _c.MR_TYPE_STRING:
+        return (<const char *>column.strings[row].at)[:column.strings[row].size].decode(errors="replace")
+    if column.type == _c.MR_TYPE_FLOAT:
+        memcpy(&real, &column.numbers[row], sizeof(real))
+        return real
+    try:
+        return object_of(column.type, <int64_t>column.numbers[row])
+    except OverflowError:
+        return None

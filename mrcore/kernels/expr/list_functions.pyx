@@ -1,0 +1,84 @@
+"""The operations ``list.*`` of expressions (``csrc/expr/mr_list_functions.h``), and the errors of all work on lists."""
+from mrcore.kernels._c cimport MR_CORRUPT, mr_arena, mr_column, mr_status, mr_type
+from mrcore.kernels.expr.function cimport Function
+from mrcore.kernels.values.value cimport number_of_type
+
+
+cdef extern from "expr/mr_list_functions.h" nogil:
+    ctypedef enum mr_list_operation:
+        MR_SPLIT
+    ctypedef struct mr_list_call:
+        mr_list_operation operation
+        mr_type type
+        int converts, first, second
+        mr_list_fault fault
+    mr_status mr_list_compute(
+        mr_list_call *, mr_column *, const mr_column *, const mr_column *, const mr_column *, size_t, mr_arena *
+    )
+
+
+NAMES = (  # by their number in mr_list_functions.h
+    "split", "split_len", "split_get", "field", "len", "get", "contains", "join", "sum", "mean", "min", "max", "slice",
+    "cast", "reverse", "sort", "unique", "n_unique",
+)
+NO_LIST, OTHER_ELEMENT, NO_ELEMENT, OTHER_LENGTH = range(4)  # as in mr_elements.h
+SHOWN_MAX = 60  # characters of a value in an error
+
+
+def list_error(int fault, str text not None, str kind="", index=0, str of=""):
+    """Returns the error of a value. It is an OverflowError, as those of all expressions are.
+
+    Args:
+        kind: the type of the elements.
+        of: the name of the operation.
+    """
+    text = text if len(text) <= SHOWN_MAX else f"{text[:SHOWN_MAX]}..."
+    text = "".join([one if one.isprintable() else ascii(one)[1:-1] for one in text])
+    if fault == NO_LIST:
+        return OverflowError(f"not a list: {text}: split text with str.split(), or leave such rows out")
+    if fault == NO_ELEMENT:
+        return OverflowError(f"index {index} is out of bounds: {text}: pass null_on_oob=True to get null")
+    if fault == OTHER_LENGTH:
+        return OverflowError(f"lists of different lengths in one row: {text}: explode one column at a time")
+    remedy = {
+        "cast": "cast to another type, or leave such rows out",
+        "field": "state the field's type where the JSON is read, as in types={'items.price': float}, or 'json' for any",
+    }.get(of, "state the type of the list's elements, as with cast(list[float]), or cast(list[object]) for any values")
+    return OverflowError(f"an element that does not fit type {kind}: {text}: {remedy}")
+
+
+cdef object error_of(const mr_list_fault *fault, str kind, str of):
+    text = (<const char *>fault.text.at)[:min(fault.text.size, 1000)].decode(errors="replace")
+    return list_error(fault.kind, text, kind, fault.number, of)
+
+
+cdef class _ListFunction(Function):
+    cdef mr_list_call call
+    cdef str name, kind
+
+    cdef mr_status run(
+        self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
+    ) noexcept nogil:
+        cdef mr_status status = mr_list_compute(&self.call, out, a, b, c, rows, text)
+        if status == MR_CORRUPT:
+            with gil:
+                self.error = error_of(&self.call.fault, self.kind, self.name)
+        return status
+
+
+def bind(str name not None, types, options):
+    """Returns an operation; see :mod:`mrcore.kernels.expr.function`. The last option is the type of the elements."""
+    cdef _ListFunction made = _ListFunction()
+    *flags, kind = options
+    name = "split_get" if name == "split_any" else name
+    if name == "get":
+        flags = [False, *flags]
+    elif name == "contains" and kind == "json":  # elements of other types than the item's are not equal to it
+        kind, flags = types[1], [*flags, True]
+    made.call.converts = flags[0] if name == "field" else name == "cast" or (name == "mean" and "decimal" in kind)
+    if name == "mean" and kind != "bool":
+        kind = "float"
+    made.call.operation, made.call.type = <mr_list_operation><int>NAMES.index(name), <mr_type>number_of_type(kind)
+    made.call.first, made.call.second = [*flags, False, False][:2]
+    made.name, made.kind = name, kind
+    return made

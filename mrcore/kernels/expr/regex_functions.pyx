@@ -1,0 +1,156 @@
+"""The operations ``regex.*`` on batches; :mod:`mrcore.engine.expr.regex_operations` says what they mean."""
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport mr_arena, mr_column, mr_status, mr_string, uint8_t
+from mrcore.kernels.expr.function cimport Function
+from mrcore.kernels.expr.matcher cimport ABSENT, Matcher, Span, part_of
+
+
+cdef extern from "values/mr_lines.h" nogil:
+    uint8_t *mr_lines_put_json(uint8_t *out, _c.mr_type type, mr_string text)
+    size_t mr_lines_json_size(_c.mr_type type, mr_string text)
+
+cdef enum Result:
+    CONTAINS, COUNT, FIND, EXTRACT, REPLACE, LIST, SPLIT, SPLIT_INCLUSIVE, OBJECT
+
+RESULTS = ("contains", "count", "find", "extract", "replace", "list", "split", "split inclusive", "object")
+
+cdef struct Part:  # of a template: a text, and then a group of the matcher, or -1
+    mr_string text
+    int group
+
+
+cdef inline void put(mr_arena *arena, mr_string text) noexcept nogil:
+    """Counts the bytes even if they do not fit."""
+    if text.size and arena.used + text.size <= arena.room:
+        _c.mr_bytes_copy(arena.at + arena.used, text.at, text.size)
+    arena.used += text.size
+
+
+cdef inline void put_mark(mr_arena *arena, const char *mark, size_t size) noexcept nogil:
+    put(arena, mr_string(<const uint8_t *>mark, size))
+
+
+cdef inline void put_json(mr_arena *arena, mr_string text) noexcept nogil:
+    cdef size_t size = mr_lines_json_size(_c.MR_TYPE_STRING, text)
+    if arena.used + size <= arena.room:
+        mr_lines_put_json(arena.at + arena.used, _c.MR_TYPE_STRING, text)
+    arena.used += size
+
+
+cdef inline size_t characters_in(const uint8_t *text, size_t size) noexcept nogil:
+    cdef size_t at, count = 0
+    for at in range(size):
+        count += text[at] & 0xC0 != 0x80
+    return count
+
+
+cdef class MatchFunction(Function):
+    """Makes a value of the matches in each string.
+
+    Args:
+        result: one of :data:`RESULTS`.
+        template: of a replacement or an object: pairs of bytes and the index of one of the matcher's groups, or -1.
+    """
+
+    cdef Matcher matcher
+    cdef Result result
+    cdef tuple template
+    cdef bytearray room
+    cdef Part *parts
+    cdef size_t count
+
+    def __init__(self, Matcher matcher not None, str result not None, template=()):
+        cdef bytes text
+        self.matcher, self.result, self.template = matcher, <Result><int>RESULTS.index(result), tuple(template)
+        self.count, self.room = len(self.template), bytearray((len(self.template) + 1) * sizeof(Part))
+        self.parts = <Part *><char *>self.room
+        if not matcher.groups and self.result not in (CONTAINS, COUNT):
+            raise ValueError(f"{result} needs a group")
+        for index, (text, group) in enumerate(self.template):
+            if group >= <int>matcher.groups:
+                raise ValueError(f"group {group} of {matcher.groups}")
+            self.parts[index] = Part(mr_string(<const uint8_t *><const char *>text, len(text)), group)
+
+    cdef mr_status run(
+        self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
+    ) noexcept nogil:
+        with gil:
+            try:
+                self.matcher.match(a, rows)
+            except BaseException as error:
+                self.error = error
+                return _c.MR_CORRUPT
+            self.write(out, a, rows, text)
+        return _c.MR_NEED_ROOM if text.used > text.room else _c.MR_OK
+
+    cdef void write(self, mr_column *out, const mr_column *a, size_t rows, mr_arena *arena) noexcept:
+        cdef const Span *spans = <const Span *>self.matcher.found.bytes
+        cdef size_t row, count, start
+        cdef bint is_null
+        out.nulls = 0
+        for row in range(rows):
+            count, is_null = self.matcher.counts[row], a.nulls and a.null[row]
+            if self.result <= COUNT:
+                out.numbers[row] = count
+            elif self.result == FIND:
+                out.numbers[row], is_null = characters_in(a.strings[row].at, spans.start if count else 0), not count
+            elif self.result == EXTRACT:
+                is_null = not count or spans.start == ABSENT
+                out.strings[row] = part_of(a.strings[row], spans[0]) if count else mr_string(NULL, 0)
+            elif is_null or (self.result == REPLACE and not count):
+                out.strings[row] = a.strings[row]
+            else:
+                start = arena.used
+                if self.result == REPLACE:
+                    self.put_replaced(arena, a.strings[row], spans, count)
+                elif self.result == OBJECT:
+                    self.put_object(arena, a.strings[row], spans if count else NULL)
+                else:
+                    self.put_list(arena, a.strings[row], spans, count)
+                if start < arena.used <= arena.room:
+                    out.strings[row] = mr_string(arena.at + start, arena.used - start)
+                else:
+                    out.strings[row] = mr_string(NULL, 0)
+            out.null[row] = is_null
+            out.nulls += is_null
+            spans += count * self.matcher.groups
+
+    cdef void put_replaced(self, mr_arena *arena, mr_string text, const Span *spans, size_t count) noexcept:
+        cdef size_t _, index, at = 0
+        for _ in range(count):
+            put(arena, part_of(text, Span(at, spans.start)))
+            for index in range(self.count):
+                put(arena, self.parts[index].text)
+                if self.parts[index].group >= 0:
+                    put(arena, part_of(text, spans[self.parts[index].group]))
+            at = spans.end
+            spans += self.matcher.groups
+        put(arena, part_of(text, Span(at, text.size)))
+
+    cdef void put_object(self, mr_arena *arena, mr_string text, const Span *spans) noexcept:
+        cdef size_t index
+        for index in range(self.count):
+            put(arena, self.parts[index].text)
+            if self.parts[index].group < 0:
+                continue
+            if spans == NULL or spans[self.parts[index].group].start == ABSENT:
+                put_mark(arena, "null", 4)
+            else:
+                put_json(arena, part_of(text, spans[self.parts[index].group]))
+
+    cdef void put_list(self, mr_arena *arena, mr_string text, const Span *spans, size_t count) noexcept:
+        cdef size_t index, at = 0
+        cdef Span span
+        put_mark(arena, "[", 1)
+        for index in range(count):
+            span = spans[index * self.matcher.groups]
+            put_mark(arena, ",", index > 0)
+            if self.result == LIST:
+                put_json(arena, part_of(text, span))
+            else:
+                put_json(arena, part_of(text, Span(at, span.start if self.result == SPLIT else span.end)))
+            at = span.end
+        if self.result == SPLIT or (self.result == SPLIT_INCLUSIVE and at < text.size):
+            put_mark(arena, ",", count > 0)
+            put_json(arena, part_of(text, Span(at, text.size)))
+        put_mark(arena, "]", 1)

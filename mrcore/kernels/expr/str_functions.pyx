@@ -1,0 +1,152 @@
+"""The operations ``str.*`` of expressions (``csrc/expr/mr_str.h``); see :mod:`mrcore.kernels.expr.function`."""
+import itertools
+
+from cpython.bytes cimport PyBytes_FromStringAndSize
+from libc.string cimport memcpy
+
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport int64_t, mr_arena, mr_column, mr_status, mr_string, uint8_t, uint32_t
+from mrcore.kernels.expr.function cimport Function
+
+
+cdef extern from "strings/mr_letters.h" nogil:
+    ctypedef enum mr_letter_case:
+        MR_TITLE_CASE
+    size_t MR_LETTERS_ROOM(size_t)
+    size_t mr_letters_change(uint8_t *, mr_string, mr_letter_case)
+    void mr_letters_reverse(uint8_t *, mr_string)
+
+cdef extern from "expr/mr_nulls.h" nogil:
+    bint mr_is_null(const mr_column *, size_t)
+    void mr_nulls_join(mr_column *, const mr_column *, const mr_column *, size_t)
+
+cdef extern from "expr/mr_str.h" nogil:
+    ctypedef enum mr_str_operation:
+        MR_STR_REVERSE
+    ctypedef struct mr_str_options:
+        mr_str_operation operation
+        mr_string text
+        size_t number
+        uint8_t has_byte[256]
+        const uint32_t *moves
+        uint8_t byte_class[256]
+    mr_status mr_str(
+        const mr_str_options *, mr_column *, const mr_column *, const mr_column *, const mr_column *, size_t, mr_arena *
+    )
+
+NAMES = (  # in the order of mr_str_operation
+    "to_lowercase", "to_uppercase", "to_titlecase", "reverse", "pad_start", "pad_end", "zfill", "join", "join_present",
+    "strip_chars", "strip_chars_start", "strip_chars_end", "strip_prefix", "strip_suffix", "slice", "head", "tail",
+    "len_bytes", "to_integer", "contains_any",
+)
+WHITESPACE = (  # the property White_Space of Unicode
+    "\t\n\v\f\r \x85\xa0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a\u2028\u2029\u202f"
+    "\u205f\u3000"
+)
+
+
+def change_letters(name, str text not None):
+    """Returns what one of the first four :data:`NAMES` makes of a text, whichever version of Unicode Python has."""
+    cdef int number = NAMES.index(name, 0, MR_STR_REVERSE + 1)
+    cdef bytes given = text.encode(errors="surrogatepass")
+    cdef mr_string letters = mr_string(<const uint8_t *><const char *>given, len(given))
+    cdef bytes made = PyBytes_FromStringAndSize(NULL, MR_LETTERS_ROOM(letters.size))
+    cdef size_t size = letters.size
+    if number == MR_STR_REVERSE:
+        mr_letters_reverse(<uint8_t *><char *>made, letters)
+    else:
+        size = mr_letters_change(<uint8_t *><char *>made, letters, <mr_letter_case>number)
+    return made[:size].decode(errors="surrogatepass")
+
+
+cdef class _Str(Function):
+    cdef mr_str_options options
+    cdef bytes text
+
+    cdef mr_status run(
+        self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
+    ) noexcept nogil:
+        return mr_str(&self.options, out, a, b, c, rows, text)
+
+    cdef int make_automaton(self, list patterns, bint folds) except -1:
+        """Makes a state for each prefix of the patterns, shortest first, from that of its longest suffix.
+
+        The patterns are bytes. With ``folds`` they are in lower case, and capitals of ASCII match too.
+        """
+        cdef uint32_t *moves
+        cdef size_t state, suffix, width, move
+        cdef set ends = set(patterns)
+        cdef list letters = sorted(set(b"".join(ends)))
+        cdef list prefixes = sorted({one[:size] for one in ends for size in range(len(one) + 1)}, key=len)
+        width = len(letters) + 1
+        for number, byte in enumerate(letters, 1):
+            self.options.byte_class[byte] = number
+            self.options.byte_class[bytes([byte]).upper()[0] if folds else byte] = number
+        self.text = PyBytes_FromStringAndSize(NULL, (len(prefixes) + 1) * width * sizeof(uint32_t))
+        self.options.moves = moves = <uint32_t *><char *>self.text
+        self.options.number = 0 if b"" in ends else width
+        for move in range(2 * width):
+            moves[move] = width
+        states, suffixes = {b"": self.options.number}, {}
+        for _, level in itertools.groupby(prefixes[1:], len):
+            level = list(level)
+            for prefix in level:
+                state, move = states[prefix[:-1]], self.options.byte_class[prefix[-1]]
+                suffixes[prefix] = suffix = moves[state + move] if state else 0
+                states[prefix] = moves[state + move] = (len(states) + 1) * width if suffix and prefix not in ends else 0
+            for prefix in level:
+                state, suffix = states[prefix], suffixes[prefix]
+                if state:
+                    memcpy(moves + state, moves + suffix, width * sizeof(uint32_t))
+        return 0
+
+
+def not_a_bool(text):
+    """Returns the error of a text that stands for a truth value, and is none."""
+    return OverflowError(
+        f"{text[:100]!r} is neither true nor false: if it stands for a missing value, write nulls=[{text[:100]!r}]; "
+        "else compare the column with a text, as in == 'true'"
+    )
+
+
+cdef class _ToBool(Function):
+    cdef mr_status run(
+        self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
+    ) noexcept nogil:
+        cdef size_t row
+        cdef int64_t value
+        mr_nulls_join(out, a, a, rows)
+        for row in range(rows):
+            value = 0
+            if not mr_is_null(a, row) and _c.mr_value_parse(_c.MR_TYPE_BOOL, a.strings[row], &value):
+                with gil:
+                    self.explain(a.strings[row])
+                return _c.MR_CORRUPT
+            out.numbers[row] = value
+        return _c.MR_OK
+
+    cdef void explain(self, mr_string text) noexcept:
+        self.error = not_a_bool((<const char *>text.at)[:text.size].decode(errors="replace"))
+
+
+def bind(name, types, options):
+    """Returns the function of an operation. Most have as options an int, or a text, or None for white space."""
+    if name == "to_bool":
+        return _ToBool()
+    cdef _Str made = _Str()
+    cdef int number = NAMES.index("join" if name == "concat" else name)
+    cdef uint8_t byte
+    made.options.operation, made.text = <mr_str_operation>number, b"0" if name == "zfill" else b""
+    if name == "contains_any":
+        made.make_automaton(options[0], options[1])
+        return made
+    for option in options:
+        if isinstance(option, int):
+            made.options.number = option
+        else:
+            made.text = (WHITESPACE if option is None else option).encode()
+    made.options.text = mr_string(<const uint8_t *><const char *>made.text, len(made.text))
+    for byte in made.text:
+        made.options.has_byte[byte] = 1
+    made.is_cached = name not in ("join_present", "len_bytes")
+    return made

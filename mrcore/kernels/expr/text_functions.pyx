@@ -1,0 +1,189 @@
+"""The operation ``text.tokens``: the words or n-grams of each string of a column, as a list in JSON.
+
+A string goes through the kernels that :mod:`mrcore.engine.text.keys` chains for a file, but in one piece.
+"""
+from libc.string cimport memchr
+
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport mr_arena, mr_column, mr_status, mr_string, uint8_t
+from mrcore.kernels.base.cpu cimport dispatch
+from mrcore.kernels.expr.function cimport Function
+from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.text.stop_words cimport StopExpander, mr_stop_expand
+
+import functools
+import re
+import warnings
+
+from mrcore.errors import UsageError
+from mrcore.kernels.base.memory import check_room
+from mrcore.kernels.text.tokenize import TOKENIZERS
+
+CUT_CHARACTER = "a word has only a part of a character: remove (?a) and escapes of bytes from the tokenizer"
+
+
+cdef extern from "values/mr_lines.h" nogil:
+    uint8_t *mr_lines_put_json(uint8_t *out, _c.mr_type type, mr_string text)
+    size_t mr_lines_json_size(_c.mr_type type, mr_string text)
+
+cdef enum:
+    UNICODE = 0
+    STOP = 1
+    NGRAMS = 2
+    ROOM_MIN = 65536
+    ESCAPE_MAX = 6  # bytes of JSON for a byte of text
+
+
+cdef class Tokens(Function):
+    """Finds the tokens of strings.
+
+    The arguments are the fields of :class:`mrcore.engine.spec.KeyExtraction`. The stop words are folded already; they
+    are the lines of a text that has a character for each byte.
+    """
+
+    cdef object find, found
+    cdef StopExpander stop
+    cdef bint has_find, has_stop, is_unicode, lower, marks
+    cdef _c.mr_ngrams_rule rule
+    cdef _c.mr_tokenize_fn lines
+    cdef list pages
+    cdef uint8_t *out[3]
+    cdef size_t room[3]
+
+    def __init__(self, str tokenizer, bint lower, n_min, n_max, bint cross_lines, bint matches_str, str stop_words):
+        self.has_find, self.is_unicode = tokenizer.startswith("regex:"), tokenizer == "unicode"
+        self.lower, self.marks = lower, n_max > 1 and not cross_lines
+        self.rule.n_min, self.rule.n_max, self.rule.newlines_break = n_min, n_max, 2 * self.marks
+        if self.has_find:
+            pattern = tokenizer.removeprefix("regex:")
+            with warnings.catch_warnings(action="ignore"):  # about syntax that a later Python may read in another way
+                find = re.compile(pattern if matches_str else pattern.encode()).findall
+            self.find = functools.partial(matched_lines, find, lower, self.marks, matches_str)
+        words = stop_words.encode("latin-1").split(b"\n")
+        if not (self.has_find or self.is_unicode):
+            self.stop = StopExpander(tokenizer, words, lower, self.marks)
+        elif stop_words:
+            self.stop = StopExpander("lines", words)
+        self.has_stop = self.stop is not None
+        self.lines = dispatch().tokenize[<int>TOKENIZERS.index("lines")]
+        self.pages = [None] * 3
+        for stage in range(3):
+            self.enlarge(stage, ROOM_MIN)
+
+    cdef int enlarge(self, int stage, size_t room) except -1:
+        cdef Pages pages = Pages(room)
+        self.pages[stage], self.out[stage], self.room[stage] = pages, <uint8_t *>pages.address, room
+        return 0
+
+    cdef mr_status expand(self, int stage, mr_string *text) noexcept nogil:
+        """Replaces a text by what a kernel makes of it."""
+        cdef size_t consumed = 0, written = 0, want = 0
+        cdef mr_status status
+        while True:
+            if stage == UNICODE:
+                status = _c.mr_unicode_expand(text.at, text.size, 1, self.lower, self.marks, self.out[stage],
+                                              self.room[stage], &consumed, &written, &want)
+            elif stage == STOP:
+                status = mr_stop_expand(&self.stop.rule, text.at, text.size, 1, self.out[stage], self.room[stage],
+                                        &consumed, &written, &want)
+            else:
+                status = _c.mr_ngrams_expand(self.lines, text.at, text.size, 1, 0, &self.rule, self.out[stage],
+                                             self.room[stage], &consumed, &written, &want)
+            if status != _c.MR_NEED_FLUSH:
+                text.at, text.size = self.out[stage], written
+                return status
+            with gil:
+                try:
+                    check_room(self.room[stage])
+                    self.enlarge(stage, max(2 * self.room[stage], text.size + ROOM_MIN))
+                except BaseException as error:
+                    self.error = error
+                    return _c.MR_CORRUPT
+
+    cdef mr_status match(self, mr_string *text) noexcept with gil:
+        try:
+            self.found = self.find((<const char *>text.at)[:text.size])
+            self.found.decode()  # a pattern for bytes may have cut a character
+            text.at, text.size = <bytes?>self.found, len(self.found)
+        except UnicodeDecodeError:
+            self.error = UsageError(CUT_CHARACTER)
+            return _c.MR_CORRUPT
+        except BaseException as error:
+            self.error = error
+            return _c.MR_CORRUPT
+        return _c.MR_OK
+
+    cdef mr_status run(
+        self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
+    ) noexcept nogil:
+        cdef size_t row
+        cdef mr_string lines
+        cdef mr_status status = _c.MR_OK
+        out.nulls = 0
+        for row in range(rows):
+            lines = a.strings[row]  # of a null, the empty string
+            if self.has_find:
+                status = self.match(&lines)
+            elif self.is_unicode:
+                status = self.expand(UNICODE, &lines)
+            if status == _c.MR_OK and self.has_stop:
+                status = self.expand(STOP, &lines)
+            if status == _c.MR_OK and self.rule.n_max > 1:
+                status = self.expand(NGRAMS, &lines)
+            if status == _c.MR_OK:
+                status = put_list(lines, text, &out.strings[row])
+            if status != _c.MR_OK:
+                return status
+            out.null[row] = a.nulls and a.null[row]
+            if out.null[row]:
+                out.nulls += 1
+                out.strings[row].size = 0
+        return status
+
+
+cdef mr_status put_list(mr_string lines, mr_arena *text, mr_string *made) noexcept nogil:
+    """Writes the lines of a text, each of which ends with an LF, as an array."""
+    cdef size_t most = ESCAPE_MAX * lines.size + 2
+    cdef const uint8_t *end = lines.at + lines.size
+    cdef uint8_t *at
+    cdef mr_string token
+    if text.room - text.used < most:  # an LF counts two bytes here, and takes three as quotes and a comma
+        most = mr_lines_json_size(_c.MR_TYPE_STRING, lines) + lines.size
+    if text.room - text.used < most:
+        text.used += most
+        return _c.MR_NEED_ROOM
+    at = text.at + text.used
+    made.at, at[0], token.at = at, b"[", lines.at
+    at += 1
+    while token.at < end:
+        token.size = <const uint8_t *>memchr(token.at, b"\n", end - token.at) - token.at
+        at = mr_lines_put_json(at, _c.MR_TYPE_STRING, token)
+        at[0] = b","
+        at += 1
+        token.at += token.size + 1
+    at -= lines.size > 0
+    at[0] = b"]"
+    made.size = at + 1 - made.at
+    text.used += made.size
+    return _c.MR_OK
+
+
+def matched_lines(find, bint lower, bint mark_lines, bint matches_str, bytes data):
+    """Returns what ``find`` lists in each line of a text, without empty tokens, each followed by an LF.
+
+    The other arguments are those of :class:`mrcore.engine.text.regex.RegexExpander`.
+    """
+    cdef list found = []
+    text, end = (data.decode(errors="surrogateescape"), "\n") if matches_str else (data, b"\n")
+    for line in (text.lower() if lower else text).split(end):
+        found += [token for token in find(line) if token]
+        if mark_lines:
+            found.append(end[:0])
+    if not mark_lines:
+        found.append(end[:0])
+    return end.join(found).encode(errors="surrogateescape") if matches_str else end.join(found)
+
+
+def bind(name, types, options):
+    """Returns the function for the options of :func:`mrcore.engine.expr.text_operations.tokens_call`."""
+    return Tokens(*options)

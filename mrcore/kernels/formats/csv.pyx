@@ -1,0 +1,202 @@
+"""Reads CSV into columns (``csrc/formats/mr_csv.h``)."""
+from libc.string cimport memset
+
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport mr_string, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.values.columns cimport Columns, TextReader
+from mrcore.kernels.base.cpu cimport dispatch
+from mrcore.kernels.base.memory cimport Pages
+
+# What is wrong with a row, by the number in mr_csv.h.
+FAULTS = ("", "few fields", "many fields", "bare quote", "after quote", "open quote", "other type", "too large",
+          "zeros first", "not utf-8", "unnamed")
+# What is worth telling, likewise.
+FINDINGS = ("empty rows", "headers", "comments", "markers", "respelled")
+# Bits of a column's ``guessed``.
+GUESSED, GAPS, SHORTEST, EXACT = 1, 2, 4, 8
+# Bits of what a value is; see mr_csv_classify().
+IS_INT, IS_FLOAT, IS_NOT_FINITE, IS_MISSING, IS_TEXT, IS_CODE, IS_PADDED, IS_LONG = [1 << bit for bit in range(8)]
+cdef enum:
+    EXAMPLES_MAX = 8
+    EXAMPLE_BYTES = 200
+
+
+def is_missing(bytes text not None):
+    """Returns whether a text is a marker of a missing value, such as ``NA`` (``csrc/values/mr_missing.h``)."""
+    return bool(_c.mr_is_missing(mr_string(<const uint8_t *><const char *>text, len(text))))
+
+
+cdef uint8_t byte_of(bytes given):
+    return given[0] if given else 0
+
+
+cdef class CsvReader(TextReader):
+    """Reads rows of CSV.
+
+    Args:
+        columns: takes the values of the wanted columns.
+        fields: number of fields of each row.
+        wanted: for each column, the index of its field.
+        guessed: for each column, whether its type was guessed, so that 007 is not taken for a number; or these bits
+            of ``csrc/formats/mr_csv.h``: GUESSED, GAPS, SHORTEST and EXACT.
+        separators: for each column, the decimal separator of its numbers, followed by that of thousands if there is
+            one; none: all numbers are plain.
+        delimiter: one byte.
+        quote: one byte, or empty if no byte quotes.
+        nulls: texts that stand for null if they are not quoted. A field without bytes is always null.
+        escape, comment: one byte each, or empty; these and the other arguments are those of
+            ``mr_csv_dialect``.
+    """
+
+    cdef _c.mr_csv csv
+    cdef Pages ends, lines
+    cdef bytearray masks, settings
+    cdef list nulls
+    cdef bytes header
+
+    def __init__(self, Columns columns not None, uint32_t fields, wanted, guessed=(), *, separators=(),
+                 bytes delimiter=b",", bytes quote=b'"', nulls=(), bytes escape=b"", bytes comment=b"",
+                 bint keeps_rows=False, bint lazy_quotes=False, bint skip_spaces=False, bint drop_empty=False,
+                 uint32_t leading=0, uint32_t trailing=0, bytes header=b""):
+        cdef uint32_t column, count = columns.count
+        cdef const uint8_t[::1] text
+        cdef uint32_t *field
+        cdef uint8_t *is_guessed
+        cdef _c.mr_csv_separators *separator
+        cdef mr_string *null
+        if not 1 <= fields <= 1 << 20 or len(wanted) != count or any(not 0 <= one < fields for one in wanted):
+            raise ValueError(f"columns {wanted} of {fields} fields")
+        if leading >= fields or trailing > 1 << 20:
+            raise ValueError(f"{leading} leading and {trailing} trailing fields of {fields}")
+        memset(&self.csv, 0, sizeof(_c.mr_csv))
+        self.header = header
+        self.csv.dialect = _c.mr_csv_dialect(
+            byte_of(escape), byte_of(comment), lazy_quotes, skip_spaces, keeps_rows, drop_empty, False, leading,
+            trailing, mr_string(<const uint8_t *><const char *>header, len(header)))
+        super().__init__(columns)
+        self.nulls = [each for each in nulls if each]
+        self.settings = bytearray(
+            len(self.nulls) * sizeof(mr_string) + count * (sizeof(uint32_t) + 1 + sizeof(_c.mr_csv_separators)) + 1)
+        null = <mr_string *><uint8_t *>self.settings
+        for index, one in enumerate(self.nulls):
+            text = one
+            null[index] = mr_string(&text[0], text.shape[0])
+        field = <uint32_t *>(null + len(self.nulls))
+        is_guessed = <uint8_t *>(field + count)
+        separator = <_c.mr_csv_separators *>(is_guessed + count)
+        for column in range(count):
+            field[column] = wanted[column]
+            is_guessed[column] = guessed[column] if guessed else 0
+            if separators:
+                separator[column].decimal = byte_of(separators[column][:1].strip(b"."))
+                separator[column].thousands = byte_of(separators[column][1:])
+        self.masks = bytearray(_c.MR_CSV_SCAN // _c.MR_MASK_LANE * _c.MR_MASK_BYTES * sizeof(uint64_t))
+        self.ends = Pages(_c.mr_csv_ends(fields + trailing) * sizeof(uint32_t))
+        self.lines = Pages((_c.MR_CSV_SCAN + 1) * sizeof(uint32_t))
+        self.csv.mask, self.csv.find_ends, self.csv.numbers = dispatch().mask, dispatch().csv_ends, dispatch().csv_numbers
+        self.csv.delimiter, self.csv.quote = delimiter[0], quote[0] if quote else 0
+        self.csv.quotes = bool(quote)
+        self.csv.fields, self.csv.columns, self.csv.field, self.csv.guessed = fields, count, field, is_guessed
+        self.csv.separators = separator
+        self.csv.column = columns.column
+        self.csv.nulls, self.csv.null_texts = null, len(self.nulls)
+        self.csv.ends, self.csv.lines = <uint32_t *>self.ends.address, <uint32_t *>self.lines.address
+        self.csv.masks = <uint64_t *><uint8_t *>self.masks
+
+    def begin(self, const uint8_t[::1] data not None, size_t at=0):
+        """Begins at the row at offset ``at`` of a text, which must not change until another one is begun."""
+        self.open(data, at)
+        self.csv.spare = <uint8_t *>self.spare.address
+        _c.mr_csv_begin(&self.csv, at)
+
+    def read(self, size_t size, size_t stop, bint final):
+        """Reads the next rows of the first ``size`` bytes into the columns; returns how many.
+
+        Args:
+            stop: only rows that begin before this offset are read.
+            final: the text ends with its last row.
+        """
+        cdef const uint8_t *text = &self.data[0] if self.data.shape[0] else NULL
+        self.check(size)
+        with nogil:
+            self.columns.rows = _c.mr_csv_read(&self.csv, text, size, stop, final)
+        self.say(self.csv.next, FAULTS[<int>self.csv.fault], self.csv.fault_at, self.csv.fault_column,
+                 _c.mr_csv_row_end(&self.csv))
+        return self.columns.rows
+
+    def skip(self, size_t size, size_t stop, bint final):
+        """Passes over the rows that :meth:`read` would read, and faulty ones; returns the offset behind the last."""
+        cdef const uint8_t *text = &self.data[0] if self.data.shape[0] else NULL
+        cdef size_t end
+        self.check(size)
+        with nogil:
+            end = _c.mr_csv_skip(&self.csv, text, size, stop, final)
+        return end
+
+    def set_growing(self, bint growing):
+        """Says whether more lines may follow a text that is given as final."""
+        self.csv.dialect.growing = growing
+
+    @property
+    def fault_fields(self):
+        """The number of fields of a row that has too few."""
+        return self.csv.fault_fields
+
+    def take_findings(self):
+        """Returns what was found since the last call: for each of :data:`FINDINGS` that there was, its name, how
+        often, and of the first one offset, size and column, or -1."""
+        cdef _c.mr_csv_finding *one
+        found = []
+        for kind in range(_c.MR_CSV_FINDINGS):
+            one = &self.csv.finding[kind]
+            if one.count:
+                column = -1 if one.column == _c.MR_CSV_ROW else <int>one.column
+                found.append((FINDINGS[kind], one.count, one.at, one.size, column))
+                one.count = 0
+        return found
+
+    def classify(self, uint32_t column, dict examples not None):
+        """Returns what the values of a text column in the last batch are as numbers: the bits of all of them.
+
+        Args:
+            examples: gets the first few different values that are missing or text, and the first of each other
+                combination of bits, with their bits. It stops at too many texts, because nothing can change then.
+        """
+        cdef _c.mr_column *values
+        cdef size_t row, texts = sum([bits == IS_TEXT for bits in examples.values()])
+        cdef unsigned kind, found = 0
+        cdef uint8_t seen[256]
+        if column >= self.columns.count or not _c.mr_type_is_text(self.columns.column[column].type):
+            raise ValueError(f"column {column} is not one of strings")
+        memset(seen, 0, sizeof(seen))
+        for kind in examples.values():
+            seen[kind & 255] = 1
+        values = &self.columns.column[column]
+        for row in range(self.columns.rows):
+            if texts >= EXAMPLES_MAX:
+                break
+            if values.nulls and values.null[row]:
+                continue
+            kind = _c.mr_csv_classify(self.csv.separators[column], values.strings[row])
+            found |= kind
+            if not seen[kind] or kind == _c.MR_CSV_IS_TEXT or (kind == _c.MR_CSV_IS_MISSING and len(examples) < 32):
+                seen[kind] = 1
+                text = (<const char *>values.strings[row].at)[:min(values.strings[row].size, <size_t>EXAMPLE_BYTES)]
+                texts += kind == _c.MR_CSV_IS_TEXT and text not in examples
+                examples[text] = kind
+        return found
+
+    def starts(self, size_t base):
+        """Returns ``base`` plus the offset of each row that was read last."""
+        cdef size_t row
+        return [base + _c.mr_csv_row_start(&self.csv, row) for row in range(self.columns.rows)]
+
+    def offsets(self):
+        """Returns the offset of each row that was read last, and that behind the last one, as an array of uint64."""
+        cdef bytearray made = bytearray((self.columns.rows + 1) * sizeof(uint64_t))
+        cdef uint64_t *offset = <uint64_t *><uint8_t *>made
+        cdef size_t row
+        for row in range(self.columns.rows):
+            offset[row] = _c.mr_csv_row_start(&self.csv, row)
+        offset[self.columns.rows] = self.next
+        return memoryview(made).cast("Q")

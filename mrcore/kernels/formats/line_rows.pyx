@@ -1,0 +1,177 @@
+"""Reads lines of text as rows: each line itself, or what the groups of a regular expression match in it."""
+from libc.string cimport memchr
+
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport int64_t, mr_column, mr_status, mr_string, uint8_t, uint32_t
+from mrcore.kernels.values.columns cimport Columns, TextReader
+from mrcore.kernels.expr.matcher cimport ABSENT, Matcher, Span, part_of
+
+
+cdef extern from "values/mr_value.h" nogil:
+    mr_status mr_value_read(const mr_column *column, mr_string text, int64_t *value)
+
+cdef enum:
+    WHOLE = -1
+    IS_MATCHED = -2
+
+LINE, MATCHED = WHOLE, IS_MATCHED
+cdef uint32_t NO_COLUMN = 0xFFFFFFFF
+
+
+cdef class LineReader(TextReader):
+    """Its faults are ``not utf-8`` and ``too large``. A text that is no value of its column's type becomes null.
+
+    Args:
+        sources: for each column the index of one of the matcher's groups, :data:`LINE`, or :data:`MATCHED`.
+        is_text: lines must be UTF-8.
+
+    Attributes:
+        failures: by column, how many texts have become null or have not matched, and the first one.
+    """
+
+    cdef Matcher matcher
+    cdef Columns lines
+    cdef tuple sources
+    cdef bint is_text
+    cdef public dict failures
+
+    def __init__(self, Columns columns not None, sources, Matcher matcher=None, bint is_text=True):
+        super().__init__(columns)
+        self.matcher, self.sources, self.is_text, self.failures = matcher, tuple(sources), is_text, {}
+        self.lines = Columns(["string"])
+        for kind, source in zip(columns.types, self.sources, strict=True):
+            if source == WHOLE and kind in ("string", "binary"):
+                continue
+            if matcher is None or not (0 <= source < matcher.groups or (source == IS_MATCHED and kind == "bool")):
+                raise ValueError(f"a column of type {kind} from {source}")
+
+    def begin(self, data not None, size_t at=0):
+        """Takes a text whose lines from an offset on are wanted."""
+        self.open(data, at)
+
+    def starts(self, size_t base):
+        """Returns the offsets of the lines of the last batch, plus ``base``."""
+        cdef size_t row
+        return [base + (self.lines.column.strings[row].at - &self.data[0]) for row in range(self.columns.rows)]
+
+    def read(self, size_t size, size_t stop, bint final):
+        """Reads a batch of the lines that begin before ``stop``, and returns how many.
+
+        Args:
+            size: bytes of the text that are filled.
+            final: no text follows, so the last line needs no LF.
+        """
+        cdef mr_string *lines = self.lines.column.strings
+        cdef size_t rows, count, at = self.next
+        cdef uint32_t column, faulty = NO_COLUMN
+        self.check(size)
+        self.columns.rows = 0
+        if self.fault or at >= min(size, stop):
+            return 0
+        rows = count = self.split(size, min(size, stop), final)
+        if self.matcher is not None:
+            self.matcher.match(self.lines.column, rows)
+        for column in range(self.columns.count):  # a fault ends the batch, and the next one begins with it
+            if self.columns.column[column].type in (_c.MR_TYPE_INT, _c.MR_TYPE_FLOAT):
+                count = self.fill(column, rows)
+                rows, faulty = count, column if count < rows else faulty
+        if faulty != NO_COLUMN:
+            at = lines[rows].at - &self.data[0]
+            self.say(at, "too large", at, faulty, min(size, at + lines[rows].size + 1))
+        for column in range(self.columns.count):
+            if self.columns.column[column].type not in (_c.MR_TYPE_INT, _c.MR_TYPE_FLOAT):
+                self.fill(column, rows)
+            self.count_nulls(column, rows)
+        self.columns.rows = rows
+        return rows
+
+    cdef size_t split(self, size_t size, size_t stop, bint final) except? 0:
+        """Finds the lines of a batch, up to one that is not UTF-8."""
+        cdef const uint8_t *text = &self.data[0]
+        cdef const uint8_t *end
+        cdef mr_string *lines = self.lines.column.strings
+        cdef size_t rows = 0, first = self.next, at = first, valid
+        while rows < _c.MR_BATCH and at < stop:
+            end = <const uint8_t *>memchr(text + at, c"\n", size - at)
+            if end == NULL and not final:
+                break
+            lines[rows] = mr_string(text + at, size - at if end == NULL else end - text - at)
+            at = min(size, at + lines[rows].size + 1)
+            rows += 1
+        valid = first + _c.mr_utf8_valid(text + first, at - first) if self.is_text else at
+        self.next = at
+        if valid < at:
+            rows -= 1
+            while lines[rows].at > text + valid:
+                rows -= 1
+            at = lines[rows].at - text
+            self.say(at, "not utf-8", valid, NO_COLUMN, min(size, at + lines[rows].size + 1))
+        return rows
+
+    cdef size_t fill(self, uint32_t number, size_t rows) except? 0:
+        """Fills a column. Returns the first row with a number that is too large, else ``rows``."""
+        cdef mr_column *column = &self.columns.column[number]
+        cdef mr_string *lines = self.lines.column.strings
+        cdef Span *spans = NULL if self.matcher is None else <Span *>self.matcher.found.bytes
+        cdef int source = self.sources[number]
+        cdef bint is_text = _c.mr_type_is_text(column.type)
+        cdef mr_status status
+        cdef mr_string text
+        cdef size_t row
+        for row in range(rows):
+            column.null[row] = 0
+            if source == WHOLE:
+                column.strings[row] = lines[row]
+                continue
+            if source == IS_MATCHED:
+                column.numbers[row] = self.matcher.counts[row]
+                continue
+            text = mr_string(NULL, 0)
+            if self.matcher.counts[row]:
+                text, column.null[row] = part_of(lines[row], spans[source]), spans[source].start == ABSENT
+                spans += self.matcher.groups
+            else:
+                column.null[row] = 1
+            if is_text:
+                column.strings[row] = text
+                continue
+            status = _c.MR_CORRUPT if column.null[row] else parse(column, text, row)
+            if status == _c.MR_OVERFLOW and column.type in (_c.MR_TYPE_INT, _c.MR_TYPE_FLOAT):
+                return row
+            if status:
+                column.numbers[row], column.null[row] = 0, 1
+        return rows
+
+    cdef int count_nulls(self, uint32_t number, size_t rows) except -1:
+        """Counts the nulls of a column, and adds to ``failures``."""
+        cdef mr_column *column = &self.columns.column[number]
+        cdef mr_string *lines = self.lines.column.strings
+        cdef Span *spans = NULL if self.matcher is None else <Span *>self.matcher.found.bytes
+        cdef int source = self.sources[number]
+        cdef mr_string first = mr_string(NULL, 0)
+        cdef size_t row, count = 0
+        column.nulls = 0
+        for row in range(rows if source != WHOLE else 0):
+            column.nulls += column.null[row]
+            if not self.matcher.counts[row]:
+                if source == IS_MATCHED:
+                    first, count = first if count else lines[row], count + 1
+                continue
+            if column.null[row] and spans[source].start != ABSENT:
+                first, count = first if count else part_of(lines[row], spans[source]), count + 1
+            spans += self.matcher.groups
+        if count:
+            example = (<const char *>first.at)[:first.size] if first.size else b""
+            before, example = self.failures.get(number, (0, example))
+            self.failures[number] = before + count, example
+        return 0
+
+
+cdef inline mr_status parse(mr_column *column, mr_string text, size_t row) noexcept:
+    if not text.size:
+        return _c.MR_CORRUPT
+    if column.type == _c.MR_TYPE_INT:
+        return _c.mr_int64_parse(text.at, text.size, <int64_t *>&column.numbers[row])
+    if column.type == _c.MR_TYPE_FLOAT:
+        return _c.mr_float64_parse(text.at, text.size, <double *>&column.numbers[row])
+    return mr_value_read(column, text, <int64_t *>&column.numbers[row])

@@ -1,0 +1,12 @@
+from collections.abc import Sequence
+
+from mrcore.kernels.expr.compute import Computer
+from mrcore.kernels.join.lookup import KeyFilter
+
+class Condition:
+    def __init__(
+        self, indices: Sequence[int], types: Sequence[str], test: Computer | KeyFilter, *, is_optional: bool = False
+    ) -> None: ...
+
+class Filter:
+    def __init__(self, conditions: Sequence[Condition]) -> None: ...

@@ -1,0 +1,250 @@
+"""Applies conditions to the column cursors of a scan, before it fetches the other columns (late materialization).
+
+Each condition narrows the selection of a window of rows (``csrc/formats/mr_selection.h``). One on a single
+dictionary-encoded column is evaluated for each entry, and rows look the result up by code. Others are evaluated on the
+selected rows.
+
+Conditions are reordered by the rows that they have rejected and by an estimate of their cost. No clock is read, so the
+same rows always give the same batches.
+"""
+from libc.string cimport memset
+
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport mr_column, mr_dictionary, mr_string, uint8_t, uint16_t, uint32_t, uint64_t
+from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.expr.compute cimport Computer
+from mrcore.kernels.base.cpu cimport dispatch
+from mrcore.kernels.join.lookup cimport KeyFilter
+from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.formats.parquet_pages cimport ColumnCursor
+
+from mrcore.kernels.base.memory import BATCH_ROOM, ROOM, NoRoom
+from mrcore.kernels.formats.parquet_pages import BadValueError
+
+cdef enum:
+    BATCH = 1024
+    REORDER_WINDOWS = 16  # between two changes of the order
+    TRIAL_ROWS = 4096  # after which an optional condition is judged
+    PAUSE_WINDOWS = 64  # for which it is then skipped, if more than three quarters have passed
+    # Costs for a row, in units of a lookup by code.
+    NUMBER_COST = 2
+    TEXT_COST = 12
+assert BATCH == _c.MR_BATCH
+
+
+cdef class Condition:
+    """A test of some columns of a scan.
+
+    Args:
+        indices, types: of these columns.
+        test: a computer of them whose only result is a truth value, or the key filter of a join.
+        is_optional: the rows are tested again later, so any row may pass here.
+    """
+
+    cdef list indices
+    cdef Columns values  # of the selected rows
+    cdef Pages codes  # of their text
+    cdef Computer computer
+    cdef KeyFilter keys
+    cdef const void *vector
+    cdef bint is_optional
+    cdef double row_cost, cost, tested, passed  # sums over recent windows, except for the first
+    cdef size_t pause
+    cdef uint64_t serial  # of the dictionary for whose codes `passes` is
+    cdef bytearray passes
+    cdef uint64_t truths[BATCH]
+
+    def __init__(self, indices, types, test, *, bint is_optional=False):
+        cdef size_t index
+        self.indices, self.values, self.is_optional = list(indices), Columns(types), is_optional
+        self.vector, self.codes = dispatch().vector, Pages(self.values.count * BATCH * sizeof(uint32_t))
+        if isinstance(test, KeyFilter):
+            self.keys = test
+        else:
+            self.computer = test
+        if not self.indices or len(self.indices) != self.values.count or not self.fits():
+            raise ValueError(f"the test does not take columns of types {self.values.types}, or gives no truth value")
+        for index in range(self.values.count):
+            self.row_cost += TEXT_COST if _c.mr_type_is_text(self.values.column[index].type) else NUMBER_COST
+        self.row_cost += NUMBER_COST if self.computer is None else self.computer.count / 2.0
+
+    cdef bint fits(self) except -1:
+        cdef size_t index
+        if self.computer is None:
+            return self.keys is not None and self.keys.table.key_types == self.values.types
+        if self.computer.read != self.values.count or self.computer.results.types != ("bool",):
+            return False
+        for index in range(self.values.count):
+            if self.computer.computer.column[index].type != self.values.column[index].type:
+                return False
+        return True
+
+    cdef Py_ssize_t narrow(self, list cursors, size_t rows, size_t rows_left, uint16_t *selection,
+                           size_t count) except -1:
+        """See :meth:`Filter.narrow`."""
+        cdef const uint16_t *before = NULL if count == rows else selection
+        cdef const mr_dictionary *dictionary = NULL
+        cdef const uint32_t *codes = NULL
+        cdef size_t index, kept
+        cdef ColumnCursor first = cursors[<size_t>self.indices[0]]
+        cdef bint is_coded = self.values.count == 1 and first.codes(&codes, &dictionary)
+        if is_coded and dictionary.serial != self.serial and dictionary.count <= rows_left // rows * count:
+            self.test_entries(dictionary)  # they are fewer than the rows that are expected to reach this condition
+        if is_coded and dictionary.serial == self.serial:
+            kept = _c.mr_selection_by_code(codes, <const uint8_t *>self.passes, before, count, selection)
+            self.cost += count
+        else:
+            for index in range(self.values.count):
+                self.fetch(cursors[<size_t>self.indices[index]], index, before, count)
+            kept = _c.mr_selection_by_value(self.vector, self.test(self.values.column, count), before, count, selection)
+            self.cost += self.row_cost * count
+        self.tested += count
+        self.passed += kept
+        if self.is_optional and self.tested >= TRIAL_ROWS and self.passed > 0.75 * self.tested:
+            self.pause, self.cost, self.tested, self.passed = PAUSE_WINDOWS, 0, 0, 0
+        return kept
+
+    cdef int fetch(self, ColumnCursor cursor, size_t index, const uint16_t *selection, size_t count) except -1:
+        """Sets a column to the selected rows. Text keeps its codes, by which the computer caches its results."""
+        cdef mr_column *column = &self.values.column[index]
+        cdef const mr_dictionary *dictionary = NULL
+        cdef const uint32_t *codes = NULL
+        cdef size_t row
+        cursor.peek(column, selection, count)
+        if not _c.mr_type_is_text(column.type) or not cursor.codes(&codes, &dictionary):
+            return 0
+        column.dictionary, column.codes = dictionary, <uint32_t *>codes
+        if selection != NULL:
+            column.codes = <uint32_t *>self.codes.address + index * BATCH
+            for row in range(count):
+                column.codes[row] = codes[selection[row]]
+        return 0
+
+    cdef const uint64_t *test(self, const mr_column *columns, size_t rows) except NULL:
+        """Returns a 1 for each row that passes, and a 0 for the others."""
+        cdef uint8_t passes[BATCH]
+        cdef size_t row
+        if self.computer is None:
+            self.keys.test(columns, rows, passes)
+        else:
+            try:
+                if self.test_all(columns, rows):
+                    return self.computer.result(0).numbers
+                self.test_each(columns, rows, passes)
+            except OverflowError:  # the statistics were wrong; the later test reports the row
+                if not self.is_optional:
+                    raise
+                memset(passes, 1, rows)
+        for row in range(rows):
+            self.truths[row] = passes[row]
+        return self.truths
+
+    cdef int test_all(self, const mr_column *columns, size_t rows) except -1:
+        """Has the computer test rows. Returns False if they make too much text."""
+        token = ROOM.set(BATCH_ROOM)
+        try:
+            self.computer.compute(columns, rows)
+        except NoRoom:
+            return False
+        finally:
+            ROOM.reset(token)
+        return True
+
+    cdef int test_each(self, const mr_column *columns, size_t rows, uint8_t *passes) except -1:
+        cdef bytearray room = bytearray((self.values.count + 1) * sizeof(mr_column))
+        cdef mr_column *one = <mr_column *><uint8_t *>room
+        cdef size_t row, index
+        for row in range(rows):
+            for index in range(self.values.count):
+                one[index].type = columns[index].type
+                one[index].nulls = columns[index].nulls and columns[index].null[row]
+                one[index].null = columns[index].null + row if columns[index].null != NULL else NULL
+                if _c.mr_type_is_text(one[index].type):
+                    one[index].strings = columns[index].strings + row
+                else:
+                    one[index].numbers = columns[index].numbers + row
+            self.computer.compute(one, 1)
+            passes[row] = self.computer.result(0).numbers[0]
+        return 0
+
+    cdef int test_entries(self, const mr_dictionary *dictionary) except -1:
+        """Sets ``passes`` for each entry of a dictionary, and for a null."""
+        cdef mr_column column
+        cdef mr_string empty = mr_string(NULL, 0)
+        cdef uint64_t zero = 0
+        cdef uint8_t is_null = 1
+        cdef const uint64_t *truths
+        cdef uint8_t *passes
+        cdef size_t first = 0, rows, row
+        self.serial, self.passes = 0, bytearray(<size_t>dictionary.count + 1)
+        passes = self.passes
+        while first < dictionary.count:
+            column = _c.mr_dictionary_column(dictionary, self.values.column[0].type, first)
+            rows = min(<size_t>BATCH, dictionary.count - first)
+            truths = self.test(&column, rows)
+            for row in range(rows):
+                passes[first + row] = <uint8_t>truths[row]
+            first += rows
+        column = mr_column(self.values.column[0].type, 1, &is_null, &zero, &empty, NULL, NULL, NULL)
+        passes[first] = <uint8_t>self.test(&column, 1)[0]
+        self.serial = dictionary.serial
+        return 0
+
+    cdef double rank(self) noexcept:
+        """Returns the cost for each rejected row. One that has seen no row is assumed to reject half."""
+        return (self.cost + 2 * self.row_cost) / (self.tested - self.passed + 1)
+
+
+cdef class Filter:
+    """The conditions on the rows of one row group. The conditions forget what they have counted before."""
+
+    def __init__(self, conditions):
+        cdef Condition condition
+        self.conditions = list(conditions)
+        for condition in self.conditions:
+            condition.pause, condition.cost, condition.tested, condition.passed = 0, 0, 0, 0
+
+    cdef Py_ssize_t narrow(self, list cursors, size_t rows, size_t rows_left, uint16_t *selection,
+                           size_t count) except -1:
+        """Narrows a selection of the cursors' window, and returns how many rows are left.
+
+        Args:
+            rows, rows_left: of the window, and from its start to the end of the scan.
+            selection: has ``count`` ascending indices. If that is ``rows``, they need not be written, also on return.
+
+        Raises:
+            BadValueError: a condition reads such a value in a row that the others accept, whatever their order.
+        """
+        cdef Condition condition
+        cdef list postponed = None
+        if self.windows % REORDER_WINDOWS == 0 or self.windows == 2:
+            reorder(self.conditions)
+        self.windows += 1
+        for condition in self.conditions:
+            if condition.pause:
+                condition.pause -= 1
+            elif count:
+                try:
+                    count = condition.narrow(cursors, rows, rows_left, selection, count)
+                except BadValueError:
+                    postponed = [*(postponed or ()), condition]
+        if postponed is not None:
+            for condition in postponed:
+                count = count and condition.narrow(cursors, rows, rows_left, selection, count)
+        return count
+
+
+cdef int reorder(list conditions) except -1:
+    """Sorts conditions by rank, and lets their counts decay, because sorted data changes their selectivity."""
+    cdef Condition condition
+    cdef Py_ssize_t index, at
+    for index in range(len(conditions)):
+        condition, at = conditions[index], index
+        condition.cost /= 2
+        condition.tested /= 2
+        condition.passed /= 2
+        while at and (<Condition>conditions[at - 1]).rank() > condition.rank():
+            conditions[at] = conditions[at - 1]
+            at -= 1
+        conditions[at] = condition
+    return 0

@@ -1,0 +1,1 @@
+"""Aggregation of rows by key: group tables, their shuffle, and the rows of the results."""

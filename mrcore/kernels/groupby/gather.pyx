@@ -1,0 +1,285 @@
+"""Makes rows of the groups that a merge gives (``csrc/groupby/mr_result.h``).
+
+Results that need the series of a group, and lists, are gathered from the records behind it
+(``csrc/groupby/mr_gather.h``).
+"""
+from cpython.buffer cimport PyBUF_WRITE
+from cpython.memoryview cimport PyMemoryView_FromMemory
+
+from mrcore.errors import CorruptionError
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport int64_t, mr_entry, uint8_t, uint64_t
+from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.streaming.dense cimport DenseTable
+from mrcore.kernels.groupby.grouping cimport GroupTable, States
+from mrcore.kernels.base.memory cimport Pages, Scratch
+
+from mrcore.kernels.values.value import TYPES
+
+RESULTS = (  # kinds of results, by their number in mr_result.h
+    "key", "rows", "values", "state", "mean", "variance", "deviation", "correlation",
+    "top", "largest", "all", "different", "about", "at", "between",
+)  # fmt: skip
+GATHERED = RESULTS.index("top")  # the first kind that csrc/groupby/mr_gather.h makes
+
+cdef enum:
+    SELECTED_MIN = 4 << 10  # words of a selection, whatever its memory
+    SPARE = 64 << 10  # room for short keys and texts at first
+    TEXT_KEPT = 256 << 10  # room for a text that a reader keeps from batch to batch
+
+
+cdef class Selection:
+    """The memory in which a :class:`GroupReader` selects quantiles among packed values
+    (``csrc/aggregates/mr_select.h``).
+
+    Args:
+        bytes_max: how much it may hold.
+        file: a :class:`mrcore.engine.rows.spilled_values.SpilledValues`, for groups that need more.
+    """
+
+    cdef _c.mr_selection selection
+    cdef Pages words, counts
+    cdef object file, error
+
+    def __init__(self, size_t bytes_max, file):
+        self.counts = Pages(sizeof(uint64_t) << _c.MR_SELECT_BITS)
+        self.selection.room = max((bytes_max - min(bytes_max, self.counts.size)) // 16 * 2, <size_t>SELECTED_MIN)
+        self.words, self.file = Pages(self.selection.room * sizeof(uint64_t)), file
+        self.selection.words, self.selection.counts = <uint64_t *>self.words.address, <uint64_t *>self.counts.address
+        self.selection.file, self.selection.write, self.selection.read = <void *>self, write_words, read_words
+
+    cdef bint transfer(self, str method, uint64_t offset, size_t count) noexcept:
+        """Calls the file. An error is kept until the kernel has returned."""
+        try:
+            words = PyMemoryView_FromMemory(<char *>self.words.address, count * sizeof(uint64_t), PyBUF_WRITE)
+            getattr(self.file, method)(words, offset == 0)
+        except BaseException as error:
+            self.error = error
+        return self.error is None
+
+
+cdef int write_words(void *selection, uint64_t offset, size_t count) noexcept with gil:
+    return (<Selection>selection).transfer("write", offset, count)
+
+
+cdef int read_words(void *selection, uint64_t offset, size_t count) noexcept with gil:
+    return (<Selection>selection).transfer("read", offset, count)
+
+
+cdef class GroupReader:
+    """Makes rows of the groups that a merge gives.
+
+    Args:
+        keys: types of the key's columns.
+        states: what the groups keep.
+        results: ``(kind, index, nulls)`` of each column of the rows: one of :data:`RESULTS`; the index of the key's
+            column, of the state or of the series; and the index of the state that counts its nulls. Of some kinds
+            there are four more, see ``mr_result`` in ``csrc/groupby/mr_result.h``: other states, the type of the values
+            in the series, and two numbers.
+        apart: the groups have series, see :class:`GroupTable`.
+        text_max: most bytes of the lists and other texts of a row, if there are lists or series.
+        names: lists have NaN and infinities by their names, as Python reads them; else as null.
+        selection: for series that have packs.
+
+    Attributes:
+        columns: the rows of the last batch.
+    """
+
+    cdef _c.mr_result_table table
+    cdef _c.mr_gather gather
+    cdef States states
+    cdef readonly Columns columns
+    cdef Pages memory, spare, gathered, entries
+    cdef list texts  # of the results, if they are gathered
+    cdef size_t text_max
+    cdef Selection selection
+
+    def __init__(self, keys, States states not None, results, *, bint apart=False, size_t text_max=1 << 30,
+                 bint names=False, Selection selection=None):
+        cdef _c.mr_type *key
+        cdef _c.mr_result *result
+        cdef int kind_number, type_number, value_number
+        self.states, self.text_max, self.selection = states, text_max, selection
+        self.gather.selection = NULL if selection is None else &selection.selection
+        self.memory = Pages(len(keys) * sizeof(_c.mr_type) + max(len(results), 1) * sizeof(_c.mr_result))
+        result = <_c.mr_result *>self.memory.address
+        key = <_c.mr_type *>(result + len(results))
+        for index, type in enumerate(keys):
+            type_number = TYPES.index(type)
+            key[index] = <_c.mr_type>type_number
+        types = []
+        for place, (kind, index, nulls, *more) in enumerate(results):
+            others, type, part, whole = more or ((), "int", 0, 1)
+            kind_number, value_number = RESULTS.index(kind), TYPES.index(type)
+            result[place].kind, result[place].type = <_c.mr_result_kind>kind_number, <_c.mr_type>value_number
+            result[place].index, result[place].nulls = index, nulls
+            result[place].part, result[place].whole = part, whole
+            for number, other in enumerate(others):
+                result[place].more[number] = other
+            types.append(TYPES[<int>_c.mr_result_type(&result[place], key, &states.states)])
+        self.columns = Columns(types)
+        self.table.key, self.table.key_count, self.table.folder = key, len(keys), &states.folder
+        self.table.result, self.table.results, self.table.column = result, len(results), self.columns.column
+        self.table.apart, self.spare, self.entries = apart, Pages(), Pages()
+        if apart or any(RESULTS.index(kind) >= GATHERED for kind, *_ in results):
+            self.open_gather(names)
+
+    cdef int open_gather(self, bint names) except -1:
+        cdef size_t results = self.table.results
+        self.gathered = Pages(results * (sizeof(_c.mr_text) + sizeof(_c.mr_gathered)))
+        self.gather.table, self.gather.text = &self.table, <_c.mr_text *>self.gathered.address
+        self.gather.gathered = <_c.mr_gathered *>(self.gather.text + results)
+        self.gather.style = _c.MR_LIST_NAMES if names else _c.MR_LIST_NULLS
+        self.texts = [Scratch() for _ in range(results)]
+        for self.gather.needy in range(results):
+            self.grow_text()
+        return 0
+
+    cdef int grow_text(self) except -1:
+        """Gives a result the room for text that it wants."""
+        cdef _c.mr_text *text = &self.gather.text[self.gather.needy]
+        cdef size_t row = text.want - text.used, result  # bytes of the open row
+        for result in range(self.table.results):
+            row += self.gather.text[result].used - self.gather.gathered[result].start
+        if row > self.text_max:
+            raise MemoryError(self.gather.needy)
+        return self.take_room(text, self.texts[self.gather.needy])
+
+    cdef int take_room(self, _c.mr_text *text, Scratch scratch) except -1:
+        scratch.used = text.used
+        scratch.reserve(text.want - text.used)
+        text.at, text.room = scratch.bytes, scratch.room
+        return 0
+
+    cdef int free_texts(self) except -1:
+        """Lets go of the memory of long texts, when a batch was taken."""
+        cdef Scratch scratch
+        for index, scratch in enumerate(self.texts or ()):
+            if scratch.room > TEXT_KEPT:
+                self.texts[index] = scratch = Scratch()
+                self.gather.text[<size_t>index].want = 0
+                self.take_room(&self.gather.text[<size_t>index], scratch)
+        return 0
+
+    def read(self, const uint8_t[::1] block not None):
+        """Yields :attr:`columns` for each batch of rows in a block of merged records.
+
+        Raises:
+            CorruptionError: a record does not parse.
+            OverflowError: a sum of ints does not fit int64; its argument is the index of the result.
+            MemoryError: a text is too large; its argument is the index of the result.
+        """
+        cdef size_t at = 0, rows = 0, size = block.shape[0]
+        cdef _c.mr_status status
+        self.columns.rows = 0
+        self.spare.reserve(size)
+        self.columns.owner = (block.base, self.spare)
+        self.table.spare = <uint8_t *>self.spare.address
+        while at < size:
+            with nogil:
+                if self.gather.table == NULL:
+                    status = _c.mr_result_read(&self.table, &block[0], size, &at, &rows)
+                else:
+                    status = _c.mr_gather_read(&self.gather, &block[0], size, &at, &rows)
+            if status == _c.MR_NEED_ROOM:
+                self.grow_text()
+                continue
+            self.check(status)
+            if rows:
+                self.columns.rows = rows
+                yield self.columns
+                self.free_texts()
+
+    def results(self, table not None, int64_t start, int64_t end):
+        """Yields :attr:`columns` for the groups of a table, in the order of their keys, as if a window's start and end were
+        the first two columns of the key. Errors are as above.
+
+        None of the results may be gathered.
+
+        Args:
+            table: a :class:`GroupTable`, or a :class:`mrcore.kernels.streaming.dense.DenseTable`.
+        """
+        if self.gather.table != NULL:
+            raise ValueError("results that are gathered are not made of tables")
+        self.columns.owner = table
+        if isinstance(table, DenseTable):
+            return self.results_of_dense(table, start, end)
+        return self.results_of_groups(table, start, end)
+
+    def results_of_dense(self, DenseTable table not None, int64_t start, int64_t end):
+        """Does this for a dense table."""
+        cdef int64_t[2] bounds = [start, end]
+        cdef uint64_t next = 0
+        cdef size_t rows = 0
+        if self.states is not table.states or self.table.key_count != 3:
+            raise ValueError("these results are not made of such groups")
+        while next < table.table.range:
+            self.check(_c.mr_dense_results(&table.table, &next, bounds, &self.table, &rows))
+            if rows:
+                self.columns.rows = rows
+                yield self.columns
+
+    def results_of_groups(self, GroupTable table not None, int64_t start, int64_t end):
+        """Does this for another table."""
+        cdef int64_t[2] bounds = [start, end]
+        cdef size_t next = 0, rows = 0, count = table.table.used
+        cdef mr_entry *entries
+        self.entries.reserve(2 * count * sizeof(mr_entry) + _c.mr_grouping_keys_size(&table.table))
+        entries = <mr_entry *>self.entries.address
+        if self.states is not table.states or self.table.key_count != table.table.by_count + 2 or table.table.has_partials:
+            raise ValueError("these results are not made of such groups")
+        with nogil:
+            _c.mr_grouping_entries(&table.table, entries, <uint8_t *>(entries + 2 * count))
+            _c.mr_sort_entries(entries, count, entries + count)
+        self.spare.reserve(SPARE)
+        while next < count:
+            self.table.spare = <uint8_t *>self.spare.address
+            self.check(_c.mr_result_entries(&self.table, &table.states.packed, bounds, entries, count, &next,
+                                            self.spare.size, &rows))
+            if rows:
+                self.columns.rows = rows
+                yield self.columns
+            else:
+                self.spare.reserve(2 * self.spare.size)
+
+    def read_table(self, GroupTable table not None):
+        """Yields :attr:`columns` for the groups of a table, in the order in which they appeared. Strings point into the
+        table. Errors are as above.
+
+        None of the results may be gathered.
+        """
+        cdef uint64_t first = 0
+        cdef size_t rows
+        if self.gather.table != NULL or self.states is not table.states or self.table.key_count != table.table.by_count:
+            raise ValueError("these results are not made of such groups")
+        self.columns.owner = table
+        while first < table.table.used:
+            rows = min(table.table.used - first, <uint64_t>_c.MR_BATCH)
+            self.check(_c.mr_result_groups(&self.table, &table.table, first, rows))
+            first += rows
+            self.columns.rows = rows
+            yield self.columns
+
+    @property
+    def is_gathered(self):
+        """Whether results are gathered, because they need series or are lists."""
+        return self.gather.table != NULL
+
+    def finish(self):
+        """Yields :attr:`columns` for the last batch, if it has rows, when all blocks were read. Errors are as above."""
+        cdef size_t rows = 0
+        if self.gather.table != NULL:
+            self.check(_c.mr_gather_finish(&self.gather, &rows))
+        if rows:
+            self.columns.rows = rows
+            yield self.columns
+
+    cdef int check(self, _c.mr_status status) except -1:
+        if self.selection is not None and self.selection.error is not None:
+            error, self.selection.error = self.selection.error, None
+            raise error
+        if status == _c.MR_OVERFLOW:
+            raise OverflowError(self.table.overflowed)
+        if status != _c.MR_OK:
+            raise CorruptionError("a record of grouped rows does not parse")
+        return 0

@@ -1,0 +1,188 @@
+"""Both ends of the distribution shuffle of an aggregation.
+
+:class:`GroupWriter` makes its records (``csrc/groupby/mr_group_records.h``), and :func:`blocks_of` joins the sorted
+records by key for :class:`mrcore.kernels.groupby.gather.GroupReader` (``csrc/groupby/mr_group_blocks.h``).
+"""
+from libc.string cimport memcpy, memmove, memset
+
+from mrcore.errors import CorruptionError
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport uint8_t, uint32_t, uint64_t
+from mrcore.kernels.shuffle.buckets cimport BucketReader, BucketWriter
+from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.groupby.grouping cimport GroupTable, States
+from mrcore.kernels.base.memory cimport Pages
+
+from mrcore.kernels.values.value import TYPES
+
+cdef enum:
+    TEXT_BYTES = 32 << 10    # for a batch of records, unless one needs more
+    BLOCK_BYTES = 128 << 10  # with a load of buckets, it stays in the L2 cache
+
+
+cdef class GroupWriter:
+    """Gives groups, rows and logged values to a :class:`mrcore.kernels.shuffle.buckets.BucketWriter`, whose errors it
+    raises.
+
+    Args:
+        splitters: the keys at which the partitions begin, except the first; None: they are by hash.
+    """
+
+    cdef _c.mr_group_records records
+    cdef BucketWriter buckets
+    cdef Pages text, sketch, bounds
+    cdef tuple splitters
+
+    def __init__(self, BucketWriter buckets not None, splitters=None):
+        cdef bytes key
+        self.buckets, self.sketch = buckets, Pages(1 << _c.MR_GROUP_SKETCH_PRECISION)
+        self.splitters = tuple(splitters or ())
+        if splitters is not None and len(splitters) + 1 != buckets.buffer.partitions:
+            raise ValueError(f"{len(splitters)} splitters for {buckets.buffer.partitions} partitions")
+        self.bounds = Pages(len(self.splitters) * sizeof(_c.mr_string))
+        for index, key in enumerate(self.splitters):
+            (<_c.mr_string *>self.bounds.address)[<size_t>index] = _c.mr_string(key, len(key))
+        self.set_text(TEXT_BYTES)
+
+    cdef int set_text(self, size_t size) except -1:
+        self.text = None
+        self.text = Pages(size)
+        self.records.text, self.records.room = <uint8_t *>self.text.address, size
+        return 0
+
+    cdef int distribute(self, uint8_t *sketch) except -1:
+        """Distributes the batch of records, and sizes the text for the next one."""
+        cdef _c.mr_group_records *records = &self.records
+        _c.mr_group_records_partition(records, self.buckets.buffer.partitions, <_c.mr_string *>self.bounds.address, sketch)
+        while not _c.mr_group_records_distribute(records, &self.buckets.buffer):
+            self.buckets.make_room(records.key_size[records.next], records.value_size[records.next])
+        if records.want or records.room > TEXT_BYTES:
+            self.set_text(max(records.want, <size_t>TEXT_BYTES))
+        return 0
+
+    def add_table(self, GroupTable table not None):
+        """Adds the groups of a table, or the values of a table for series."""
+        cdef size_t next = 0
+        while next < table.table.used:
+            _c.mr_group_records_of_table(&self.records, &table.table, &next)
+            self.distribute(NULL)
+
+    def add_rows(self, GroupTable table not None, Columns columns not None):
+        """Adds the records that the table would make of each row alone. Those of groups count for :attr:`distinct`."""
+        cdef size_t next = 0
+        while next < columns.rows:
+            _c.mr_group_records_of_rows(&self.records, &table.table, columns.column, columns.rows, &next)
+            self.distribute(<uint8_t *>self.sketch.address if table.table.series == NULL else NULL)
+
+    def add_logs(self, GroupTable table not None, ValueLogs logs not None):
+        """Adds the logged values of the table's groups, and empties the logs."""
+        cdef _c.mr_list_cursor cursor
+        cdef _c.mr_value_log *log
+        cdef size_t index
+        cdef int type
+        logs.high = max(logs.high, logs.rows, table.table.used)
+        for index in range(len(logs.series) if logs.rows else 0):
+            log, cursor = &logs.logs[index], _c.mr_list_cursor(0, 0, 0)
+            with nogil:
+                _c.mr_value_log_sort(log, table.table.used)
+            number, type = logs.series[index][0], TYPES.index(logs.series[index][2])
+            while cursor.group < table.table.used:
+                _c.mr_group_records_of_log(&self.records, &table.table, log, number, <_c.mr_type>type,
+                                           <_c.mr_tally *>logs.tallies.address, &cursor)
+                self.distribute(NULL)
+        logs.rows = 0
+
+    @property
+    def distinct(self):
+        """About how many groups the rows have that were added since :meth:`reset_distinct`."""
+        cdef uint32_t counts[_c.MR_HYPERLOGLOG_RANKS]
+        _c.mr_hyperloglog_count(<uint8_t *>self.sketch.address, _c.MR_GROUP_SKETCH_PRECISION, counts)
+        return _c.mr_hyperloglog_estimate(counts, _c.MR_GROUP_SKETCH_PRECISION)
+
+    def reset_distinct(self):
+        """Sets :attr:`distinct` to 0."""
+        memset(self.sketch.address, 0, self.sketch.size)
+
+
+cdef class ValueLogs:
+    """The values of columns whose quantiles are selected, with the numbers of their groups
+    (``csrc/groupby/mr_value_log.h``).
+
+    Args:
+        table: of the groups. It must not take rows after this object is gone.
+        series: number, column and type of each.
+        bytes_max: the memory that they may hold.
+
+    Attributes:
+        rows: how many were added since :meth:`GroupWriter.add_logs`.
+        room: the most rows, and the most groups of the table.
+    """
+
+    cdef _c.mr_value_log *logs
+    cdef GroupTable table
+    cdef Pages memory, tallies
+    cdef list arrays
+    cdef tuple series
+    cdef uint32_t *numbers
+    cdef size_t high
+    cdef readonly size_t rows, room
+
+    def __init__(self, GroupTable table not None, series, size_t bytes_max):
+        cdef size_t index, count = len(series)
+        self.table, self.series, self.arrays = table, tuple(series), []
+        self.room = min(max(bytes_max // (12 * (count + 1)), <size_t>2 * _c.MR_BATCH), <size_t>1 << 31)
+        self.tallies = Pages(_c.MR_TALLY_SLOTS * sizeof(_c.mr_tally))
+        self.memory = Pages(count * sizeof(_c.mr_value_log) + _c.MR_BATCH * sizeof(uint32_t))
+        self.logs = <_c.mr_value_log *>self.memory.address
+        table.table.numbers = self.numbers = <uint32_t *>(self.logs + count)
+        cdef void *sorted = self.new_array(8)
+        cdef void *ends = self.new_array(4)
+        for index in range(count):
+            self.logs[index].groups, self.logs[index].values = <uint32_t *>self.new_array(4), <uint64_t *>self.new_array(8)
+            self.logs[index].sorted, self.logs[index].ends = <uint64_t *>sorted, <uint32_t *>ends
+
+    cdef void *new_array(self, size_t item_size) except NULL:
+        cdef Pages pages = Pages(self.room * item_size)
+        self.arrays.append(pages)
+        return pages.address
+
+    @property
+    def memory_bytes(self):
+        """The most bytes that were in use."""
+        return 12 * (len(self.series) + 1) * max(self.high, self.rows)
+
+    def add(self, Columns columns not None, size_t first, size_t stop):
+        """Adds the rows of a batch that the table has just taken."""
+        cdef size_t index
+        if not first <= stop <= columns.rows or max(self.rows + stop - first, self.table.table.used) > self.room:
+            raise IndexError(f"no room for rows {first} to {stop} behind {self.rows}")
+        for index in range(len(self.series)):
+            _c.mr_value_log_add(&self.logs[index], &columns.column[<size_t>self.series[index][1]], self.numbers, first, stop)
+        self.rows += stop - first
+
+
+def blocks_of(BucketReader reader not None, States states not None):
+    """Yields blocks with a record for each key. Each is a view of one buffer, which the next block overwrites.
+
+    Raises:
+        CorruptionError: a record does not parse.
+    """
+    cdef bytearray larger, out = bytearray(BLOCK_BYTES)
+    cdef _c.mr_group_blocks blocks = _c.mr_group_blocks(&states.folder, out, BLOCK_BYTES, 0, 0, 0, 0, 0, 0)
+    cdef _c.mr_status status = _c.MR_OK
+    while status == _c.MR_NEED_FLUSH or (status == _c.MR_OK and reader.load()):
+        with nogil:
+            status = _c.mr_group_blocks_add(&blocks, reader.sorter)
+        if status == _c.MR_NEED_FLUSH and blocks.done:
+            yield memoryview(out)[:blocks.done]
+            memmove(blocks.out, blocks.out + blocks.done, blocks.open)
+            blocks.done = 0
+        elif status == _c.MR_NEED_FLUSH:
+            larger = bytearray(blocks.want + BLOCK_BYTES)
+            memcpy(<uint8_t *>larger, blocks.out, blocks.open)
+            out = larger
+            blocks.out, blocks.room = out, len(out)
+    if status != _c.MR_OK or _c.mr_group_blocks_finish(&blocks) != _c.MR_OK:
+        raise CorruptionError("a record of grouped rows does not parse")
+    if blocks.done:
+        yield memoryview(out)[:blocks.done]

@@ -1,0 +1,465 @@
+"""Builds the table of a broadcast hash join, and joins batches of rows with it (``csrc/join/mr_lookup.h``)."""
+from cpython.buffer cimport PyBUF_READ
+from cpython.memoryview cimport PyMemoryView_FromMemory
+from libc.stdint cimport INT64_MAX, INT64_MIN
+from libc.string cimport memcpy, memset
+
+from mrcore.errors import CorruptionError
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport mr_column, mr_dictionary, mr_string, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base.memory cimport Pages, Scratch, numbers_of
+
+HOWS = ("inner", "left", "semi", "anti")  # by their number in mr_lookup.h
+FILTER = "filter"  # like a semi join, but rows without a partner may pass, too
+
+cdef enum:
+    DENSE = 2  # values lie at their keys' offsets if the range has at most so many ints for each row
+    SPARSE = 128  # up to so many, a bitmap is no larger than a hash table
+    SPAN_SMALL = 1 << 23  # a bitmap of this many bits fits the cache, however few of them are set
+    BLOOM_KEYS = 4  # for each word of a Bloom filter
+    BLOOM_KEYS_MAX = 16  # with more, too many other keys would pass
+    ENTRIES_MAX = 1 << 16  # of the dictionary of a column
+    TEXTS_SHARE = 4  # all dictionaries may take a quarter of a table's limit while they are collected
+    CODES_MAX = 1 << 18  # of a dictionary of probe keys whose partners are cached
+    WINDOW = 16  # batches after which a runtime filter is judged
+    PAUSE = 256  # batches that it skips after it has dropped less than an eighth
+
+cdef uint64_t serial = <uint64_t>c"J" << 56  # the last one of a dictionary; other kernels have other first bytes
+
+
+cdef inline bint is_text(str kind):
+    return kind in ("string", "json", "binary")
+
+
+cdef inline bint is_plain(tuple types):
+    """Whether a key of these types needs no encoding."""
+    return len(types) == 1 and types[0] != "float"
+
+
+cdef inline bint has_text_keys(tuple types):
+    return len(types) > 1 or is_text(types[0])
+
+
+cdef class Keys:
+    """Gives the keys of batches as one column."""
+
+    cdef tuple types
+    cdef bytearray by
+    cdef Columns made  # None: the key is a column of the batch
+    cdef Scratch text
+
+    def __init__(self, types, by):
+        if not by or not 0 <= min(by) <= max(by) < len(types):
+            raise IndexError(f"a key of columns {by}, and {len(types)} columns")
+        self.types, self.by, self.text = tuple([types[index] for index in by]), numbers_of(by), Scratch()
+        self.made = None if is_plain(self.types) else Columns(("binary" if len(by) > 1 else "int",))
+
+    cdef const mr_column *of(self, Columns columns) except NULL:
+        cdef const uint32_t *by = <const uint32_t *><uint8_t *>self.by
+        cdef uint32_t count = len(self.types)
+        if self.made is None:
+            return &columns.column[by[0]]
+        self.text.reserve(_c.mr_lookup_room(columns.column, by, count, columns.rows))
+        _c.mr_lookup_encode(columns.column, by, count, columns.rows, self.text.bytes, self.made.column)
+        return self.made.column
+
+
+cdef class LookupTable:
+    """A complete table; :func:`build_table` makes one, and its :meth:`view` is all that another process needs.
+
+    Args:
+        data: aligned to 8 bytes. Nobody may change it.
+
+    Attributes:
+        memory_bytes: what it costs a task; at first its size.
+
+    Raises:
+        ValueError: the data is no table of these types.
+    """
+
+    def __init__(self, const uint8_t[::1] data not None, key_types, value_types):
+        cdef _c.mr_lookup_shape *shape = &self.table.shape
+        cdef _c.mr_lookup_coding coding
+        self.data, self.key_types, self.value_types = data, tuple(key_types), tuple(value_types)
+        self.memory_bytes = data.shape[0]
+        if self.memory_bytes < sizeof(shape[0]) or <size_t>&data[0] % 8:
+            raise ValueError("the table is cut off or misaligned")
+        memcpy(shape, &data[0], sizeof(shape[0]))
+        if _c.mr_lookup_layout(&self.table, NULL) != self.memory_bytes:
+            raise ValueError("the table does not have the size that its header gives")
+        if shape.columns != len(self.value_types) or shape.has_text_keys != has_text_keys(self.key_types):
+            raise ValueError("the table has other columns")
+        _c.mr_lookup_layout(&self.table, <uint8_t *>&data[0])
+        for column, kind in enumerate(self.value_types):
+            coding = self.table.codings[column]
+            if <uint64_t>coding.first + coding.count > shape.entries or (coding.count and not is_text(kind)):
+                raise ValueError("the table has an impossible dictionary")
+
+    @property
+    def rows(self):
+        """Number of rows whose key is not null."""
+        return self.table.shape.rows
+
+    @property
+    def kind(self):
+        """How keys are found: ``direct``, ``ranked``, ``hashed`` or ``bloom``."""
+        return ("direct", "ranked", "hashed", "bloom")[self.table.shape.kind]
+
+    @property
+    def key_filter(self):
+        """The test for a scan; None if the key is a float or has several columns, or if all keys would pass."""
+        cdef bint can_test = self.table.shape.kind <= _c.MR_LOOKUP_RANKED or self.table.shape.bloom_words
+        return KeyFilter(self) if can_test and is_plain(self.key_types) else None
+
+    def view(self):
+        """Returns the table's bytes, which are valid as long as this object."""
+        return PyMemoryView_FromMemory(<char *>&self.data[0], self.data.shape[0], PyBUF_READ)
+
+
+cdef class KeyFilter:
+    """Tests whether keys may be in a table. Null keys never pass.
+
+    Attributes:
+        least, most: the range of the table's keys as they are stored, in int64; None for text. Without keys, least is
+            the larger one.
+    """
+
+    def __init__(self, LookupTable table not None):
+        self.table = table
+        if not table.table.shape.has_text_keys:
+            self.least, self.most = table.table.shape.least, table.table.shape.most
+
+    cdef size_t test(self, const mr_column *keys, size_t rows, uint8_t *passes) noexcept nogil:
+        return _c.mr_lookup_test(&self.table.table, keys, rows, passes)
+
+
+cdef class Texts:
+    """Collects the dictionary of a column, until it is too large."""
+
+    cdef _c.mr_lookup_texts texts
+    cdef Scratch slots, entries, text  # None once it is too large
+    cdef size_t bytes_max, all_bytes
+
+    def __init__(self, size_t bytes_max):
+        self.slots, self.entries, self.text = Scratch(), Scratch(), Scratch()
+        self.bytes_max = min(bytes_max, _c.MR_LOOKUP_COUNT_MAX)
+
+    cdef int measure(self, const mr_column *column, size_t rows, uint32_t *codes) except -1:
+        cdef size_t size = _c.mr_lookup_text_bytes(column, rows)
+        self.all_bytes += size
+        if self.slots is None:
+            return 0
+        if self.texts.count > ENTRIES_MAX or self.texts.text_bytes + size + 24 * self.texts.count > self.bytes_max:
+            self.slots = self.entries = self.text = None
+            self.texts.count = 0
+            return 0
+        return self.intern(column, rows, codes)
+
+    cdef int intern(self, const mr_column *column, size_t rows, uint32_t *codes) except -1:
+        cdef size_t slots = <size_t>1 << (2 * (self.texts.count + rows)).bit_length()
+        self.entries.used, self.text.used = self.texts.count * sizeof(uint64_t), self.texts.text_bytes
+        self.entries.reserve(rows * sizeof(uint64_t))
+        self.text.reserve(_c.mr_lookup_text_bytes(column, rows))
+        self.texts.entries, self.texts.text = <uint64_t *>self.entries.bytes, self.text.bytes
+        if self.texts.slots == NULL or slots > self.texts.mask + 1:
+            self.slots.reserve(slots * sizeof(uint32_t))
+            memset(self.slots.bytes, 0, slots * sizeof(uint32_t))
+            self.texts.slots, self.texts.mask = <uint32_t *>self.slots.bytes, slots - 1
+            _c.mr_lookup_rehash(&self.texts)
+        _c.mr_lookup_intern(&self.texts, column, rows, codes)
+        return 0
+
+
+cdef class Builder:
+    """The passes of :func:`build_table`."""
+
+    cdef _c.mr_lookup_table table
+    cdef object read
+    cdef Keys keys
+    cdef tuple types, taken
+    cdef list texts  # for each value, its Texts or None
+    cdef Pages memory
+    cdef uint64_t text_end
+    cdef uint32_t[1024] numbers, codes
+
+    def __init__(self, read, types, by, taken, size_t bytes_max):
+        self.read, self.types, self.taken, self.keys = read, tuple(types), tuple(taken), Keys(types, by)
+        count = sum([is_text(types[index]) for index in taken])
+        self.texts = [Texts(bytes_max // TEXTS_SHARE // count) if is_text(types[at]) else None for at in taken]
+        self.table.shape.least, self.table.shape.most = INT64_MAX, INT64_MIN
+        self.table.shape.has_text_keys = has_text_keys(self.keys.types)
+        self.table.shape.columns = self.table.shape.width = len(self.taken)
+
+    def batches(self, bint with_values):
+        cdef Columns columns
+        cdef size_t least = len(self.types) if with_values else max(numbers_in(self.keys.by)) + 1
+        for columns in self.read(with_values):
+            if columns.count < least or columns.types != self.types[:columns.count]:
+                raise ValueError(f"columns of {columns.types}, not of {self.types}")
+            yield columns
+
+    cdef bint measure(self, size_t bytes_max) except -1:
+        """The first pass. It returns False as soon as the values are too large."""
+        cdef _c.mr_lookup_shape *shape = &self.table.shape
+        cdef const mr_column *column
+        cdef Columns columns
+        cdef Texts texts
+        for columns in self.batches(bool(self.taken)):
+            _c.mr_lookup_measure(shape, self.keys.of(columns), columns.rows)
+            for index, texts in zip(self.taken, self.texts):
+                column = &columns.column[<size_t>index]
+                if column.nulls:
+                    shape.width = shape.columns + (shape.columns + 63) // 64
+                if texts is not None:
+                    texts.measure(column, columns.rows, self.codes)
+            if shape.rows * shape.width * sizeof(uint64_t) > bytes_max:
+                return False
+        for texts in self.texts:
+            if texts is not None:
+                shape.entries += texts.texts.count
+                shape.text_bytes += texts.texts.text_bytes if texts.texts.count else texts.all_bytes
+        return True
+
+    cdef size_t choose(self, str how, size_t bytes_max) except? 0:
+        """Chooses the fastest index that fits, even if keys repeat. Returns the table's size at most, or 0."""
+        cdef _c.mr_lookup_shape *shape = &self.table.shape
+        cdef size_t size, rows = shape.rows
+        span = max(0, <object>shape.most - <object>shape.least + 1)
+        shape.has_starts, kinds = how in HOWS[:2], []
+        if not shape.has_text_keys and span <= max(SPARSE * rows, min(SPAN_SMALL, bytes_max // 4)):
+            kinds += [_c.MR_LOOKUP_DIRECT] * (span <= DENSE * rows or not shape.has_starts) + [_c.MR_LOOKUP_RANKED]
+        for kind in (*kinds, _c.MR_LOOKUP_BLOOM if how == FILTER else _c.MR_LOOKUP_HASHED):
+            shape.kind, shape.keys = kind, span if kind == _c.MR_LOOKUP_DIRECT else rows
+            if kind == _c.MR_LOOKUP_HASHED:
+                shape.slots = rows + rows // 2 + 1 if rows > ENTRIES_MAX else 3 * rows + 1
+                shape.bloom_words = rows // BLOOM_KEYS + 1 if is_plain(self.keys.types) else 0
+            elif kind == _c.MR_LOOKUP_BLOOM:
+                shape.bloom_words = min(rows // BLOOM_KEYS + 1, max(1, bytes_max // sizeof(uint64_t)))
+                shape.bloom_words *= rows <= BLOOM_KEYS_MAX * shape.bloom_words
+                shape.rows, shape.keys, shape.key_bytes = min(rows, _c.MR_LOOKUP_COUNT_MAX), 0, 0
+                return _c.mr_lookup_layout(&self.table, NULL)
+            size = _c.mr_lookup_layout(&self.table, NULL)
+            if size:  # the values of unique keys may take more than those of repeated ones
+                size += (shape.keys - min(shape.keys, rows)) * shape.width * sizeof(uint64_t)
+            if 0 < size <= bytes_max:
+                return size
+        return 0
+
+    cdef size_t index(self, size_t size) except 0:
+        """The pass that adds the keys. It returns the table's final size."""
+        cdef _c.mr_lookup_shape *shape = &self.table.shape
+        cdef uint64_t count = 0
+        cdef Columns columns
+        self.memory = Pages(size)
+        _c.mr_lookup_layout(&self.table, <uint8_t *>self.memory.address)
+        for columns in self.batches(False) if shape.kind != _c.MR_LOOKUP_BLOOM or shape.bloom_words else ():
+            check(_c.mr_lookup_insert(&self.table, self.keys.of(columns), columns.rows, &count))
+        check(_c.MR_OK if count <= shape.rows else _c.MR_CORRUPT)
+        if shape.kind == _c.MR_LOOKUP_RANKED:
+            _c.mr_lookup_rank(&self.table)
+        elif shape.kind == _c.MR_LOOKUP_HASHED and shape.has_text_keys:
+            shape.key_bytes = self.table.key_ends[count]
+        shape.keys = shape.keys if shape.kind == _c.MR_LOOKUP_DIRECT else count
+        shape.has_starts = shape.has_starts and count < shape.rows
+        memcpy(self.memory.address, shape, sizeof(shape[0]))
+        return _c.mr_lookup_layout(&self.table, <uint8_t *>self.memory.address)
+
+    cdef int count(self) except -1:
+        """The pass that counts the rows of each key."""
+        cdef Columns columns
+        for columns in self.batches(False):
+            _c.mr_lookup_find(&self.table, self.keys.of(columns), columns.rows, self.numbers)
+            _c.mr_lookup_count(&self.table, self.numbers, columns.rows)
+        _c.mr_lookup_sum(&self.table, bool(self.taken))
+        return 0
+
+    cdef int store_dictionaries(self) except -1:
+        cdef uint32_t entry, first = 0
+        cdef Texts texts
+        for column, texts in enumerate(self.texts):
+            if texts is None or not texts.texts.count:
+                continue
+            self.table.codings[column].first, self.table.codings[column].count = first, texts.texts.count
+            for entry in range(texts.texts.count):
+                self.table.entries[first + entry] = texts.texts.entries[entry] + (self.text_end << 32)
+            memcpy(self.table.text + self.text_end, texts.texts.text, texts.texts.text_bytes)
+            first, self.text_end = first + texts.texts.count, self.text_end + texts.texts.text_bytes
+        return 0
+
+    cdef int place(self) except -1:
+        """The pass that stores the values."""
+        cdef const mr_column *values
+        cdef uint32_t *codes
+        cdef uint32_t column
+        cdef uint64_t placed = 0
+        cdef Columns columns
+        self.store_dictionaries()
+        for columns in self.batches(True):
+            _c.mr_lookup_place(&self.table, self.keys.of(columns), columns.rows, &placed, self.numbers)
+            for column in range(self.table.shape.columns):
+                values, codes = &columns.column[<size_t>self.taken[column]], NULL
+                if self.table.codings[column].count:
+                    codes = self.codes
+                    (<Texts>self.texts[column]).intern(values, columns.rows, codes)
+                check(_c.mr_lookup_put(&self.table, column, values, codes, self.numbers, columns.rows, &self.text_end))
+        return 0
+
+
+cdef int check(_c.mr_status status) except -1:
+    if status != _c.MR_OK:
+        raise CorruptionError("the rows of a join's build side changed while they were read")
+    return 0
+
+
+def build_table(read, types, by, taken, str how, size_t bytes_max):
+    """Returns the table for a join; None if it needs more than ``bytes_max``. For a runtime filter there is always one.
+
+    Args:
+        read: returns the same batches whenever it is called. If its argument is False, they may end with the last
+            column of the key.
+        types: of their columns.
+        by, taken: indices of the columns that make the key, and of those that are stored.
+        how: one of :data:`HOWS`, or :data:`FILTER`.
+    """
+    cdef Builder builder = Builder(read, types, by, taken, bytes_max)
+    cdef LookupTable table
+    cdef size_t size = builder.choose(how, bytes_max) if builder.measure(bytes_max) else 0
+    if not size:
+        return None
+    size = builder.index(size)
+    if builder.table.shape.has_starts:
+        builder.count()
+    if builder.taken:
+        builder.place()
+    data = PyMemoryView_FromMemory(<char *>builder.memory.address, size, PyBUF_READ)
+    table = LookupTable(data, builder.keys.types, [types[index] for index in taken])
+    table.owner = builder.memory
+    return table
+
+
+cdef class Lookup:
+    """Joins batches with the rows of a table, whose values come out behind the columns of the batch.
+
+    Args:
+        types: of the columns of a batch.
+        by: indices of those that make the key.
+        how: that for which the table was built.
+    """
+
+    cdef LookupTable table
+    cdef Columns made, results
+    cdef tuple types
+    cdef Keys keys
+    cdef _c.mr_lookup_how how
+    cdef bint is_filter
+    cdef Pages codes, dictionaries
+    cdef Scratch cache  # the number of the key for each code
+    cdef uint64_t cached  # the serial of their dictionary
+    cdef size_t batches, tested, passed, paused  # of a runtime filter, since it was last judged
+    cdef uint32_t[1024] numbers, mine, held
+    cdef uint8_t[1024] passes
+
+    def __init__(self, LookupTable table not None, types, by, str how):
+        cdef int number = HOWS.index("semi" if how == FILTER else how)
+        cdef size_t index
+        self.table, self.types, self.keys, self.cache = table, tuple(types), Keys(types, by), Scratch()
+        self.how, self.is_filter = <_c.mr_lookup_how>number, how == FILTER
+        if self.keys.types != table.key_types:
+            raise ValueError(f"a key of {self.keys.types}, not of {table.key_types}")
+        if (table.kind == "bloom" and not self.is_filter) or (table.value_types and how not in HOWS[:2]):
+            raise ValueError(f"the table was not built for how={how!r}")
+        self.made, self.results = Columns(self.types + table.value_types), Columns(self.types + table.value_types)
+        self.codes = Pages(self.made.count * _c.MR_BATCH * sizeof(uint32_t))
+        for index in range(self.made.count):
+            self.made.column[index].codes = <uint32_t *>self.codes.address + index * _c.MR_BATCH
+        if table.table.shape.entries:
+            self.open_dictionaries()
+
+    cdef int open_dictionaries(self) except -1:
+        global serial
+        cdef const _c.mr_lookup_table *table = &self.table.table
+        cdef size_t column, count = table.shape.columns
+        self.dictionaries = Pages(count * sizeof(mr_dictionary) + table.shape.entries * sizeof(mr_string))
+        cdef mr_dictionary *dictionary = <mr_dictionary *>self.dictionaries.address
+        cdef mr_string *strings = <mr_string *>(dictionary + count)
+        _c.mr_lookup_entries(table, strings)
+        for column in range(count):
+            if table.codings[column].count:
+                serial += 1
+                dictionary[column].serial, dictionary[column].count = serial, table.codings[column].count
+                dictionary[column].strings = strings + table.codings[column].first
+                self.made.column[len(self.types) + column].dictionary = &dictionary[column]
+        return 0
+
+    cdef int find(self, Columns columns) except -1:
+        cdef const mr_column *keys = self.keys.of(columns)
+        cdef const _c.mr_lookup_table *table = &self.table.table
+        if table.shape.kind != _c.MR_LOOKUP_HASHED or keys.dictionary == NULL or keys.dictionary.count > CODES_MAX:
+            _c.mr_lookup_find(table, keys, columns.rows, self.numbers)
+            return 0
+        if keys.dictionary.serial != self.cached:
+            self.cache.reserve((keys.dictionary.count + 1) * sizeof(uint32_t))
+            memset(self.cache.bytes, 0xFF, (keys.dictionary.count + 1) * sizeof(uint32_t))
+            self.cached = keys.dictionary.serial
+        _c.mr_lookup_find_coded(table, keys, columns.rows, <uint32_t *>self.cache.bytes, self.numbers)
+        return 0
+
+    cdef Columns joined(self, Columns columns, size_t rows, bint is_identity):
+        cdef size_t index, count = columns.count
+        for index in range(self.made.count):
+            if index >= count:
+                _c.mr_lookup_get(&self.table.table, index - count, self.held, rows, &self.made.column[index])
+            elif not is_identity:
+                _c.mr_lookup_take(&columns.column[index], self.mine, rows, &self.made.column[index])
+            self.results.column[index] = (columns if index < count and is_identity else self.made).column[index]
+        self.results.rows, self.results.owner = rows, columns
+        return self.results
+
+    cdef object filtered(self, Columns columns):
+        cdef size_t passed
+        if self.paused:
+            self.paused -= 1
+            return columns
+        passed = _c.mr_lookup_test(&self.table.table, self.keys.of(columns), columns.rows, self.passes)
+        self.batches, self.tested, self.passed = self.batches + 1, self.tested + columns.rows, self.passed + passed
+        if self.batches == WINDOW:
+            self.paused = PAUSE if 8 * self.passed > 7 * self.tested else 0
+            self.batches = self.tested = self.passed = 0
+        if passed == columns.rows:
+            return columns
+        return self.joined(columns, _c.mr_lookup_select(self.passes, columns.rows, self.mine), False) if passed else ()
+
+    def run(self, Columns columns not None):
+        """Returns the joined rows of a batch: as one batch, or as an iterable of them, each valid until the next."""
+        cdef const _c.mr_lookup_table *table = &self.table.table
+        cdef _c.mr_lookup_cursor cursor
+        cdef size_t rows
+        if columns.types != self.types:
+            raise ValueError(f"columns of {columns.types}, not of {self.types}")
+        if not columns.rows:
+            return ()
+        if self.is_filter:
+            return self.filtered(columns)
+        self.find(columns)
+        if table.shape.has_starts:
+            return self.pairs(columns)
+        memset(&cursor, 0, sizeof(cursor))
+        rows = _c.mr_lookup_pairs(table, self.how, self.numbers, columns.rows, &cursor, self.mine, self.held)
+        return self.joined(columns, rows, cursor.is_identity) if rows else ()
+
+    def pairs(self, Columns columns):
+        cdef const _c.mr_lookup_table *table = &self.table.table
+        cdef _c.mr_lookup_cursor cursor
+        cdef size_t rows
+        memset(&cursor, 0, sizeof(cursor))
+        while True:
+            rows = _c.mr_lookup_pairs(table, self.how, self.numbers, columns.rows, &cursor, self.mine, self.held)
+            if not rows:
+                return
+            yield self.joined(columns, rows, cursor.is_identity)
+
+
+cdef list numbers_in(bytearray numbers):
+    cdef const uint32_t *at = <const uint32_t *><uint8_t *>numbers
+    return [at[index] for index in range(len(numbers) // sizeof(uint32_t) - 1)]

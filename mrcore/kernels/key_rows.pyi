@@ -1,5 +1,0 @@
-from collections.abc import Iterator
-
-from mrcore.kernels.columns import Columns
-
-def read_rows(text: bytes, counts: bool, files: list[bytes] | None = None) -> Iterator[Columns]: ...

@@ -1,6 +1,0 @@
-from mrcore.kernels.function import Function
-
-FORMS: tuple[str, ...]
-
-def normalize(text: str, form: str) -> str: ...
-def bind(form: str) -> Function: ...

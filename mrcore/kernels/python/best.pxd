@@ -1,0 +1,23 @@
+from mrcore.kernels._c cimport uint8_t, uint64_t
+from mrcore.kernels.python.fold cimport Folder
+from mrcore.kernels.python.groups cimport Groups
+from mrcore.kernels.base.memory cimport Scratch
+
+
+cdef struct entry:
+    size_t at        # of the value, in the text
+    size_t size
+    size_t key       # of its sort key, in the text
+    size_t key_size
+    uint64_t turn    # number of the value in the group
+
+
+cdef class BestRows(Folder):
+    cdef size_t limit, count
+    cdef Scratch text, heap
+    cdef bint is_before(self, const entry *a, const entry *b) noexcept
+    cdef void sink(self, size_t place, size_t count) noexcept
+    cdef int add(self, size_t place, const uint8_t *at, const uint8_t *end, const uint8_t *key, size_t key_size,
+                 uint64_t turn) except -1
+    cdef int clear_away(self) except -1
+    cdef int gather(self, Groups groups) except -1

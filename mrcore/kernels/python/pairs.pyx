@@ -1,0 +1,364 @@
+# cython: language_level=3
+"""Brings pairs from users' functions to the combiner table and the sort buffer, one at a time, without a list of them.
+
+A :class:`RecordFeed` cuts text into records and runs a chain on each; an :class:`ElementFeed` does the same with
+elements. A :class:`PairWriter` is at the end of the chain. Both feeds skip the records that they are told to skip.
+They store where the current record begins in a cell, which another process may read after this one has died. If
+integers are added up, keys wait in a batch of 256, so that the cache lines of the table are prefetched before they
+are needed. All other values go directly into the sort buffer, in the encoding of ``mrcore/kernels/python/codec.pyx``.
+So do integers that the table cannot add without leaving int64.
+"""
+cimport cython
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from cpython.object cimport PyObject
+from cpython.tuple cimport PyTuple_GET_ITEM, PyTuple_GET_SIZE
+from libc.string cimport memcpy
+
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport int64_t, uint8_t, uint32_t
+from mrcore.kernels.base.cpu cimport dispatch
+from mrcore.kernels.python.chain cimport Chain, Sink
+from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec
+from mrcore.kernels.base.memory cimport Pages, Scratch
+from mrcore.kernels.shuffle.radix cimport SortBuffer
+from mrcore.kernels.shuffle.table cimport CountTable
+
+from mrcore.kernels.python.chain import YieldError, unordered_error
+from mrcore.kernels.python.codec import KeyTypeError
+from mrcore.kernels.python.fold import holds_nan
+from mrcore.kernels.text.tokenize import TOKENIZERS
+
+cdef enum:
+    BATCH = 256
+    KEY_MAX = 4096  # longer keys do not wait
+    TEXT = 64 << 10
+    PREFIX = 2      # bytes of the partition before each key, if a function chooses it
+    NO_RECORD = -1  # value of the cell while no record is being processed
+    ANYTHING = 0    # which values a fold can take
+    NUMBERS = 1
+    ORDERED = 2
+
+
+PREFIX_BYTES = PREFIX
+
+
+class RecordTooLarge(Exception):
+    """There is no room for a record of ``size`` bytes."""
+
+    def __init__(self, size):
+        self.size = size
+
+
+@cython.final
+cdef class PairWriter(Sink):
+    """Takes ``(key, value)`` pairs into a sort buffer of values, through a table if there is one.
+
+    Args:
+        owner: its ``flush_table()`` empties the table into the buffer, and its ``spill()`` empties the buffer.
+        keys, values: the codecs.
+        buffer: of the kind ``"values"``.
+        table: adds up values that are integers.
+        ones: whether every value counts as 1, whatever it is.
+        place, partitions: if given, ``place(key, partitions)`` modulo ``partitions`` is written before each key, as
+            two bytes.
+        fold: the kind of the :class:`mrcore.kernels.python.fold.Folder` that will get the values, or None. A value that
+        it
+            can never take is refused here, while its record is being processed.
+
+    ``pairs`` is the number of pairs taken, and ``added`` is how many of them bypassed the table.
+    """
+
+    def __init__(self, owner, KeyCodec keys not None, ValueCodec values not None, SortBuffer buffer not None,
+                 CountTable table=None, *, bint ones=False, place=None, uint32_t partitions=1, fold=None):
+        self.owner, self.keys, self.values, self.buffer, self.table = owner, keys, values, buffer, table
+        self.ones, self.place, self.partitions = ones, place, partitions
+        self.fold = fold
+        self.wanted = ANYTHING if ones else NUMBERS if fold in ("sum", "mean") else ORDERED if fold in ("min", "max") \
+            else ANYTHING
+        self.last = object()  # an object that cannot be a user's value, as None could be
+        self.key, self.value, self.past = Scratch(), Scratch(), Scratch()
+        self.pages = Pages(TEXT + _c.MR_TABLE_ADD_SLACK + (BATCH + 2) * (sizeof(uint32_t) + sizeof(int64_t)))
+        self.text = <uint8_t *>self.pages.address
+        self.number = <int64_t *>(self.text + TEXT + _c.MR_TABLE_ADD_SLACK)
+        self.offset = <uint32_t *>(self.number + BATCH + 2)
+
+    def replace(self, CountTable table, SortBuffer buffer not None):
+        """Continues with another table and buffer. No key may be waiting."""
+        self.table, self.buffer = table, buffer
+
+    cdef int take(self, object element) except -1:
+        cdef const char *text
+        cdef Py_ssize_t size
+        cdef int64_t number = 1
+        cdef int overflow = 0
+        if type(element) is not tuple or PyTuple_GET_SIZE(element) != 2:
+            raise YieldError(f"not a (key, value) pair: {describe(element)}")
+        if self.plain and PyTuple_GET_ITEM(element, 1) == <PyObject *>self.last and (
+                PyBytes_CheckExact(<object>PyTuple_GET_ITEM(element, 0))):  # the case of `yield word, 1`
+            self.pairs += 1
+            return self.wait(<const uint8_t *>PyBytes_AS_STRING(<object>PyTuple_GET_ITEM(element, 0)),
+                             PyBytes_GET_SIZE(<object>PyTuple_GET_ITEM(element, 0)), self.last_number)
+        key = <object>PyTuple_GET_ITEM(element, 0)
+        value = <object>PyTuple_GET_ITEM(element, 1)
+        self.pairs += 1
+        if self.table is None:
+            self.encode_key(key)
+            return self.add_value(value)
+        if not self.ones:
+            if type(value) is int:
+                number = _c.PyLong_AsLongLongAndOverflow(value, &overflow)
+            if overflow or type(value) is not int:
+                self.encode_key(key)
+                return self.add_value(value)
+            self.last, self.last_number = value, number
+        if self.place is None and type(key) is bytes and self.keys.kinds == "b":
+            return self.wait(<const uint8_t *>PyBytes_AS_STRING(key), PyBytes_GET_SIZE(key), number)
+        if self.place is None and type(key) is str and self.keys.kinds == "s":
+            try:
+                text = _c.PyUnicode_AsUTF8AndSize(key, &size)
+            except UnicodeEncodeError:
+                return self.encode_key(key)  # which raises an error that says what is wrong
+            return self.wait(<const uint8_t *>text, size, number)
+        self.encode_key(key)
+        return self.wait(self.key.bytes, self.key.used, number)
+
+    cdef int encode_key(self, object key) except -1:
+        """Encodes a key into ``self.key``, with readable bytes after it."""
+        cdef uint32_t partition
+        cdef int shift
+        self.key.used = 0
+        if self.place is not None:  # errors of place() are passed on as they are
+            partition = self.place(key, self.partitions) % self.partitions
+            self.key.reserve(PREFIX)
+            for shift in range(PREFIX):
+                self.key.bytes[shift] = <uint8_t>(partition >> (8 - 8 * shift))
+            self.key.used = PREFIX
+        try:
+            self.keys.encode(key, self.key)
+        except (KeyTypeError, ValueError) as error:
+            raise YieldError(str(error)) from None
+        self.key.reserve(_c.MR_RADIX_ADD_SLACK)
+        self.plain = self.table is not None and self.place is None and not self.ones and self.keys.kinds == "b"
+        return 0
+
+    cdef int add_value(self, object value) except -1:
+        if self.wanted != ANYTHING and type(value) is not int and not (self.wanted == NUMBERS and type(value) is float):
+            check_value(self.fold, value)
+        self.value.used = 0
+        self.values.encode(value, self.value)
+        return self.add(self.key.bytes, self.key.used, self.value.bytes, self.value.used)
+
+    cdef int wait(self, const uint8_t *key, size_t size, int64_t number) except -1:
+        """Adds a key to the batch of those that wait."""
+        cdef size_t used = self.offset[self.waiting]
+        if size > KEY_MAX or self.bypass > 0:
+            return self.add_number(key, size, number)
+        if self.waiting == BATCH or TEXT - used < size:
+            self.pass_on()
+            used = 0
+        memcpy(self.text + used, key, size)
+        self.number[self.waiting] = number
+        self.waiting += 1
+        self.offset[self.waiting] = <uint32_t>(used + size)
+        return 0
+
+    cdef int add_number(self, const uint8_t *key, size_t size, int64_t number) except -1:
+        """Adds a key to the buffer directly, without the table."""
+        if key != self.key.bytes:  # a copy with readable bytes after it; self.key may be in use
+            self.past.used = 0
+            self.past.reserve(size + _c.MR_RADIX_ADD_SLACK)
+            self.past.put(key, size)
+            key = self.past.bytes
+        self.bypass -= self.bypass > 0
+        self.value.used = 0
+        self.values.encode(number, self.value)
+        return self.add(key, size, self.value.bytes, self.value.used)
+
+    cdef int pass_on(self) except -1:
+        """Adds the waiting keys to the table."""
+        cdef size_t next = 0, n = self.waiting
+        cdef _c.mr_status status
+        self.waiting = 0
+        while next < n:
+            status = self.table.add(self.text, self.offset, self.number, n, &next)
+            if status == _c.MR_NEED_ROOM:
+                self.owner.flush_table()
+            elif status == _c.MR_OVERFLOW:
+                self.add_number(self.text + self.offset[next], self.offset[next + 1] - self.offset[next],
+                                self.number[next])
+                next += 1
+        return 0
+
+    def sample(self, CountTable table, int64_t pairs):
+        """Counts the next ``pairs`` keys that bypass the table in another table, then calls ``owner.sampled()``."""
+        self.samples, self.sampling = table, pairs
+
+    cdef int add_sample(self, const uint8_t *key, size_t size) except -1:
+        cdef uint32_t[2] offset
+        cdef int64_t number = 1
+        cdef size_t next = 0
+        offset[0], offset[1] = 0, <uint32_t>min(size, <size_t>KEY_MAX)
+        self.samples.add(key, offset, &number, 1, &next)
+        self.sampling -= 1
+        if not self.sampling:
+            self.owner.sampled()
+        return 0
+
+    cdef int add(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1:
+        """Adds an encoded pair to the buffer."""
+        self.added += 1
+        if self.sampling:
+            self.add_sample(key, size)
+        try:
+            if not self.buffer.add(key, size, value, value_size):
+                self.owner.spill()
+                while not self.buffer.add(key, size, value, value_size):
+                    self.owner.spill()
+        except MemoryError:
+            raise RecordTooLarge(size + value_size) from None
+        return 0
+
+    def finish(self):
+        """Adds the waiting keys to the table, after the last pair was taken."""
+        self.pass_on()
+
+
+cdef int check_value(str fold, object value) except -1:
+    """Refuses a value that the fold cannot take, whatever the other values of its key are."""
+    if fold == "sum" or fold == "mean":
+        if not isinstance(value, (float, int)):
+            raise YieldError(f"{fold.title()} needs ints or floats, got {type(value).__name__}: "
+                             "for other types use mr.Aggregate")
+    elif value is None or (value != value if isinstance(value, float) else holds_nan(value)):
+        raise unordered_error(fold.title(), "None" if value is None else "NaN")
+    return 0
+
+
+cdef str describe(object element):
+    if element is None:
+        return "None"
+    if type(element) is tuple:
+        return f"a tuple of {len(element)}: {short(element)}"
+    return f"{type(element).__name__}: {short(element)}"
+
+
+cdef str short(object element):
+    """Returns the repr of an element, shortened. Only the beginning of long strings is formatted."""
+    if isinstance(element, (str, bytes)) and len(element) > 100:
+        return repr(element[:100]) + "..."
+    try:
+        text = repr(element)
+    except Exception as error:
+        return f"(its repr fails: {type(error).__name__})"
+    return text if len(text) <= 100 else text[:100] + "..."
+
+
+cdef class RecordFeed:
+    """Runs a chain on the records of text. It is a sink for :class:`mrcore.engine.text.keys.KeyFeed`.
+
+    Args:
+        chain: gets each record as ``bytes`` or, with an encoding, as ``str``.
+        tokenizer: determines what a record is; one of :data:`mrcore.kernels.text.tokenize.TOKENIZERS`.
+        lower: fold ``A-Z`` to ``a-z``.
+        encoding: of the text, or None.
+        cell: an int64 that always holds the offset of the current record, or -1 outside of :meth:`feed`. After an
+            error it holds the offset of the record that failed.
+
+    The caller sets ``base`` to the offset of the fed data in its file. ``offset`` is that of the current record, and
+    ``undecoded`` has its bytes if there is an encoding. Records at the offsets in ``skip``, a set or None, are
+    neither decoded nor run. They count in ``skipped``, not in ``records``.
+    """
+
+    def __init__(self, Chain chain not None, str tokenizer="lines", bint lower=False, str encoding=None, *, cell=None):
+        self.chain = chain
+        self.tokenizer = TOKENIZERS.index(tokenizer)
+        self.lower, self.encoding = lower, encoding
+        self.cell = cell_of(cell)
+
+    def feed(self, const uint8_t[::1] data, size_t start, size_t stop, bint final):
+        """Runs the records of ``data[start:stop]`` that end inside it.
+
+        Arguments and result are as for :meth:`mrcore.kernels.shuffle.table.CountTable.feed`.
+
+        Raises what the chain raises, and UnicodeDecodeError. :attr:`offset` then says at which record.
+        """
+        cdef _c.mr_tokenize_fn tokenize = dispatch().tokenize[self.tokenizer]
+        cdef _c.mr_token_block block
+        cdef size_t at = start, size, ended, begun, first = 0
+        cdef bint open = False
+        if start > stop or stop > <size_t>data.shape[0]:
+            raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
+        block.inside = 0
+        while at < stop:
+            size = min(stop - at, <size_t>_c.MR_TOKEN_BLOCK)
+            tokenize(&data[at], size, &block)
+            begun = 0
+            for ended in range(block.ends):
+                if not open:
+                    first = at + block.start[begun]
+                    begun += 1
+                open = False
+                self.run(&data[0] + first, at + block.end[ended] - first, first)
+            if begun < block.starts:
+                first = at + block.start[begun]
+                open = True
+            at += size
+        if open and final:
+            self.run(&data[0] + first, stop - first, first)
+            open = False
+        self.cell[0] = NO_RECORD
+        return first if open else stop
+
+    cdef int run(self, const uint8_t *text, size_t size, size_t at) except -1:
+        self.offset = self.base + at
+        self.cell[0] = self.offset
+        if self.skip is not None and self.offset in self.skip:
+            self.skipped += 1
+            return 0
+        record = PyBytes_FromStringAndSize(<const char *>text, size)
+        self.records += 1
+        if self.lower:
+            record = (<bytes>record).lower()
+        if self.encoding is not None:
+            self.undecoded = record
+            record = (<bytes>record).decode(self.encoding)
+        return self.chain.run(record, 0)
+
+
+cdef class ElementFeed:
+    """Runs a chain on elements, one after the other.
+
+    Args:
+        chain: gets each element.
+        cell: as for :class:`RecordFeed`, but with the index of the element.
+
+    ``offset`` is the index of the current element among all that were fed, or the offset that :meth:`feed` was given for
+    it. ``records`` is the number of elements that were run. ``skip`` and ``skipped`` are as for
+    :class:`RecordFeed`.
+    """
+
+    def __init__(self, Chain chain not None, *, cell=None):
+        self.chain, self.cell = chain, cell_of(cell)
+
+    def feed(self, list elements not None, list offsets=None):
+        """Runs elements. Raises what the chain raises; :attr:`offset` then says at which element."""
+        cdef Py_ssize_t index
+        for index, element in enumerate(elements):
+            if offsets is not None:
+                self.offset = offsets[index]
+            self.cell[0] = self.offset
+            if self.skip is not None and self.offset in self.skip:
+                self.skipped += 1
+            else:
+                self.chain.run(element, 0)
+                self.records += 1
+            self.offset += 1
+        self.cell[0] = NO_RECORD
+
+
+cdef int64_t[::1] cell_of(object given):
+    """Returns the given cell, or a new one if there is none."""
+    cdef int64_t[::1] cell = memoryview(bytearray(8)).cast("q") if given is None else given
+    if not cell.shape[0]:
+        raise IndexError("a cell of no bytes")
+    return cell

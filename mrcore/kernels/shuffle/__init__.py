@@ -1,0 +1,1 @@
+"""Both ends of a shuffle: the combiner table, the sort buffer, buckets by key range, and the merge of runs."""

@@ -1,0 +1,257 @@
+"""Runs of unsorted buckets, for records with any keys and values (``csrc/shuffle/mr_buckets.h``)."""
+from cpython.exc cimport PyErr_CheckSignals
+
+from mrcore.errors import CorruptionError
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport uint8_t, uint16_t, uint32_t, uint64_t
+from mrcore.kernels.base.memory cimport Pages, Scratch
+
+cdef enum:
+    ROOM_MIN = 64 << 10
+    ROOM_FIRST = 32 << 20  # fresh memory costs more than a spill
+    ROOM_MAX = 256 << 20
+    RUNS_A_ROOM = 8        # after so many runs the buffer doubles, because a reduce task holds a block of each
+    INDEX_SHARE = 48       # splitters and totals take less than this part of the buffer
+    BLOCK_MIN = 64 << 10
+    BLOCK_MAX = 256 << 10  # each block costs a few calls in Python, on both sides
+    LOAD_MIN = 512 << 10   # the weight that is sorted inside the L2 cache
+    LOAD_CHUNKS = 3        # of each run in a load, so that few records are carried over
+
+cdef size_t RECORD_MAX = <size_t>1 << 31
+
+RUN_BYTES = 2 * _c.MR_BUCKETS_WEIGHT_MAX  # that a reader holds for each run, besides its block
+
+
+cdef class BucketWriter:
+    """Writes records into run files of the kind ``buckets``: ``begin``, any number of ``add``, then ``finish``.
+
+    Args:
+        scheme: the number of partitions, and the bytes that it may hold.
+
+    Attributes:
+        records, spills, memory_peak: of the present file.
+    """
+
+    def __init__(self, tuple scheme not None):
+        cdef size_t partitions = scheme[0], memory = scheme[1]
+        if not 0 < partitions <= 1 << 20:
+            raise ValueError(f"{partitions} partitions")
+        self.scheme, self.buffer.partitions = scheme, partitions
+        self.block_bytes = min(max(memory // 256, <size_t>BLOCK_MIN), <size_t>BLOCK_MAX)
+        cdef size_t fixed = self.block_bytes + 2 * _c.MR_SPLITTER_TABLE + 8 * partitions + memory // INDEX_SHARE
+        self.room_max = min(max(memory - min(fixed, memory), <size_t>ROOM_MIN), <size_t>ROOM_MAX)
+
+    def begin(self, run):
+        """Begins a file. ``run`` is its :class:`mrcore.storage.runfile.RunWriter`."""
+        self.run = run
+        self.buffer.used = self.buffer.count = self.records = self.spills = self.memory_peak = 0
+        self.set_room(min(self.room_max, <size_t>ROOM_FIRST))
+
+    def append(self, bytes key not None, bytes value not None):
+        """Does ``add`` for Python."""
+        self.add(key, len(key), value, len(value))
+
+    def finish(self):
+        """Writes what is left."""
+        self.write()
+        self.run = None
+
+    cdef int add(self, const uint8_t *key, size_t key_size, const uint8_t *value, size_t value_size) except -1:
+        """Adds a record to the partition that the hash of its key names."""
+        return self.add_to(_c.mr_hash_xxh3(key, key_size, 0) % self.buffer.partitions, key, key_size, value, value_size)
+
+    cdef int add_to(self, uint32_t partition, const uint8_t *key, size_t key_size, const uint8_t *value,
+                    size_t value_size) except -1:
+        """Copies a record into the buffer, which is written first if it is full."""
+        if partition >= self.buffer.partitions:
+            raise IndexError(f"partition {partition} of {self.buffer.partitions}")
+        while not _c.mr_buckets_add(&self.buffer, partition, key, key_size, value, value_size):
+            self.make_room(key_size, value_size)
+        return 0
+
+    cdef int make_room(self, size_t key_size, size_t value_size) except -1:
+        """Writes the buffer, and lets it have room for a record.
+
+        Raises:
+            RecordTooLarge: the memory is too small for the record, its copy in a block and the caller's.
+        """
+        cdef size_t needed = _c.mr_buckets_room(key_size, value_size)
+        if self.run is None:
+            raise ValueError("no file was begun")
+        if needed > max(<size_t>ROOM_MIN, min(<size_t>self.scheme[1] // 3, RECORD_MAX)):
+            from mrcore.kernels.python.pairs import RecordTooLarge
+
+            raise RecordTooLarge(key_size + value_size)
+        self.spills += self.buffer.count > 0
+        self.write()
+        return self.set_room(max(needed, min(self.room_max, <size_t>ROOM_FIRST << min(self.spills // RUNS_A_ROOM, 8))))
+
+    cdef int set_room(self, size_t room) except -1:
+        room = (room + 7) // 8 * 8
+        if room == self.buffer.room:
+            return 0
+        cdef size_t ranges = _c.mr_buckets_ranges(room, self.buffer.partitions)
+        cdef size_t words = _c.MR_SPLITTER_LEVELS * ranges, buckets = ranges * self.buffer.partitions
+        self.buffer.room = 0
+        self.pages = self.index = None
+        self.out, self.pages = bytearray(), Pages(room)
+        self.index = Pages(ranges * sizeof(_c.mr_splitter) + words * sizeof(_c.mr_splitter_word)
+                           + (ranges + _c.MR_SPLITTER_PAD) * sizeof(uint64_t) + buckets * sizeof(_c.mr_buckets_total)
+                           + _c.MR_SPLITTER_TABLE * sizeof(uint16_t))
+        self.buffer.data, self.buffer.room = <uint8_t *>self.pages.address, room
+        self.buffer.keys = <_c.mr_splitter *>self.index.address
+        self.buffer.splitters.words = <_c.mr_splitter_word *>(self.buffer.keys + ranges)
+        self.buffer.splitters.top = <uint64_t *>(self.buffer.splitters.words + words)
+        self.buffer.totals = <_c.mr_buckets_total *>(self.buffer.splitters.top + ranges + _c.MR_SPLITTER_PAD)
+        self.buffer.splitters.below = <uint16_t *>(self.buffer.totals + buckets)
+        return 0
+
+    cdef int write(self) except -1:
+        """Writes the records as a run, and empties the buffer."""
+        cdef size_t size, want, room, before = 0, end
+        cdef uint32_t partition
+        cdef uint8_t *out
+        if not self.buffer.count:
+            return 0
+        with nogil:
+            _c.mr_buckets_distribute(&self.buffer)
+        for partition in range(self.buffer.partitions):
+            end = self.buffer.totals[(partition + 1) * (self.buffer.splitters.count + 1) - 1].end
+            if end == before:
+                continue
+            self.run.begin()
+            want = room = self.block_bytes
+            while want:
+                if <size_t>len(self.out) < room:
+                    self.out = bytearray(room)
+                out = self.out
+                with nogil:
+                    size = _c.mr_buckets_block(&self.buffer, partition, out, room, &want)
+                room = max(self.block_bytes, want)
+                if size:
+                    self.run.block(memoryview(self.out)[:size])
+            self.run.end(partition, end - before)
+            before = end
+        size = self.buffer.used + self.buffer.count * _c.MR_BUCKETS_RECORD_ROOM + self.index.size + len(self.out)
+        self.memory_peak = max(self.memory_peak, size)
+        self.records += self.buffer.count
+        self.buffer.used = self.buffer.count = 0
+        if <size_t>len(self.out) > self.block_bytes:
+            self.out = bytearray()
+        return 0
+
+
+def load_bytes(size_t runs, size_t bytes_max):
+    """Returns the memory in which a reader of so many runs sorts, if it may take ``bytes_max``."""
+    return max(1, min(bytes_max, max(<size_t>LOAD_MIN, LOAD_CHUNKS * runs * _c.MR_BUCKETS_WEIGHT)))
+
+
+cdef class BucketReader:
+    """Sorts the records of runs that a :class:`BucketWriter` wrote. Equal keys stay in the order of the runs.
+
+    Iterating yields blocks of sorted records, each a view that the next one overwrites. Kernels call ``load`` instead,
+    and read ``sorter``: the word of an entry is 0 if its key is that of the record before, also in an earlier load.
+
+    Args:
+        runs: iterators of blocks.
+        block_max: size of the largest block.
+        sort_bytes: see :func:`load_bytes`.
+        room: size of the blocks that it yields, unless a record needs more.
+        as_chunks: these are blocks of a run of buckets.
+        start, stop: only the keys in this range are wanted; None: it has no end.
+        names: what each run is called in an error.
+
+    Raises:
+        CorruptionError: a block does not parse.
+    """
+
+    def __init__(self, runs, size_t block_max, size_t sort_bytes, size_t room, *, bint as_chunks=False,
+                 bytes start not None=b"", bytes stop=None, names=None):
+        cdef _c.mr_buckets_reader *reader = &self.reader
+        self.runs = [iter(blocks) for blocks in runs]
+        cdef size_t run, count = len(self.runs), weight = sort_bytes + (count + 2) * (_c.MR_BUCKETS_WEIGHT_MAX + 16)
+        if weight + block_max >= <size_t>3 << 30:
+            raise CorruptionError(f"a block of {block_max:,} bytes: no task writes one so large")
+        self.names = list(names) if names is not None else [f"run {run}" for run in range(count)]
+        self.views, self.keys, self.last_key = [None] * count, (start, stop), Scratch()
+        self.sorter, self.room, self.as_chunks = &reader.sorter, room, as_chunks
+        reader.sorter.room, reader.sorter.capacity = weight + block_max, weight // _c.MR_BUCKETS_ENTRY
+        reader.load_weight, reader.carry_room = sort_bytes, count * _c.MR_BUCKETS_WEIGHT_MAX
+        self.data, self.entries = Pages(reader.sorter.room + _c.MR_BUCKET_SLACK), Pages(weight)
+        self.carry, self.state = Pages(reader.carry_room), Pages(count * (sizeof(_c.mr_buckets_run) + sizeof(uint32_t)))
+        reader.sorter.data, reader.carry = <uint8_t *>self.data.address, <uint8_t *>self.carry.address
+        reader.sorter.entries = <_c.mr_bucket_entry *>self.entries.address
+        reader.runs, reader.run_count = <_c.mr_buckets_run *>self.state.address, count
+        reader.heap = <uint32_t *>(<uint8_t *>self.state.address + count * sizeof(_c.mr_buckets_run))
+        if start:
+            reader.start = _c.mr_buckets_bound(start, len(start))
+        if stop is not None:
+            reader.stop = _c.mr_buckets_bound(stop, len(stop))
+        self.is_over = not count
+        for run in range(count):
+            self.refill(run)
+
+    cdef int refill(self, size_t run) except -1:
+        cdef const uint8_t[::1] block
+        self.views[run] = None
+        for item in self.runs[run]:
+            block = item
+            if block.shape[0]:
+                self.views[run] = memoryview(item)
+                return self.check(_c.mr_buckets_feed(&self.reader, run, &block[0], block.shape[0]))
+        return 0
+
+    cdef int check(self, _c.mr_status status) except -1:
+        if status == _c.MR_CORRUPT:
+            self.is_over, self.sorter.count = True, 0
+            raise CorruptionError(f"{self.names[self.reader.run]}: a chunk that does not parse or is out of order")
+        return 0
+
+    cdef bint load(self) except -1:
+        """Loads and sorts the next records. Returns False if there are none."""
+        cdef _c.mr_bucket_sorter *sorter = self.sorter
+        cdef _c.mr_status status
+        cdef _c.mr_bucket_entry *entry
+        sorter.count = sorter.next = 0
+        while not sorter.count:
+            if self.is_over:
+                return False
+            PyErr_CheckSignals()
+            self.check(_c.mr_buckets_begin(&self.reader))
+            while True:
+                with nogil:
+                    status = _c.mr_buckets_load(&self.reader)
+                if status != _c.MR_NEED_INPUT:
+                    break
+                self.refill(self.reader.run)
+            self.check(status)
+            self.is_over = not self.reader.heap_count
+        entry = sorter.entries
+        if self.records_in and entry.len == self.last_key.used:
+            entry.word = not _c.mr_bytes_same(sorter.data + entry.at, self.last_key.bytes, entry.len)
+        entry += sorter.count - 1
+        self.last_key.used = 0
+        self.last_key.put(sorter.data + entry.at, entry.len)
+        self.records_in += sorter.count
+        self.records_out = self.records_in
+        return True
+
+    def __iter__(self):
+        cdef size_t filled = 0, want, room = self.room
+        cdef bytearray block = bytearray(room)
+        cdef uint8_t *out
+        while self.sorter.next < self.sorter.count or self.load():
+            out = block
+            if self.as_chunks:
+                filled += _c.mr_buckets_put_chunks(self.sorter, out + filled, room - filled, &want)
+            else:
+                filled += _c.mr_buckets_put_records(self.sorter, out + filled, room - filled, &want)
+            if not want:
+                continue
+            if filled:
+                yield memoryview(block)[:filled]
+            filled, room = 0, max(self.room, want)
+            if <size_t>len(block) < room:
+                block = bytearray(room)
+        if filled:
+            yield memoryview(block)[:filled]

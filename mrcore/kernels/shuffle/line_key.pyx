@@ -1,0 +1,82 @@
+"""Normalized sort keys of lines, for the orderings of GNU sort (``csrc/shuffle/mr_line_key.h``)."""
+from libc.string cimport memchr, memset
+
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport uint8_t
+
+cdef tuple ORDERINGS = ("text", "numeric", "general-numeric", "human-numeric", "month", "version")  # as mr_ordering
+cdef tuple IGNORED = ("", "nondictionary", "nonprinting")  # as mr_ignore
+
+
+cdef class LineKeys:
+    """The keys of a :class:`mrcore.formats.line_order.LineOrder`. Other kernels pass its ``order`` to ``mr_line_key``.
+
+    Raises:
+        ValueError, OverflowError: the order is invalid.
+    """
+
+    def __init__(self, order):
+        cdef size_t index
+        if order.terminator not in (0, 10) or not (order.separator is None or 0 <= order.separator <= 255):
+            raise ValueError(f"invalid terminator or separator in {order!r}")
+        self.order.separator = -1 if order.separator is None else order.separator
+        self.order.terminator, self.order.record_size = order.terminator, order.record_size
+        self.order.field_count = 0
+        self.fields = bytearray(len(order.keys) * sizeof(_c.mr_key_field))
+        cdef _c.mr_key_field *fields = <_c.mr_key_field *><char *>self.fields
+        for index in range(len(order.keys)):
+            set_field(&fields[index], order.keys[index], order.record_size != 0)
+        self.order.fields, self.order.field_count = fields, len(order.keys)
+        self.has_last_resort, self.reverse = order.has_last_resort, order.reverse
+
+    def bound(self, size_t size):
+        """Returns the largest size of the key of a line of up to ``size`` bytes."""
+        return _c.mr_line_key_bound(&self.order, size)
+
+    def key(self, bytes line not None):
+        """Returns the key of a line, without the last-resort comparison.
+
+        Raises:
+            ValueError: the line contains its terminator, or is a record of the wrong size.
+        """
+        cdef const uint8_t *text = line
+        cdef size_t size = len(line)
+        cdef size_t record_size = self.order.record_size
+        if (size != record_size) if record_size else (memchr(text, self.order.terminator, size) != NULL):
+            raise ValueError(f"not one line or record: {line[:80]!r}")
+        return key_of(&self.order, text, size)
+
+    def full_key(self, bytes line not None):
+        """Returns :meth:`key` and the last-resort comparison, if any: a stable sort by these bytes sorts the lines."""
+        key = self.key(line)
+        if not self.has_last_resort:
+            return key
+        if not self.reverse:
+            return key + line
+        cdef _c.mr_key_field field
+        memset(&field, 0, sizeof(field))
+        field.start_field = field.start_char = field.reverse = 1
+        cdef _c.mr_line_order whole = self.order
+        whole.fields, whole.field_count = &field, 1
+        return key + key_of(&whole, line, len(line))
+
+
+cdef bytes key_of(const _c.mr_line_order *order, const uint8_t *line, size_t size):
+    cdef bytearray room = bytearray(_c.mr_line_key_room(order, line, size))
+    cdef char *out = room
+    return out[:_c.mr_line_key(order, line, size, <uint8_t *>out)]
+
+
+cdef int set_field(_c.mr_key_field *field, key, bint is_record) except -1:
+    field.start_field, field.start_char = key.start_field, key.start_char
+    field.end_field, field.end_char = key.end_field, key.end_char
+    field.skip_start_blanks, field.skip_end_blanks = key.skip_start_blanks, key.skip_end_blanks
+    field.ordering = <_c.mr_ordering><int>ORDERINGS.index(key.ordering)
+    field.ignore = <_c.mr_ignore><int>IGNORED.index(key.ignore)
+    field.ignore_case, field.reverse = key.ignore_case, key.reverse
+    if not field.start_field or not field.start_char or (key.ignore and key.ordering not in ("text", "version")):
+        raise ValueError(f"invalid sort key: {key!r}")
+    cdef bint is_range = field.start_field == 1 and field.end_field == (field.end_char > 0)
+    if is_record and (not is_range or field.skip_start_blanks or field.skip_end_blanks):
+        raise ValueError(f"the key of a record must be a range of bytes, got {key!r}")
+    return 0

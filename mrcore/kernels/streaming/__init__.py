@@ -1,0 +1,1 @@
+"""Event time, windows and sessions, and the state of streams and views."""

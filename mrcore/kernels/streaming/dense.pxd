@@ -1,0 +1,13 @@
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport int64_t, uint64_t
+from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.groupby.grouping cimport States
+from mrcore.kernels.base.memory cimport Pages
+
+
+cdef class DenseTable:
+    cdef _c.mr_dense table
+    cdef States states
+    cdef Pages groups
+    cdef uint64_t rows  # added since the last clear(), at most
+    cdef bint add_near(self, Columns columns, DenseTable older, const uint64_t *times, int64_t border) except -1

@@ -1,0 +1,17 @@
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport int64_t, uint32_t
+from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.streaming.seen cimport SeenIds
+
+
+cdef class Clock:
+    cdef Columns made, results
+    cdef tuple types
+    cdef list all
+    cdef uint32_t time
+    cdef _c.mr_clock clock
+    cdef Pages taken
+    cdef const int64_t[::1] horizons
+    cdef readonly SeenIds seen
+    cdef public size_t left_out

@@ -1,0 +1,1 @@
+"""The properties of characters in Unicode: case, classes and normalization."""

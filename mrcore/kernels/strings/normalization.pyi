@@ -1,0 +1,6 @@
+from mrcore.kernels.expr.function import Function
+
+FORMS: tuple[str, ...]
+
+def normalize(text: str, form: str) -> str: ...
+def bind(form: str) -> Function: ...

@@ -1,0 +1,1 @@
+"""Calls of the operating system that Python lacks."""

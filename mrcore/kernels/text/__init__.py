@@ -1,0 +1,1 @@
+"""Jobs on plain text: tokens, n-grams, stop words and posting lists."""

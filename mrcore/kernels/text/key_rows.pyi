@@ -1,0 +1,5 @@
+from collections.abc import Iterator
+
+from mrcore.kernels.values.columns import Columns
+
+def read_rows(text: bytes, counts: bool, files: list[bytes] | None = None) -> Iterator[Columns]: ...

@@ -1,0 +1,136 @@
+# cython: language_level=3
+"""The Unicode tokenizer: turns text in UTF-8 into its tokens, one per line.
+
+``csrc/text/mr_unicode.h`` describes what a token is, how it folds, and what happens to bytes that are not UTF-8. A map
+task first expands its text with this module, and then uses the whitespace tokenizer.
+"""
+from cpython.bytes cimport PyBytes_FromStringAndSize
+
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport uint8_t, uint32_t
+from mrcore.kernels.base.fault cimport guard_call, guard_install
+
+from mrcore.kernels.base.fault import TruncatedError
+
+cdef uint32_t POINT_MAX = 0x10FFFF
+
+cdef struct expand_call:
+    const uint8_t *text
+    size_t size
+    int final
+    int fold
+    int mark_lines
+    uint8_t *out
+    size_t room
+    size_t consumed
+    size_t written
+    size_t want
+
+
+cdef _c.mr_status run_expand(void *context) noexcept nogil:
+    cdef expand_call *call = <expand_call *>context
+    return _c.mr_unicode_expand(call.text, call.size, call.final, call.fold, call.mark_lines, call.out, call.room,
+                                &call.consumed, &call.written, &call.want)
+
+
+cdef uint32_t checked(uint32_t code_point) except? 0:
+    if code_point > POINT_MAX:
+        raise ValueError(f"{code_point:#x} is past U+10FFFF, the last code point")
+    return code_point
+
+
+def is_token(uint32_t code_point):
+    """Whether a code point is part of a token: a letter, mark or number of Unicode 16.0.
+
+    Raises:
+        ValueError: ``code_point`` is past U+10FFFF.
+        OverflowError: it does not fit 32 bits.
+    """
+    return bool(_c.mr_unicode_is_token(checked(code_point)))
+
+
+def fold(uint32_t code_point):
+    """Returns the simple case folding of a code point, or the code point itself if it has none.
+
+    Raises:
+        ValueError: ``code_point`` is past U+10FFFF.
+        OverflowError: it does not fit 32 bits.
+    """
+    return _c.mr_unicode_fold(checked(code_point))
+
+
+def change_case(str text not None, bint upper):
+    """Returns text in lower or upper case, as the simple mappings of Unicode 16.0 have it: each letter stays one."""
+    cdef bytes given = text.encode()
+    cdef size_t size = len(given)
+    cdef bytes made = PyBytes_FromStringAndSize(NULL, _c.MR_CASE_ROOM(size))
+    size = _c.mr_case_change(<uint8_t *><char *>made, <const uint8_t *><const char *>given, size, upper)
+    return made[:size].decode()
+
+
+cdef class UnicodeExpander:
+    """Writes the tokens of text, each followed by LF.
+
+    Args:
+        fold: replace each code point of a token by its simple case folding.
+        mark_lines: also write each LF of the text, after the tokens before it, so that an empty line of the output
+            stands for an end of line of the text.
+
+    Attributes:
+        want: number of bytes that ``out`` needs for the next token, if :meth:`expand` could write nothing because
+            there was too little room; otherwise 0.
+
+    Cost: 2-4 ns per byte of text on one core. It keeps no text and no output between calls.
+    """
+
+    cdef bint fold
+    cdef bint mark_lines
+    cdef readonly size_t want
+
+    def __init__(self, bint fold=False, bint mark_lines=False):
+        guard_install()
+        self.fold = fold
+        self.mark_lines = mark_lines
+
+    def expand(self, const uint8_t[::1] data not None, size_t start, size_t stop, bint final, uint8_t[::1] out not None):
+        """Expands the tokens of ``data[start:stop]`` that end inside it, as far as they fit into ``out``.
+
+        With ``final``, a token that reaches ``stop`` counts, too. One call runs without the GIL and without checking
+        for signals, so give it at most a few MiB.
+
+        Args:
+            data: contiguous bytes, which are only read, and only during the call.
+            out: where the output goes. The contents after the output are undefined.
+
+        Returns:
+            ``(next, written)``: the offset of the first byte that must be given again, and the number of bytes in
+            ``out``. ``next`` is ``stop`` if everything is done. If it is not, there are three cases. If ``written``
+            is not 0, empty ``out`` and continue from ``next``. If ``written`` is 0 and :attr:`want` is not, enlarge
+            ``out`` to :attr:`want` bytes. If both are 0, call again with a later ``stop``, because what begins at
+            ``next`` does not end before this one.
+
+        Raises:
+            IndexError: ``[start, stop)`` is not inside ``data``.
+            TruncatedError: ``data`` is a mapping whose file became shorter.
+            ValueError, BufferError: a buffer does not consist of contiguous unsigned bytes, or ``out`` is read-only.
+        """
+        cdef expand_call call
+        cdef _c.mr_status status
+        self.want = 0
+        if start > stop or stop > <size_t>data.shape[0]:
+            raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
+        if start == stop:
+            return start, 0
+        call.text = &data[start]
+        call.size = stop - start
+        call.final = final
+        call.fold = self.fold
+        call.mark_lines = self.mark_lines
+        call.room = out.shape[0]
+        call.out = &out[0] if call.room else NULL
+        with nogil:
+            status = guard_call(run_expand, &call, call.text, call.size)
+        if status == _c.MR_FAULT:
+            raise TruncatedError
+        self.want = call.want
+        return start + call.consumed, call.written

@@ -1,0 +1,1 @@
+"""Batches of columns, and their values as text and as Python objects."""

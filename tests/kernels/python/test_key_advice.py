@@ -1,0 +1,82 @@
+"""What an error about a key advises is a key, and the same in every process."""
+
+import datetime
+import decimal
+import enum
+import fractions
+import pathlib
+import typing
+import uuid
+
+import numpy as np
+import pytest
+
+from mrcore.kernels.python.key_types import DEPTH_MAX, KeyTypeError, kinds_of, show_kinds
+
+
+class Color(str, enum.Enum):  # noqa: UP042  # whose str() is not its value
+    RED = "red"
+
+
+class Number(enum.IntEnum):
+    ONE = 1
+
+
+class Tagged(enum.Enum):
+    A = (1, "a")
+
+
+class Text(str):
+    pass
+
+
+class Other(str):
+    def __str__(self):
+        return "other"
+
+
+class Row(typing.NamedTuple):
+    a: int
+
+
+ADVICE = [
+    (Color.RED, "key.value", "red"), (Number.ONE, "key.value", 1), (Tagged.A, "key.value", (1, "a")),
+    (Text("x"), "str(key)", "x"), (Other("x"), "str.__str__(key)", "x"), (Row(1), "tuple(key)", (1,)),
+    (True, "int(key)", 1), ([1, "a"], "tuple(key)", (1, "a")), ({2, 1}, "tuple(sorted(key))", (1, 2)),
+    ({"b": 1, "a": 2}, "tuple(sorted(key.items()))", (("a", 2), ("b", 1))), (bytearray(b"x"), "bytes(key)", b"x"),
+    (np.int64(3), "int(key)", 3), (np.uint8(3), "int(key)", 3), (np.bool_(True), "int(key)", 1),
+    (np.float32(1.5), "float(key)", 1.5), (np.float64(1.5), "float(key)", 1.5), (np.str_("x"), "str(key)", "x"),
+    (np.array([1], "u1"), "key.tobytes()", b"\1"), (datetime.date(2020, 1, 1), "str(key)", "2020-01-01"),
+    (decimal.Decimal("1.5"), "str(key)", "1.5"), (fractions.Fraction(1, 2), "str(key)", "1/2"),
+    (uuid.UUID(int=3), "str(key)", "00000000-0000-0000-0000-000000000003"), (pathlib.Path("x"), "str(key)", "x"),
+]  # fmt: skip
+
+
+@pytest.mark.parametrize(("key", "advice", "made"), ADVICE, ids=lambda value: type(value).__name__)
+def test_the_advice_is_a_key(key, advice, made):
+    with pytest.raises(KeyTypeError) as caught:
+        kinds_of(key)
+    assert str(caught.value).endswith(f"or tuples of these; write {advice}")
+    assert eval(advice, {"key": key}) == made and kinds_of(made)
+
+
+@pytest.mark.parametrize(
+    "key", [None, object(), [1, [2]], {1, "a"}, (None,), len], ids=lambda value: type(value).__name__
+)
+def test_where_nothing_is_a_key_nothing_is_advised(key):
+    with pytest.raises(KeyTypeError, match=r"or tuples of these$"):
+        kinds_of(key)
+
+
+def test_types_are_shown_as_python_writes_them():
+    for key, shown in ((("a", (1, b"")), "tuple[str, tuple[int, bytes]]"), ((), "tuple[()]"), (1.5, "float")):
+        assert show_kinds(kinds_of(key)) == shown
+
+
+def test_tuples_are_keys_down_to_a_depth():
+    key = ()
+    for _ in range(DEPTH_MAX - 1):
+        key = (key,)
+    assert kinds_of(key) == "(" * DEPTH_MAX + ")" * DEPTH_MAX
+    with pytest.raises(KeyTypeError, match=f"more than {DEPTH_MAX} deep"):
+        kinds_of((key,))
