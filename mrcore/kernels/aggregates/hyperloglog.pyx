@@ -8,12 +8,12 @@ import math
 
 from cpython.exc cimport PyErr_CheckSignals
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t, uint32_t
+from mrcore.kernels.aggregates cimport _c
+from mrcore.kernels.base._c cimport uint8_t, uint32_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.fault cimport guard_call, guard_install
-from mrcore.kernels.base.memory cimport Pages
 from mrcore.kernels.base.fault import TruncatedError
+from mrcore.kernels.base.memory cimport Pages
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
 # Bytes fed between two checks for Ctrl-C: 21 ms of one-letter words on the slowest CPU path. A longer token takes a

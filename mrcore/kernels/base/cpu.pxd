@@ -1,3 +1,3 @@
-from mrcore.kernels cimport _c
+from mrcore.kernels.base cimport _c
 
 cdef const _c.mr_dispatch *dispatch() noexcept

@@ -9,7 +9,7 @@ import contextlib
 import os
 
 from mrcore.errors import UsageError, shown
-from mrcore.kernels cimport _c
+from mrcore.kernels.base cimport _c
 
 cdef dict LEVELS = {"scalar": _c.MR_CPU_SCALAR, "neon": _c.MR_CPU_NEON,
                     "avx2": _c.MR_CPU_AVX2, "avx512": _c.MR_CPU_AVX512}

@@ -3,7 +3,7 @@
 Other kernels call :func:`guard_call`. They do not link ``mr_fault.c`` themselves, because two copies of it would each
 treat the other's SIGBUS as foreign.
 """
-from mrcore.kernels cimport _c
+from mrcore.kernels.base cimport _c
 
 
 class TruncatedError(Exception):

@@ -12,7 +12,7 @@ from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.number cimport PyNumber_Index
 from libc.stdint cimport uint8_t, uint64_t
 
-from mrcore.kernels cimport _c
+from mrcore.kernels.base cimport _c
 
 # Releasing the GIL and taking it back costs about 25 ns, and more if others wait for it. Hashing this many bytes
 # takes twenty times as long (both measured on a Zen 4).

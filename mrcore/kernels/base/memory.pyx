@@ -8,8 +8,8 @@ What expressions make of a batch grows with its text. Their caller limits that w
 from cpython.mem cimport PyMem_Free, PyMem_Realloc
 from libc.string cimport memcpy
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t, uint32_t
+from mrcore.kernels.base cimport _c
+from mrcore.kernels.base._c cimport uint8_t, uint32_t
 
 import sys
 from contextvars import ContextVar

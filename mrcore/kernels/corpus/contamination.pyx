@@ -11,10 +11,10 @@ also has the whole of each example that is shorter than an n-gram.
 from libc.string cimport memchr, memcpy
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels._c cimport mr_string, uint8_t, uint16_t, uint32_t, uint64_t
-from mrcore.kernels.shuffle.buckets cimport BucketWriter
-from mrcore.kernels.corpus.documents cimport *
+from mrcore.kernels.base._c cimport mr_string, uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch
+from mrcore.kernels.corpus.documents cimport *
+from mrcore.kernels.shuffle.buckets cimport BucketWriter
 
 cdef extern from "corpus/mr_grams.h" nogil:
     enum:

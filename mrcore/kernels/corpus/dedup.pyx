@@ -5,11 +5,11 @@ A function that takes :class:`mrcore.kernels.corpus.documents.Records` consumes 
 from libc.string cimport memcpy, memset
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_hash128, mr_string, uint8_t, uint16_t, uint32_t, uint64_t
-from mrcore.kernels.shuffle.buckets cimport BucketWriter
-from mrcore.kernels.corpus.documents cimport *
+from mrcore.kernels.base cimport _c
+from mrcore.kernels.base._c cimport mr_hash128, mr_string, uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch
+from mrcore.kernels.corpus.documents cimport *
+from mrcore.kernels.shuffle.buckets cimport BucketWriter
 from mrcore.kernels.strings.normalization cimport MR_NORMALIZE_NO_ROOM, mr_normal_form, mr_normalize, mr_normalize_check
 
 cdef extern from "base/mr_bytes.h" nogil:

@@ -1,9 +1,8 @@
 from libc.string cimport memcpy
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_hash128, mr_string, uint8_t, uint16_t, uint32_t, uint64_t
-from mrcore.kernels.shuffle.buckets cimport BucketReader, BucketWriter
+from mrcore.kernels.base._c cimport int64_t, mr_hash128, mr_string, uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
+from mrcore.kernels.shuffle.buckets cimport BucketReader, BucketWriter
 
 
 cdef extern from "corpus/mr_document.h" nogil:

@@ -8,7 +8,10 @@ from posix.unistd cimport pread
 from bisect import bisect_right
 
 from mrcore.errors import CorruptionError
+from mrcore.kernels.base cimport _c
 from mrcore.kernels.base.cpu cimport dispatch
+from mrcore.kernels.shuffle._c cimport mr_bucket_sorter, mr_buckets_value
+from mrcore.kernels.values._c cimport mr_float64_format, mr_int64_format
 
 cdef enum:
     ROWS = 4096
@@ -55,12 +58,12 @@ cdef class Records:
         self.advance()
 
     cdef int advance(self) except -1:
-        cdef _c.mr_bucket_sorter *sorter = self.reader.sorter
+        cdef mr_bucket_sorter *sorter = self.reader.sorter
         if sorter.next >= sorter.count and not self.reader.load():
             self.is_over, self.first = True, <uint64_t>-1
             return 0
         self.key = mr_string(sorter.data + sorter.entries[sorter.next].at, sorter.entries[sorter.next].len)
-        self.value.at = _c.mr_buckets_value(self.key.at + self.key.size, &self.value.size)
+        self.value.at = mr_buckets_value(self.key.at + self.key.size, &self.value.size)
         sorter.next += 1
         self.first = get(self.key.at)
         return self.expect(self.value_least) if self.key.size < 8 or self.value.size < self.value_least else 0
@@ -121,9 +124,9 @@ cdef int put_bytes(Scratch out, bytes data) except -1:
 cdef int put_number(Scratch out, double number, bint is_whole=True) except -1:
     out.reserve(64)
     if is_whole:
-        out.used += _c.mr_int64_format(<int64_t>number, out.bytes + out.used)
+        out.used += mr_int64_format(<int64_t>number, out.bytes + out.used)
     else:
-        out.used += _c.mr_float64_format(number, out.bytes + out.used)
+        out.used += mr_float64_format(number, out.bytes + out.used)
     return 0
 
 

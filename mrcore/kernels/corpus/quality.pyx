@@ -1,7 +1,7 @@
 """Judges batches of documents by limits on statistics of their text (``csrc/corpus/mr_quality.h``)."""
 from libc.stdint cimport int32_t, int64_t, uint8_t, uint32_t
 
-from mrcore.kernels cimport _c
+from mrcore.kernels.base cimport _c
 from mrcore.kernels.base.cpu cimport dispatch
 
 

@@ -1,7 +1,7 @@
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_column
-from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base._c cimport mr_column
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.expr cimport _c
+from mrcore.kernels.values.columns cimport Columns
 
 
 cdef class Computer:

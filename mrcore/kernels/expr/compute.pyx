@@ -1,12 +1,12 @@
 """Computes new columns from a batch of rows, and leaves rows out (``csrc/expr/mr_compute.h``)."""
 from libc.string cimport memcpy, memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base._c cimport int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.cpu cimport dispatch
-from mrcore.kernels.expr.function cimport Function
 from mrcore.kernels.base.memory cimport Pages, numbers_of
+from mrcore.kernels.expr cimport _c
+from mrcore.kernels.expr.function cimport Function
+from mrcore.kernels.values.columns cimport Columns
 from mrcore.kernels.values.value cimport number_of_type
 
 from mrcore.kernels.base.memory import check_room

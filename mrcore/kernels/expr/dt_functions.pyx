@@ -4,10 +4,12 @@
 """
 from libc.string cimport memcpy, memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_arena, mr_column, mr_status, mr_string, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.expr.function cimport Function
+from mrcore.kernels.base._c cimport int64_t, mr_column, mr_status, mr_string, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.expr cimport _c
+from mrcore.kernels.expr._c cimport mr_arena
+from mrcore.kernels.expr.function cimport Function
+from mrcore.kernels.values._c cimport MR_DATE_MAX, MR_DATE_MIN
 from mrcore.kernels.values.value cimport count_of, number_of_type, object_of
 
 from mrcore.kernels.base.cpu import active
@@ -196,7 +198,7 @@ cdef class TimeFunction(Function):
     cdef int learn(self, int day) except -1:
         """Puts a day into the table of the zone."""
         cdef mr_zone_day *known = &self.zone.days[<uint32_t>(day - MR_ZONE_FIRST) % MR_ZONE_DAYS]
-        cdef int64_t start = <int64_t>min(max(day, _c.MR_DATE_MIN + 2), _c.MR_DATE_MAX - 2) * 86400
+        cdef int64_t start = <int64_t>min(max(day, MR_DATE_MIN + 2), MR_DATE_MAX - 2) * 86400
         cdef int low = 0, high = 86400, middle, before = self.shift_at(start), after = self.shift_at(start + high)
         while before != after and high - low > 1:
             middle = (low + high) // 2

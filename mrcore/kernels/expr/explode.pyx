@@ -1,8 +1,8 @@
 """Makes a row of each element of lists (``csrc/expr/mr_explode.h``)."""
-from mrcore.kernels._c cimport MR_TYPE_JSON, mr_column, mr_status, uint8_t, uint32_t
-from mrcore.kernels.values.columns cimport Columns
-from mrcore.kernels.expr.list_functions cimport error_of, mr_list_fault
+from mrcore.kernels.base._c cimport MR_TYPE_JSON, mr_column, mr_status, uint8_t, uint32_t
 from mrcore.kernels.base.memory cimport Pages, numbers_of
+from mrcore.kernels.expr.list_functions cimport error_of, mr_list_fault
+from mrcore.kernels.values.columns cimport Columns
 
 
 cdef extern from "expr/mr_explode.h" nogil:

@@ -1,4 +1,5 @@
-from mrcore.kernels._c cimport mr_arena, mr_column, mr_function, mr_status
+from mrcore.kernels.base._c cimport mr_column, mr_status
+from mrcore.kernels.expr._c cimport mr_arena, mr_function
 
 
 cdef class Function:

@@ -5,7 +5,7 @@ A namespace has a kernel ``NAMESPACE_functions``, whose ``bind(name, types, opti
 gets the name without the namespace, the types of the column arguments and then of the result, and the values of the
 options (see :class:`mrcore.engine.expr.expressions.Operation`).
 """
-from mrcore.kernels._c cimport MR_CORRUPT
+from mrcore.kernels.base._c cimport MR_CORRUPT
 
 
 cdef mr_status call(

@@ -1,4 +1,4 @@
-from mrcore.kernels._c cimport int64_t, mr_string
+from mrcore.kernels.base._c cimport int64_t, mr_string
 
 
 cdef extern from "expr/mr_elements.h" nogil:

@@ -1,5 +1,6 @@
 """The operations ``list.*`` of expressions (``csrc/expr/mr_list_functions.h``), and the errors of all work on lists."""
-from mrcore.kernels._c cimport MR_CORRUPT, mr_arena, mr_column, mr_status, mr_type
+from mrcore.kernels.base._c cimport MR_CORRUPT, mr_column, mr_status, mr_type
+from mrcore.kernels.expr._c cimport mr_arena
 from mrcore.kernels.expr.function cimport Function
 from mrcore.kernels.values.value cimport number_of_type
 

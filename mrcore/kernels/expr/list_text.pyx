@@ -2,10 +2,10 @@
 from libc.math cimport isfinite
 from libc.string cimport memcpy, strlen
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_column, mr_string, mr_type, uint8_t
-from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base._c cimport int64_t, mr_column, mr_string, mr_type, uint8_t
 from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.expr cimport _c
+from mrcore.kernels.values.columns cimport Columns
 
 
 cdef extern from "values/mr_lines.h" nogil:

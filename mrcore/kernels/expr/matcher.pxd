@@ -1,4 +1,4 @@
-from mrcore.kernels._c cimport mr_column, mr_string, uint8_t, uint32_t
+from mrcore.kernels.base._c cimport mr_column, mr_string, uint8_t, uint32_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
 from libc.stdint cimport int32_t
 

@@ -6,10 +6,10 @@ shape once, together with the other new ones of the batch, and a bounded cache r
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.string cimport memcpy, memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_status, uint64_t
+from mrcore.kernels.base._c cimport int64_t, mr_status, uint64_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.memory cimport room_for
+from mrcore.kernels.expr cimport _c
 
 from mrcore.kernels.base.memory import BATCH_ROOM, check_room
 

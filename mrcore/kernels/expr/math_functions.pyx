@@ -1,6 +1,7 @@
 """The operations ``math.*`` of expressions (``csrc/expr/mr_math.h``); see :mod:`mrcore.kernels.expr.function`."""
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_arena, mr_column, mr_status
+from mrcore.kernels.base._c cimport int64_t, mr_column, mr_status
+from mrcore.kernels.expr cimport _c
+from mrcore.kernels.expr._c cimport mr_arena
 from mrcore.kernels.expr.function cimport Function
 
 

@@ -1,6 +1,7 @@
 """The operations ``regex.*`` on batches; :mod:`mrcore.engine.expr.regex_operations` says what they mean."""
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_arena, mr_column, mr_status, mr_string, uint8_t
+from mrcore.kernels.base._c cimport mr_column, mr_status, mr_string, uint8_t
+from mrcore.kernels.expr cimport _c
+from mrcore.kernels.expr._c cimport mr_arena
 from mrcore.kernels.expr.function cimport Function
 from mrcore.kernels.expr.matcher cimport ABSENT, Matcher, Span, part_of
 

@@ -4,9 +4,11 @@ import itertools
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.string cimport memcpy
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_arena, mr_column, mr_status, mr_string, uint8_t, uint32_t
+from mrcore.kernels.base._c cimport int64_t, mr_column, mr_status, mr_string, uint8_t, uint32_t
+from mrcore.kernels.expr cimport _c
+from mrcore.kernels.expr._c cimport mr_arena
 from mrcore.kernels.expr.function cimport Function
+from mrcore.kernels.values._c cimport mr_value_parse
 
 
 cdef extern from "strings/mr_letters.h" nogil:
@@ -118,7 +120,7 @@ cdef class _ToBool(Function):
         mr_nulls_join(out, a, a, rows)
         for row in range(rows):
             value = 0
-            if not mr_is_null(a, row) and _c.mr_value_parse(_c.MR_TYPE_BOOL, a.strings[row], &value):
+            if not mr_is_null(a, row) and mr_value_parse(_c.MR_TYPE_BOOL, a.strings[row], &value):
                 with gil:
                     self.explain(a.strings[row])
                 return _c.MR_CORRUPT

@@ -4,11 +4,13 @@ A string goes through the kernels that :mod:`mrcore.engine.text.keys` chains for
 """
 from libc.string cimport memchr
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_arena, mr_column, mr_status, mr_string, uint8_t
+from mrcore.kernels.base._c cimport mr_column, mr_status, mr_string, uint8_t
 from mrcore.kernels.base.cpu cimport dispatch
-from mrcore.kernels.expr.function cimport Function
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.expr cimport _c
+from mrcore.kernels.expr._c cimport mr_arena
+from mrcore.kernels.expr.function cimport Function
+from mrcore.kernels.text._c cimport mr_ngrams_expand, mr_ngrams_rule, mr_unicode_expand
 from mrcore.kernels.text.stop_words cimport StopExpander, mr_stop_expand
 
 import functools
@@ -44,7 +46,7 @@ cdef class Tokens(Function):
     cdef object find, found
     cdef StopExpander stop
     cdef bint has_find, has_stop, is_unicode, lower, marks
-    cdef _c.mr_ngrams_rule rule
+    cdef mr_ngrams_rule rule
     cdef _c.mr_tokenize_fn lines
     cdef list pages
     cdef uint8_t *out[3]
@@ -81,13 +83,13 @@ cdef class Tokens(Function):
         cdef mr_status status
         while True:
             if stage == UNICODE:
-                status = _c.mr_unicode_expand(text.at, text.size, 1, self.lower, self.marks, self.out[stage],
+                status = mr_unicode_expand(text.at, text.size, 1, self.lower, self.marks, self.out[stage],
                                               self.room[stage], &consumed, &written, &want)
             elif stage == STOP:
                 status = mr_stop_expand(&self.stop.rule, text.at, text.size, 1, self.out[stage], self.room[stage],
                                         &consumed, &written, &want)
             else:
-                status = _c.mr_ngrams_expand(self.lines, text.at, text.size, 1, 0, &self.rule, self.out[stage],
+                status = mr_ngrams_expand(self.lines, text.at, text.size, 1, 0, &self.rule, self.out[stage],
                                              self.room[stage], &consumed, &written, &want)
             if status != _c.MR_NEED_FLUSH:
                 text.at, text.size = self.out[stage], written

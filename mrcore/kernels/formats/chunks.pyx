@@ -4,11 +4,12 @@ A batch is the end offset of each column's chunk, followed by the chunks (``csrc
 """
 from libc.string cimport memcpy, memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_chunk, mr_column, uint8_t, uint16_t, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base._c cimport mr_column, uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.fault cimport guard_call, guard_install
 from mrcore.kernels.base.memory cimport Pages, Scratch, numbers_of
+from mrcore.kernels.formats cimport _c
+from mrcore.kernels.formats._c cimport mr_chunk
+from mrcore.kernels.values.columns cimport Columns
 
 cdef enum:
     ROWS_MAX = 1024  # MR_BATCH

@@ -1,11 +1,12 @@
 """Reads CSV into columns (``csrc/formats/mr_csv.h``)."""
 from libc.string cimport memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_string, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns, TextReader
+from mrcore.kernels.base._c cimport mr_string, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.formats cimport _c
+from mrcore.kernels.values._c cimport mr_is_missing
+from mrcore.kernels.values.columns cimport Columns, TextReader
 
 # What is wrong with a row, by the number in mr_csv.h.
 FAULTS = ("", "few fields", "many fields", "bare quote", "after quote", "open quote", "other type", "too large",
@@ -23,7 +24,7 @@ cdef enum:
 
 def is_missing(bytes text not None):
     """Returns whether a text is a marker of a missing value, such as ``NA`` (``csrc/values/mr_missing.h``)."""
-    return bool(_c.mr_is_missing(mr_string(<const uint8_t *><const char *>text, len(text))))
+    return bool(mr_is_missing(mr_string(<const uint8_t *><const char *>text, len(text))))
 
 
 cdef uint8_t byte_of(bytes given):

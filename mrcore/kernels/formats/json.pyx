@@ -3,11 +3,11 @@
 """
 from libc.string cimport memcpy, memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns, TextReader
+from mrcore.kernels.base._c cimport uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.formats cimport _c
+from mrcore.kernels.values.columns cimport Columns, TextReader
 
 # What is wrong with a line, by the number in mr_json.h.
 FAULTS = ("", "structure", "duplicate", "too deep", "other type", "too large", "not utf-8", "bad escape",

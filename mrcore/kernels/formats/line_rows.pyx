@@ -1,10 +1,11 @@
 """Reads lines of text as rows: each line itself, or what the groups of a regular expression match in it."""
 from libc.string cimport memchr
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_column, mr_status, mr_string, uint8_t, uint32_t
-from mrcore.kernels.values.columns cimport Columns, TextReader
+from mrcore.kernels.base._c cimport int64_t, mr_column, mr_status, mr_string, uint8_t, uint32_t
 from mrcore.kernels.expr.matcher cimport ABSENT, Matcher, Span, part_of
+from mrcore.kernels.formats cimport _c
+from mrcore.kernels.values._c cimport mr_float64_parse, mr_int64_parse
+from mrcore.kernels.values.columns cimport Columns, TextReader
 
 
 cdef extern from "values/mr_value.h" nogil:
@@ -171,7 +172,7 @@ cdef inline mr_status parse(mr_column *column, mr_string text, size_t row) noexc
     if not text.size:
         return _c.MR_CORRUPT
     if column.type == _c.MR_TYPE_INT:
-        return _c.mr_int64_parse(text.at, text.size, <int64_t *>&column.numbers[row])
+        return mr_int64_parse(text.at, text.size, <int64_t *>&column.numbers[row])
     if column.type == _c.MR_TYPE_FLOAT:
-        return _c.mr_float64_parse(text.at, text.size, <double *>&column.numbers[row])
+        return mr_float64_parse(text.at, text.size, <double *>&column.numbers[row])
     return mr_value_read(column, text, <int64_t *>&column.numbers[row])

@@ -1,6 +1,6 @@
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_column, mr_dictionary, uint8_t, uint16_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport mr_column, mr_dictionary, uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.formats cimport _c
 
 
 cdef class PagePool:

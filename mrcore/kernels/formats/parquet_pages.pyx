@@ -18,11 +18,12 @@ cimport cython
 from cpython.buffer cimport PyBuffer_FillInfo
 from libc.string cimport memcpy, memmove, memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_column, mr_dictionary, mr_parquet_header, uint8_t, uint16_t, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base._c cimport int64_t, mr_column, mr_dictionary, uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.formats cimport _c
+from mrcore.kernels.formats._c cimport mr_parquet_header
+from mrcore.kernels.values.columns cimport Columns
 from mrcore.kernels.values.value cimport number_of_type
 
 from mrcore.errors import BudgetError, InputError

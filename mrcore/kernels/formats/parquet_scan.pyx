@@ -2,11 +2,11 @@
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.string cimport memcpy, memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_column, mr_string, uint8_t, uint16_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base._c cimport mr_column, mr_string, uint8_t, uint16_t, uint64_t
+from mrcore.kernels.formats cimport _c
 from mrcore.kernels.formats.parquet_pages cimport ColumnCursor
 from mrcore.kernels.formats.scan_filter cimport Filter
+from mrcore.kernels.values.columns cimport Columns
 
 cdef enum:
     BATCH = 1024

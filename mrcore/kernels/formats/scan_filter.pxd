@@ -1,4 +1,4 @@
-from mrcore.kernels._c cimport uint16_t
+from mrcore.kernels.base._c cimport uint16_t
 
 
 cdef class Filter:

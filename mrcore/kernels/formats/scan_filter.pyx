@@ -9,14 +9,15 @@ same rows always give the same batches.
 """
 from libc.string cimport memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_column, mr_dictionary, mr_string, uint8_t, uint16_t, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
-from mrcore.kernels.expr.compute cimport Computer
+from mrcore.kernels.base._c cimport mr_column, mr_dictionary, mr_string, uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.cpu cimport dispatch
-from mrcore.kernels.join.lookup cimport KeyFilter
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.expr._c cimport mr_dictionary_column
+from mrcore.kernels.expr.compute cimport Computer
+from mrcore.kernels.formats cimport _c
 from mrcore.kernels.formats.parquet_pages cimport ColumnCursor
+from mrcore.kernels.join.lookup cimport KeyFilter
+from mrcore.kernels.values.columns cimport Columns
 
 from mrcore.kernels.base.memory import BATCH_ROOM, ROOM, NoRoom
 from mrcore.kernels.formats.parquet_pages import BadValueError
@@ -179,7 +180,7 @@ cdef class Condition:
         self.serial, self.passes = 0, bytearray(<size_t>dictionary.count + 1)
         passes = self.passes
         while first < dictionary.count:
-            column = _c.mr_dictionary_column(dictionary, self.values.column[0].type, first)
+            column = mr_dictionary_column(dictionary, self.values.column[0].type, first)
             rows = min(<size_t>BATCH, dictionary.count - first)
             truths = self.test(&column, rows)
             for row in range(rows):

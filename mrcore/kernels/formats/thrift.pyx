@@ -12,8 +12,9 @@ struct, or one of these constants:
 """
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_string, mr_thrift, mr_thrift_field, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport int64_t, mr_string, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.formats cimport _c
+from mrcore.kernels.formats._c cimport mr_thrift, mr_thrift_field
 
 cdef enum:
     AS_INT, AS_BOOL, AS_BINARY, AS_INT_SET, AS_STRUCTS

@@ -7,12 +7,16 @@ from cpython.buffer cimport PyBUF_WRITE
 from cpython.memoryview cimport PyMemoryView_FromMemory
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_entry, uint8_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
-from mrcore.kernels.streaming.dense cimport DenseTable
-from mrcore.kernels.groupby.grouping cimport GroupTable, States
+from mrcore.kernels.aggregates._c cimport MR_SELECT_BITS, mr_selection
+from mrcore.kernels.base._c cimport int64_t, mr_entry, uint8_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
+from mrcore.kernels.groupby cimport _c
+from mrcore.kernels.groupby.grouping cimport GroupTable, States
+from mrcore.kernels.shuffle._c cimport mr_sort_entries
+from mrcore.kernels.streaming._c cimport mr_dense_results
+from mrcore.kernels.streaming.dense cimport DenseTable
+from mrcore.kernels.values._c cimport MR_LIST_NAMES, MR_LIST_NULLS, mr_text
+from mrcore.kernels.values.columns cimport Columns
 
 from mrcore.kernels.values.value import TYPES
 
@@ -37,12 +41,12 @@ cdef class Selection:
         file: a :class:`mrcore.engine.rows.spilled_values.SpilledValues`, for groups that need more.
     """
 
-    cdef _c.mr_selection selection
+    cdef mr_selection selection
     cdef Pages words, counts
     cdef object file, error
 
     def __init__(self, size_t bytes_max, file):
-        self.counts = Pages(sizeof(uint64_t) << _c.MR_SELECT_BITS)
+        self.counts = Pages(sizeof(uint64_t) << MR_SELECT_BITS)
         self.selection.room = max((bytes_max - min(bytes_max, self.counts.size)) // 16 * 2, <size_t>SELECTED_MIN)
         self.words, self.file = Pages(self.selection.room * sizeof(uint64_t)), file
         self.selection.words, self.selection.counts = <uint64_t *>self.words.address, <uint64_t *>self.counts.address
@@ -126,10 +130,10 @@ cdef class GroupReader:
 
     cdef int open_gather(self, bint names) except -1:
         cdef size_t results = self.table.results
-        self.gathered = Pages(results * (sizeof(_c.mr_text) + sizeof(_c.mr_gathered)))
-        self.gather.table, self.gather.text = &self.table, <_c.mr_text *>self.gathered.address
+        self.gathered = Pages(results * (sizeof(mr_text) + sizeof(_c.mr_gathered)))
+        self.gather.table, self.gather.text = &self.table, <mr_text *>self.gathered.address
         self.gather.gathered = <_c.mr_gathered *>(self.gather.text + results)
-        self.gather.style = _c.MR_LIST_NAMES if names else _c.MR_LIST_NULLS
+        self.gather.style = MR_LIST_NAMES if names else MR_LIST_NULLS
         self.texts = [Scratch() for _ in range(results)]
         for self.gather.needy in range(results):
             self.grow_text()
@@ -137,7 +141,7 @@ cdef class GroupReader:
 
     cdef int grow_text(self) except -1:
         """Gives a result the room for text that it wants."""
-        cdef _c.mr_text *text = &self.gather.text[self.gather.needy]
+        cdef mr_text *text = &self.gather.text[self.gather.needy]
         cdef size_t row = text.want - text.used, result  # bytes of the open row
         for result in range(self.table.results):
             row += self.gather.text[result].used - self.gather.gathered[result].start
@@ -145,7 +149,7 @@ cdef class GroupReader:
             raise MemoryError(self.gather.needy)
         return self.take_room(text, self.texts[self.gather.needy])
 
-    cdef int take_room(self, _c.mr_text *text, Scratch scratch) except -1:
+    cdef int take_room(self, mr_text *text, Scratch scratch) except -1:
         scratch.used = text.used
         scratch.reserve(text.want - text.used)
         text.at, text.room = scratch.bytes, scratch.room
@@ -214,7 +218,7 @@ cdef class GroupReader:
         if self.states is not table.states or self.table.key_count != 3:
             raise ValueError("these results are not made of such groups")
         while next < table.table.range:
-            self.check(_c.mr_dense_results(&table.table, &next, bounds, &self.table, &rows))
+            self.check(mr_dense_results(&table.table, &next, bounds, &self.table, &rows))
             if rows:
                 self.columns.rows = rows
                 yield self.columns
@@ -230,7 +234,7 @@ cdef class GroupReader:
             raise ValueError("these results are not made of such groups")
         with nogil:
             _c.mr_grouping_entries(&table.table, entries, <uint8_t *>(entries + 2 * count))
-            _c.mr_sort_entries(entries, count, entries + count)
+            mr_sort_entries(entries, count, entries + count)
         self.spare.reserve(SPARE)
         while next < count:
             self.table.spare = <uint8_t *>self.spare.address

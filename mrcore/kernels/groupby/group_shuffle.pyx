@@ -6,12 +6,13 @@ records by key for :class:`mrcore.kernels.groupby.gather.GroupReader` (``csrc/gr
 from libc.string cimport memcpy, memmove, memset
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t, uint32_t, uint64_t
+from mrcore.kernels.aggregates._c cimport MR_HYPERLOGLOG_RANKS, mr_hyperloglog_count, mr_hyperloglog_estimate
+from mrcore.kernels.base._c cimport uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.groupby cimport _c
+from mrcore.kernels.groupby.grouping cimport GroupTable, States
 from mrcore.kernels.shuffle.buckets cimport BucketReader, BucketWriter
 from mrcore.kernels.values.columns cimport Columns
-from mrcore.kernels.groupby.grouping cimport GroupTable, States
-from mrcore.kernels.base.memory cimport Pages
 
 from mrcore.kernels.values.value import TYPES
 
@@ -95,9 +96,9 @@ cdef class GroupWriter:
     @property
     def distinct(self):
         """About how many groups the rows have that were added since :meth:`reset_distinct`."""
-        cdef uint32_t counts[_c.MR_HYPERLOGLOG_RANKS]
-        _c.mr_hyperloglog_count(<uint8_t *>self.sketch.address, _c.MR_GROUP_SKETCH_PRECISION, counts)
-        return _c.mr_hyperloglog_estimate(counts, _c.MR_GROUP_SKETCH_PRECISION)
+        cdef uint32_t counts[MR_HYPERLOGLOG_RANKS]
+        mr_hyperloglog_count(<uint8_t *>self.sketch.address, _c.MR_GROUP_SKETCH_PRECISION, counts)
+        return mr_hyperloglog_estimate(counts, _c.MR_GROUP_SKETCH_PRECISION)
 
     def reset_distinct(self):
         """Sets :attr:`distinct` to 0."""

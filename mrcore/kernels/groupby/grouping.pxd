@@ -1,13 +1,14 @@
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint64_t
+from mrcore.kernels.aggregates._c cimport mr_state_folder, mr_states
+from mrcore.kernels.base._c cimport uint64_t
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.groupby cimport _c
 from mrcore.kernels.shuffle.radix cimport SortBuffer
 
 
 cdef class States:
-    cdef _c.mr_states states  # as merges have them
-    cdef _c.mr_states packed  # as group tables have them
-    cdef _c.mr_state_folder folder
+    cdef mr_states states  # as merges have them
+    cdef mr_states packed  # as group tables have them
+    cdef mr_state_folder folder
     cdef readonly tuple kinds
     cdef readonly bint can_join
     cdef Pages memory, folded
@@ -22,6 +23,6 @@ cdef class GroupTable:
     cdef uint64_t moved  # the group at which move() continues
     cdef readonly bint full
     cdef readonly uint64_t rows  # added since the last clear()
-    cdef int open(self, by, const _c.mr_states *states, size_t bytes_max, bint apart) except -1
+    cdef int open(self, by, const mr_states *states, size_t bytes_max, bint apart) except -1
     cdef int make_key_room(self) except -1
     cdef bint take(self, SortBuffer buffer, uint64_t *group, uint64_t stop) except -1

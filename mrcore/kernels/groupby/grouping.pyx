@@ -5,11 +5,16 @@ rows (``csrc/groupby/mr_grouping.h``). Aggregates that need more than a state ge
 :class:`SeriesTable` makes such series (``csrc/aggregates/mr_series.h``). :mod:`mrcore.kernels.groupby.gather` makes
 rows of merged groups.
 """
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_state, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.aggregates._c cimport (
+    MR_TOP_MAX, mr_series, mr_series_kind, mr_state, mr_state_kind, mr_states, mr_states_can_join, mr_states_place,
+)
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.groupby cimport _c
+from mrcore.kernels.shuffle._c cimport MR_RADIX_CHUNK
 from mrcore.kernels.shuffle.radix cimport SortBuffer
+from mrcore.kernels.values._c cimport MR_ORDERED_INT, MR_ORDERED_NULL
+from mrcore.kernels.values.columns cimport Columns
 
 from mrcore.kernels.values.value import TYPES
 
@@ -17,7 +22,7 @@ KINDS = (  # of states, by their number in mr_state.h
     "rows", "nulls", "sum", "min", "max", "first", "last", "top", "squares", "products",
 )  # fmt: skip
 SERIES = ("sorted", "input", "sketch")  # kinds of series, by their number in mr_series.h
-TOP_MAX = _c.MR_TOP_MAX
+TOP_MAX = MR_TOP_MAX
 
 cdef enum:
     VALUE_BYTES = 4 << 10  # room for the encoded states of a group at first
@@ -31,7 +36,7 @@ cdef uint64_t ROWS_MAX = 0xFFFFFFFF - _c.MR_BATCH  # because numbers of nulls ha
 
 cdef int64_t int_of(uint64_t word):
     """Returns the whole number of a prefix word (``csrc/values/mr_ordered.h``) that has all of it."""
-    cdef int size = <int>(word >> 56) - _c.MR_ORDERED_INT
+    cdef int size = <int>(word >> 56) - MR_ORDERED_INT
     cdef uint64_t rest = (word << 8) >> (64 - 8 * abs(size)) if size else 0
     return <int64_t>rest if size >= 0 else <int64_t>rest - (<int64_t>1 << 8 * -size) + 1
 
@@ -60,13 +65,13 @@ cdef class States:
         for index, (kind, type, column, *more) in enumerate(self.kinds):
             other, limit = more or (column, 0)
             kind_number, type_number = KINDS.index(kind), TYPES.index(type)
-            state[index] = mr_state(<_c.mr_state_kind>kind_number, <_c.mr_type>type_number, column, other, limit, 0, 0)
+            state[index] = mr_state(<mr_state_kind>kind_number, <_c.mr_type>type_number, column, other, limit, 0, 0)
             state[count + index] = state[index]
-        self.states = _c.mr_states(state, count, 0, 0, False)
-        self.packed = _c.mr_states(state + count, count, 0, 0, True)
-        _c.mr_states_place(&self.states)
-        _c.mr_states_place(&self.packed)
-        self.can_join = _c.mr_states_can_join(&self.packed) != 0
+        self.states = mr_states(state, count, 0, 0, False)
+        self.packed = mr_states(state + count, count, 0, 0, True)
+        mr_states_place(&self.states)
+        mr_states_place(&self.packed)
+        self.can_join = mr_states_can_join(&self.packed) != 0
         self.folded = Pages((self.states.words + self.states.limbs) * sizeof(uint64_t))
         self.folder.states = &self.states
         self.folder.row = <uint64_t *>self.folded.address
@@ -97,7 +102,7 @@ cdef class GroupTable:
         self.table.window, self.table.every = windows
         self.open(by, &states.packed, bytes_max, apart)
 
-    cdef int open(self, by, const _c.mr_states *states, size_t bytes_max, bint apart) except -1:
+    cdef int open(self, by, const mr_states *states, size_t bytes_max, bint apart) except -1:
         cdef uint32_t *index
         self.bytes_max, self.table.apart = bytes_max, apart
         self.columns = Pages((len(by) + 1) * sizeof(uint32_t))
@@ -172,7 +177,7 @@ cdef class GroupTable:
         cdef uint64_t least = 0, most = 0, count = 0
         cdef size_t at
         for at in range(_c.mr_grouping_sample(&self.table, words, 2 * self.table.used + 1)):
-            if words[at] >> 56 == _c.MR_ORDERED_NULL or words[at] & 0xFF >= 9:
+            if words[at] >> 56 == MR_ORDERED_NULL or words[at] & 0xFF >= 9:
                 continue
             least = words[at] if not count or words[at] < least else least
             most = words[at] if words[at] > most else most
@@ -228,7 +233,7 @@ cdef class GroupTable:
                 break
             self.value = bytearray(2 * want_bytes)
         if want > buffer.radix.chunks:
-            raise MemoryError(f"a group needs {<uint64_t>want * _c.MR_RADIX_CHUNK} bytes of a sort buffer of "
+            raise MemoryError(f"a group needs {<uint64_t>want * MR_RADIX_CHUNK} bytes of a sort buffer of "
                               f"{buffer.pool_bytes}")
         return False
 
@@ -248,18 +253,18 @@ cdef class SeriesTable(GroupTable):
         numbers: index of a column with the numbers of rows, if these come in another order; -1: there is none.
     """
 
-    cdef _c.mr_states counts
+    cdef mr_states counts
     cdef Pages memory
     cdef uint32_t count
 
     def __init__(self, by, series, size_t bytes_max, *, uint32_t inner=0, int numbers=-1):
         cdef int kind_number
-        cdef _c.mr_series *made
-        self.memory, self.count = Pages(len(series) * sizeof(_c.mr_series)), len(series)
-        made = <_c.mr_series *>self.memory.address
+        cdef mr_series *made
+        self.memory, self.count = Pages(len(series) * sizeof(mr_series)), len(series)
+        made = <mr_series *>self.memory.address
         for index, (kind, column) in enumerate(series):
             kind_number = SERIES.index(kind)
-            made[index] = _c.mr_series(<_c.mr_series_kind>kind_number, column, index, 0, 0, numbers + 1)
+            made[index] = mr_series(<mr_series_kind>kind_number, column, index, 0, 0, numbers + 1)
         self.counts.words, self.table.inner = _c.MR_GROUPING_SERIES_WORDS, inner
         self.table.series = made
         self.open(by, &self.counts, bytes_max, True)
@@ -271,7 +276,7 @@ cdef class SeriesTable(GroupTable):
             task: number of the task; tasks ascend as the input does.
             row: number of the batch's first row in this task.
         """
-        cdef _c.mr_series *found = <_c.mr_series *>self.memory.address
+        cdef mr_series *found = <mr_series *>self.memory.address
         if series >= self.count:
             raise IndexError(f"series {series} of {self.count}")
         found[series].task, found[series].row = task, row
@@ -294,6 +299,6 @@ cdef class SeriesTable(GroupTable):
                 break
             self.make_key_room()
         if want > buffer.radix.chunks:
-            raise MemoryError(f"a row needs {<uint64_t>want * _c.MR_RADIX_CHUNK} bytes of a sort buffer of "
+            raise MemoryError(f"a row needs {<uint64_t>want * MR_RADIX_CHUNK} bytes of a sort buffer of "
                               f"{buffer.pool_bytes}")
         return first

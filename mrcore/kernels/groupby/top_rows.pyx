@@ -4,13 +4,17 @@
 from libc.string cimport memmove, memset
 
 from mrcore.errors import BudgetError, CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_bucket_entry, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.shuffle.buckets cimport BucketReader, BucketWriter
-from mrcore.kernels.values.columns cimport Columns
-from mrcore.kernels.shuffle.flat_rows cimport RowLayout
-from mrcore.kernels.groupby.grouping cimport GroupTable, States
+from mrcore.kernels.base._c cimport uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
+from mrcore.kernels.groupby cimport _c
+from mrcore.kernels.groupby.grouping cimport GroupTable, States
+from mrcore.kernels.shuffle._c cimport (
+    MR_BUCKETS_RECORD_ROOM, MR_BUCKET_SLACK, MR_FLAT_LOSSY, MR_FLAT_TAG, mr_bucket_entry, mr_bucket_sorter,
+    mr_buckets_buffer, mr_flat_batch, mr_flat_put_keys,
+)
+from mrcore.kernels.shuffle.buckets cimport BucketReader, BucketWriter
+from mrcore.kernels.shuffle.flat_rows cimport RowLayout
+from mrcore.kernels.values.columns cimport Columns
 
 from mrcore.kernels.shuffle.flat_rows import RowPacker
 
@@ -40,7 +44,7 @@ cdef class TopPacker:
     cdef Columns chosen  # with their sort keys as a last column
     cdef Pages scratch, heaps, owners
     cdef _c.mr_top_bounds bounds
-    cdef _c.mr_flat_batch batch
+    cdef mr_flat_batch batch
     cdef uint32_t[1024] numbers, rows
     cdef size_t known, kept  # records of the buffer that have owners, and that were left when it was pruned
     cdef uint64_t written    # by the writer, when these were counted
@@ -94,14 +98,14 @@ cdef class TopPacker:
 
     cdef int choose(self, Columns columns, size_t row, size_t stop, bint has_groups) except -1:
         """Makes the sort keys of some rows, and sends those that pass."""
-        cdef _c.mr_flat_batch *batch = &self.batch
+        cdef mr_flat_batch *batch = &self.batch
         cdef _c.mr_string *keys = self.chosen.column[columns.count].strings
         cdef uint8_t *at
         cdef size_t count, want, i
         while row < stop:
             at, count = <uint8_t *>self.scratch.address, 0
             while row < stop:
-                want = _c.mr_flat_put_keys(&self.order.layout, columns.column, row, stop, at,
+                want = mr_flat_put_keys(&self.order.layout, columns.column, row, stop, at,
                                            <uint8_t *>self.scratch.address + self.scratch.size - at, batch)
                 if want:
                     break
@@ -118,7 +122,7 @@ cdef class TopPacker:
         return 0
 
     cdef int send(self, Columns columns, size_t count, bint has_groups) except -1:
-        cdef _c.mr_buckets_buffer *buffer = &self.writer.buffer
+        cdef mr_buckets_buffer *buffer = &self.writer.buffer
         cdef uint32_t *owners
         cdef size_t behind
         _c.mr_top_rows_take(columns.column, columns.count, self.rows, count, self.chosen.column)
@@ -134,7 +138,7 @@ cdef class TopPacker:
             owners[self.known] = self.numbers[self.rows[count - behind]] if behind <= count else _c.MR_TOP_ROWS_NO_GROUP
             self.known += 1
         if buffer.count >= max(<size_t>PRUNE_MIN, 2 * self.kept) or (
-            4 * buffer.count > 5 * self.kept and buffer.used + buffer.count * _c.MR_BUCKETS_RECORD_ROOM > buffer.room // 8 * 7
+            4 * buffer.count > 5 * self.kept and buffer.used + buffer.count * MR_BUCKETS_RECORD_ROOM > buffer.room // 8 * 7
         ):
             self.trim()
         return 0
@@ -176,8 +180,8 @@ cdef class TopRecords(BucketReader):
         self.source, self.selector.limit, self.sorter, self.room = source, limit, &self.reader.sorter, source.room
         self.records, self.spare, self.listed, self.sort_keys, self.scratch = [Scratch() for _ in range(5)]
         for layout in layouts:
-            self.selector.heads[layout.layout.tag - _c.MR_FLAT_TAG] = (layout.layout.first_count + 1) // 2
-            self.selector.heads[layout.layout.tag - _c.MR_FLAT_TAG + _c.MR_FLAT_LOSSY] = (layout.layout.first_count + 1) // 2
+            self.selector.heads[layout.layout.tag - MR_FLAT_TAG] = (layout.layout.first_count + 1) // 2
+            self.selector.heads[layout.layout.tag - MR_FLAT_TAG + MR_FLAT_LOSSY] = (layout.layout.first_count + 1) // 2
 
     cdef bint load(self) except -1:
         cdef mr_bucket_entry *entries
@@ -204,12 +208,12 @@ cdef class TopRecords(BucketReader):
 
     cdef int append(self) except -1:
         """Copies the records of the source's load."""
-        cdef const _c.mr_bucket_sorter *load = self.source.sorter
+        cdef const mr_bucket_sorter *load = self.source.sorter
         if self.records.used + load.used >= <size_t>3 << 30:
             raise BudgetError(f"the first {self.selector.limit:,} rows of a group exceed 1.5 GiB: use sort_by() instead")
         self.listed.used = self.count * sizeof(mr_bucket_entry)
         self.listed.put(<const uint8_t *>load.entries, load.count * sizeof(mr_bucket_entry))
-        self.records.reserve(load.used + _c.MR_BUCKET_SLACK)
+        self.records.reserve(load.used + MR_BUCKET_SLACK)
         self.records.used = _c.mr_top_rows_move(load.data, <mr_bucket_entry *>self.listed.bytes + self.count, load.count,
                                                 self.records.bytes, self.records.used)
         self.count += load.count
@@ -227,7 +231,7 @@ cdef class TopRecords(BucketReader):
         return 0
 
     cdef size_t select(self, mr_bucket_entry *entries, size_t count) except? 0:
-        self.sort_keys.reserve(self.records.used + 4 * count + _c.MR_BUCKET_SLACK)
+        self.sort_keys.reserve(self.records.used + 4 * count + MR_BUCKET_SLACK)
         self.scratch.reserve(2 * count * sizeof(mr_bucket_entry))
         self.selector.keys, self.selector.scratch = self.sort_keys.bytes, <mr_bucket_entry *>self.scratch.bytes
         if _c.mr_top_rows_select(&self.selector, self.records.bytes, entries, &count) != _c.MR_OK:

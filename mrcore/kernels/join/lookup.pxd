@@ -1,5 +1,5 @@
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_column, uint8_t
+from mrcore.kernels.base._c cimport mr_column, uint8_t
+from mrcore.kernels.join cimport _c
 
 
 cdef class LookupTable:

@@ -5,10 +5,10 @@ from libc.stdint cimport INT64_MAX, INT64_MIN
 from libc.string cimport memcpy, memset
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_column, mr_dictionary, mr_string, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base._c cimport mr_column, mr_dictionary, mr_string, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, Scratch, numbers_of
+from mrcore.kernels.join cimport _c
+from mrcore.kernels.values.columns cimport Columns
 
 HOWS = ("inner", "left", "semi", "anti")  # by their number in mr_lookup.h
 FILTER = "filter"  # like a semi join, but rows without a partner may pass, too

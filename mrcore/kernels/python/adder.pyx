@@ -12,12 +12,16 @@ from cpython.object cimport PyObject
 from cpython.tuple cimport PyTuple_GET_ITEM, PyTuple_GET_SIZE
 from libc.string cimport memcpy, memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_accumulate_slot, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.aggregates._c cimport (
+    mr_accumulate_add, mr_accumulate_rehash, mr_accumulate_slot, mr_accumulate_table,
+)
+from mrcore.kernels.base cimport _c
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base.memory cimport Pages, Scratch
 from mrcore.kernels.python.chain cimport Sink
 from mrcore.kernels.python.fold cimport put_floats, put_mean_state
 from mrcore.kernels.python.pairs cimport PairWriter
-from mrcore.kernels.base.memory cimport Pages, Scratch
+from mrcore.kernels.shuffle._c cimport MR_RADIX_ADD_SLACK
 
 cdef enum:
     BATCH = 256      # most pairs that wait
@@ -43,7 +47,7 @@ cdef class AccumulatorTable:
     up to a multiple of 8; and 272 bytes more if its values are too far apart for a sum of 128 bits.
     """
 
-    cdef _c.mr_accumulate_table table
+    cdef mr_accumulate_table table
     cdef Pages slots
     cdef list arena  # Pages, in the order in which they were filled
 
@@ -68,7 +72,7 @@ cdef class AccumulatorTable:
         else:
             pages = Pages(sizeof(mr_accumulate_slot) << (self.table.bits + 1))
             with nogil:
-                _c.mr_accumulate_rehash(&self.table, <mr_accumulate_slot *>pages.address, self.table.bits + 1)
+                mr_accumulate_rehash(&self.table, <mr_accumulate_slot *>pages.address, self.table.bits + 1)
             self.slots = pages
         return 0
 
@@ -162,7 +166,7 @@ cdef class FloatAdder(Sink):
         cdef size_t next = 0, n = self.waiting
         self.waiting = self.used = 0
         self.added += n
-        while _c.mr_accumulate_add(&self.table.table, self.keys, self.sizes, self.values, n, &next) == _c.MR_NEED_ROOM:
+        while mr_accumulate_add(&self.table.table, self.keys, self.sizes, self.values, n, &next) == _c.MR_NEED_ROOM:
             if self.table.table.used and self.table.memory_bytes * 2 > self.room:  # growing may double its size
                 self.flush_table()
             else:
@@ -189,7 +193,7 @@ cdef class FloatAdder(Sink):
                 continue
             key.used = value.used = self.terms.used = 0
             key.put(slot.entry.key, slot.key_size)
-            key.reserve(_c.MR_RADIX_ADD_SLACK)
+            key.reserve(MR_RADIX_ADD_SLACK)
             if is_mean:
                 put_mean_state(slot.entry.count, put_floats(&slot.entry.sum, self.terms), self.terms, value)
             else:

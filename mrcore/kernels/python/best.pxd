@@ -1,7 +1,7 @@
-from mrcore.kernels._c cimport uint8_t, uint64_t
+from mrcore.kernels.base._c cimport uint8_t, uint64_t
+from mrcore.kernels.base.memory cimport Scratch
 from mrcore.kernels.python.fold cimport Folder
 from mrcore.kernels.python.groups cimport Groups
-from mrcore.kernels.base.memory cimport Scratch
 
 
 cdef struct entry:

@@ -9,12 +9,12 @@ It serves rows that functions make. Those of native code go through :mod:`mrcore
 from libc.string cimport memcmp
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t, uint64_t
+from mrcore.kernels.base._c cimport uint8_t, uint64_t
+from mrcore.kernels.base.memory cimport Scratch
 from mrcore.kernels.python.codec cimport ValueCodec
 from mrcore.kernels.python.fold cimport Folder
 from mrcore.kernels.python.groups cimport Groups
-from mrcore.kernels.base.memory cimport Scratch
+from mrcore.kernels.shuffle._c cimport mr_rows_order
 
 cdef enum:
     SPARE = 64 << 10  # bytes of values that are out, which may wait until they are cleared away
@@ -90,7 +90,7 @@ cdef class BestRows(Folder):
             at = groups.next_value(&end)
             if at == NULL:
                 break
-            if _c.mr_rows_order(at, end, &key, &key_size) == NULL:
+            if mr_rows_order(at, end, &key, &key_size) == NULL:
                 raise CorruptionError("a value without a sort key")
             turn += 1
             heap = <entry *>self.heap.bytes

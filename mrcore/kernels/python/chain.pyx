@@ -7,7 +7,7 @@ loop drains generators directly into the sink.
 from cpython.object cimport PyObject
 from cpython.ref cimport Py_DECREF
 
-from mrcore.kernels cimport _c
+from mrcore.kernels.base cimport _c
 
 STEPS = ("map", "filter", "flat_map", "key_by", "map_record")
 

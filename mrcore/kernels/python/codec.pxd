@@ -1,4 +1,4 @@
-from mrcore.kernels._c cimport uint8_t
+from mrcore.kernels.base._c cimport uint8_t
 from mrcore.kernels.base.memory cimport Scratch
 
 

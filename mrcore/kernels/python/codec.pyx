@@ -32,10 +32,11 @@ from cpython.unicode cimport PyUnicode_DecodeUTF8
 from libc.string cimport memchr, memcpy
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_type, uint8_t, uint64_t
-from mrcore.kernels.values.value cimport count_of, object_of
+from mrcore.kernels.base cimport _c
+from mrcore.kernels.base._c cimport int64_t, mr_type, uint8_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch
+from mrcore.kernels.shuffle._c cimport mr_unzigzag, mr_varint_get, mr_varint_put, mr_zigzag
+from mrcore.kernels.values.value cimport count_of, object_of
 
 from mrcore.kernels.python.key_types import KeyTypeError, kinds_of, show_kinds
 
@@ -234,7 +235,7 @@ cdef class ValueCodec:
             if overflow:
                 return put_tagged(out, LARGE_INT, value.to_bytes(value.bit_length() // 8 + 1, "little", signed=True))
             at[0] = INT
-            out.used = _c.mr_varint_put(at + 1, _c.mr_zigzag(number)) - out.bytes
+            out.used = mr_varint_put(at + 1, mr_zigzag(number)) - out.bytes
         elif kind is float:
             at[0] = FLOAT
             real = PyFloat_AS_DOUBLE(value)
@@ -246,14 +247,14 @@ cdef class ValueCodec:
             except UnicodeEncodeError:
                 return put_tagged(out, STR, value.encode("utf-8", "surrogatepass"))
             at[0] = STR
-            out.used = _c.mr_varint_put(at + 1, size) - out.bytes
+            out.used = mr_varint_put(at + 1, size) - out.bytes
             out.put(<const uint8_t *>text, size)
         elif kind is bytes:
             put_tagged(out, BYTES, value)
         elif (kind is tuple or kind is State) and self.depth < DEPTH_MAX:
             self.depth += 1
             at[0] = TUPLE if kind is tuple else STATE
-            out.used = _c.mr_varint_put(at + 1, PyTuple_GET_SIZE(value)) - out.bytes
+            out.used = mr_varint_put(at + 1, PyTuple_GET_SIZE(value)) - out.bytes
             for i in range(PyTuple_GET_SIZE(value)):
                 self.encode(<object>PyTuple_GET_ITEM(value, i), out)
             self.depth -= 1
@@ -265,7 +266,7 @@ cdef class ValueCodec:
             if kind_number < 0:
                 return put_tagged(out, PICKLE, self.dumps(value))
             at[0] = COUNTED + kind_number
-            out.used = _c.mr_varint_put(at + 1, _c.mr_zigzag(number)) - out.bytes
+            out.used = mr_varint_put(at + 1, mr_zigzag(number)) - out.bytes
         return 0
 
     cdef object decode(self, const uint8_t **at, const uint8_t *end):
@@ -287,11 +288,11 @@ cdef class ValueCodec:
             memcpy(&real, at[0], 8)
             at[0] += 8
             return real
-        at[0] = _c.mr_varint_get(at[0], end, &number)
+        at[0] = mr_varint_get(at[0], end, &number)
         if tag == INT:
-            return _c.mr_unzigzag(number)
+            return mr_unzigzag(number)
         if tag > STATE:
-            return object_of(<mr_type>(tag - COUNTED), _c.mr_unzigzag(number))
+            return object_of(<mr_type>(tag - COUNTED), mr_unzigzag(number))
         if tag == TUPLE or tag == STATE:
             found = self.elements(number, at, end)
             return found if tag == TUPLE else State(found)
@@ -324,7 +325,7 @@ cdef class ValueCodec:
 cdef int put_tagged(Scratch out, uint8_t tag, bytes data) except -1:
     out.reserve(16)
     out.bytes[out.used] = tag
-    out.used = _c.mr_varint_put(out.bytes + out.used + 1, PyBytes_GET_SIZE(data)) - out.bytes
+    out.used = mr_varint_put(out.bytes + out.used + 1, PyBytes_GET_SIZE(data)) - out.bytes
     return out.put(<const uint8_t *>PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data))
 
 
@@ -347,7 +348,7 @@ cdef const uint8_t *value_end(const uint8_t *at, const uint8_t *end) noexcept:
             continue
         if tag > LAST:
             return NULL
-        at = _c.mr_varint_get(at, end, &number)
+        at = mr_varint_get(at, end, &number)
         if at == NULL:
             return NULL
         if tag == TUPLE or tag == STATE:

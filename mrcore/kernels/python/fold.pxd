@@ -1,7 +1,7 @@
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint8_t, uint64_t
-from mrcore.kernels.python.codec cimport ValueCodec
+from mrcore.kernels.aggregates._c cimport MR_SUM_LIMBS, mr_sum
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch
+from mrcore.kernels.python.codec cimport ValueCodec
 from mrcore.kernels.python.groups cimport Groups
 
 
@@ -9,8 +9,8 @@ cdef class Total:
     cdef int64_t whole
     cdef bint any_float
     cdef list large
-    cdef _c.mr_sum sum
-    cdef uint64_t[_c.MR_SUM_LIMBS] limbs
+    cdef mr_sum sum
+    cdef uint64_t[MR_SUM_LIMBS] limbs
     cdef int64_t count
     cdef Scratch parts
     cdef int clear(self) except -1
@@ -38,5 +38,5 @@ cdef class Folder:
     cdef object result(self, Groups groups)
 
 
-cdef size_t put_floats(_c.mr_sum *sum, Scratch out) except 0
+cdef size_t put_floats(mr_sum *sum, Scratch out) except 0
 cdef int put_mean_state(int64_t count, size_t parts, Scratch encoded, Scratch out) except -1

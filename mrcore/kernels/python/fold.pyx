@@ -14,11 +14,18 @@ from libc.string cimport memcpy, memset
 from numbers import Number
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint8_t, uint64_t
-from mrcore.kernels.python.codec cimport ValueCodec, value_end
+from mrcore.kernels.aggregates._c cimport (
+    MR_SUM_HAS_MINUS_INFINITY, MR_SUM_HAS_NAN, MR_SUM_HAS_PLUS_INFINITY, mr_sum, mr_sum_add, mr_sum_add_integer,
+    mr_sum_divide, mr_sum_take, mr_sum_widen,
+)
+from mrcore.kernels.base cimport _c
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch
+from mrcore.kernels.python.codec cimport ValueCodec, value_end
 from mrcore.kernels.python.groups cimport Groups, values_of
+from mrcore.kernels.shuffle._c cimport (
+    MR_RECORD_OVERHEAD, MR_RECORD_VALUES, mr_int64_add, mr_unzigzag, mr_varint_get, mr_varint_put, mr_zigzag,
+)
 
 from mrcore.kernels.python.chain import YieldError, unordered_error
 from mrcore.kernels.python.codec import TAG_FLOAT, TAG_INT, State, encode_values
@@ -47,7 +54,7 @@ cdef class Total:
     cdef int clear(self) except -1:
         self.whole = self.count = 0
         self.any_float = False
-        memset(&self.sum, 0, sizeof(_c.mr_sum))
+        memset(&self.sum, 0, sizeof(mr_sum))
         if self.large is None or self.large:
             self.large = []
         return 0
@@ -60,8 +67,8 @@ cdef class Total:
             memcpy(&number, at + 1, 8)
             return self.add_float(number)
         if at[0] == INT:
-            _c.mr_varint_get(at + 1, end, &coded)
-            return self.add_int(_c.mr_unzigzag(coded))
+            mr_varint_get(at + 1, end, &coded)
+            return self.add_int(mr_unzigzag(coded))
         value = codec.decode(&at, end)
         if isinstance(value, float):  # a subclass of float
             return self.add_float(value)
@@ -72,7 +79,7 @@ cdef class Total:
 
     cdef int add_int(self, int64_t number) except -1:
         cdef int64_t sum
-        if _c.mr_int64_add(self.whole, number, &sum):
+        if mr_int64_add(self.whole, number, &sum):
             self.whole = sum
         else:
             self.add_large(self.whole)
@@ -95,18 +102,18 @@ cdef class Total:
         cdef uint64_t bits
         self.any_float = True
         memcpy(&bits, &number, 8)
-        if _c.mr_sum_add(&self.sum, bits) == _c.MR_NEED_ROOM:
-            _c.mr_sum_widen(&self.sum, self.limbs)
-            _c.mr_sum_add(&self.sum, bits)
+        if mr_sum_add(&self.sum, bits) == _c.MR_NEED_ROOM:
+            mr_sum_widen(&self.sum, self.limbs)
+            mr_sum_add(&self.sum, bits)
         return 0
 
     cdef int add_state(self, const uint8_t *at, const uint8_t *end, ValueCodec codec) except -1:
         """Adds the state of a mean: its count, and the states of its sum."""
         cdef uint64_t coded = 0
         cdef const uint8_t *next
-        at = _c.mr_varint_get(at + 1, end, &coded)  # the number of elements, not needed because they fill the state
-        next = _c.mr_varint_get(at + 1, end, &coded) if at < end and at[0] == INT else NULL
-        self.count += _c.mr_unzigzag(coded)
+        at = mr_varint_get(at + 1, end, &coded)  # the number of elements, not needed because they fill the state
+        next = mr_varint_get(at + 1, end, &coded) if at < end and at[0] == INT else NULL
+        self.count += mr_unzigzag(coded)
         if next == NULL or self.count < 1:
             raise CorruptionError("a mean's state without a count")
         while next < end:
@@ -146,10 +153,10 @@ cdef class Total:
         if not bits:
             if self.large:
                 return self.ratio(count)
-            if _c.mr_sum_add_integer(&self.sum, self.whole) == _c.MR_NEED_ROOM:
-                _c.mr_sum_widen(&self.sum, self.limbs)
-                _c.mr_sum_add_integer(&self.sum, self.whole)
-            _c.mr_sum_divide(&self.sum, count, &bits)
+            if mr_sum_add_integer(&self.sum, self.whole) == _c.MR_NEED_ROOM:
+                mr_sum_widen(&self.sum, self.limbs)
+                mr_sum_add_integer(&self.sum, self.whole)
+            mr_sum_divide(&self.sum, count, &bits)
         memcpy(&number, &bits, 8)
         return number
 
@@ -158,7 +165,7 @@ cdef class Total:
         cdef uint64_t bits = 0
         cdef double number
         top, bottom = sum(self.large, self.whole), 1
-        while _c.mr_sum_take(&self.sum, &bits):
+        while mr_sum_take(&self.sum, &bits):
             memcpy(&number, &bits, 8)
             numerator, denominator = number.as_integer_ratio()  # denominators are powers of two
             common = max(bottom, denominator)
@@ -170,13 +177,13 @@ cdef class Total:
             return float("inf" if top > 0 else "-inf")
 
 
-cdef uint64_t special_of(const _c.mr_sum *sum) noexcept:
+cdef uint64_t special_of(const mr_sum *sum) noexcept:
     """Returns the bits of the infinity or NaN that the sum must be because one was added; 0 if none was."""
     if not sum.flags:
         return 0
-    if sum.flags == _c.MR_SUM_HAS_PLUS_INFINITY:
+    if sum.flags == MR_SUM_HAS_PLUS_INFINITY:
         return PLUS
-    return MINUS if sum.flags == _c.MR_SUM_HAS_MINUS_INFINITY else NOT_A_NUMBER
+    return MINUS if sum.flags == MR_SUM_HAS_MINUS_INFINITY else NOT_A_NUMBER
 
 
 cdef int put_float(uint64_t bits, Scratch out) except -1:
@@ -187,26 +194,26 @@ cdef int put_float(uint64_t bits, Scratch out) except -1:
     return 0
 
 
-cdef size_t put_floats(_c.mr_sum *sum, Scratch out) except 0:
+cdef size_t put_floats(mr_sum *sum, Scratch out) except 0:
     """Appends floats with the same exact sum, or 0.0 if that is zero, and then infinities and NaN. Returns how many.
 
     Destroys the sum.
     """
     cdef uint64_t bits = 0
     cdef size_t found = 0
-    while _c.mr_sum_take(sum, &bits):
+    while mr_sum_take(sum, &bits):
         put_float(bits, out)
         found += 1
     if not found:
         put_float(0, out)
         found = 1
-    if sum.flags & _c.MR_SUM_HAS_PLUS_INFINITY:
+    if sum.flags & MR_SUM_HAS_PLUS_INFINITY:
         put_float(PLUS, out)
         found += 1
-    if sum.flags & _c.MR_SUM_HAS_MINUS_INFINITY:
+    if sum.flags & MR_SUM_HAS_MINUS_INFINITY:
         put_float(MINUS, out)
         found += 1
-    if sum.flags & _c.MR_SUM_HAS_NAN:
+    if sum.flags & MR_SUM_HAS_NAN:
         put_float(NOT_A_NUMBER, out)
         found += 1
     return found
@@ -217,9 +224,9 @@ cdef int put_mean_state(int64_t count, size_t parts, Scratch encoded, Scratch ou
     out.reserve(32)
     cdef uint8_t *at = out.bytes + out.used
     at[0] = STATE
-    at = _c.mr_varint_put(at + 1, 1 + parts)
+    at = mr_varint_put(at + 1, 1 + parts)
     at[0] = INT
-    out.used = _c.mr_varint_put(at + 1, _c.mr_zigzag(count)) - out.bytes
+    out.used = mr_varint_put(at + 1, mr_zigzag(count)) - out.bytes
     return out.put(encoded.bytes, encoded.used)
 
 
@@ -275,8 +282,8 @@ cdef class Folder:
                 continue
             plain = at[0] == INT
             if plain:
-                _c.mr_varint_get(at + 1, end, &coded)
-                number = _c.mr_unzigzag(coded)
+                mr_varint_get(at + 1, end, &coded)
+                number = mr_unzigzag(coded)
             if plain and kept_plain:
                 better = number < least if smallest else number > least
                 if not better:
@@ -381,7 +388,7 @@ def fold_blocks(blocks, size_t block_bytes, fold, ValueCodec codec not None, cou
             key = PyBytes_FromStringAndSize(<const char *>groups.key.bytes, groups.key.used)
             for state in fold(key, values_of(groups, codec)):
                 codec.encode(state, states)
-                if states.used < _c.MR_RECORD_VALUES:
+                if states.used < MR_RECORD_VALUES:
                     continue
                 put_record(out, groups.key, states)  # a key may have several records, so that none becomes large
                 counter.records += 1
@@ -401,10 +408,10 @@ def fold_blocks(blocks, size_t block_bytes, fold, ValueCodec codec not None, cou
 
 
 cdef int put_record(Scratch out, Scratch key, Scratch values) except -1:
-    out.reserve(key.used + values.used + _c.MR_RECORD_OVERHEAD)
-    out.used = _c.mr_varint_put(out.bytes + out.used, key.used) - out.bytes
+    out.reserve(key.used + values.used + MR_RECORD_OVERHEAD)
+    out.used = mr_varint_put(out.bytes + out.used, key.used) - out.bytes
     out.put(key.bytes, key.used)
-    out.used = _c.mr_varint_put(out.bytes + out.used, values.used) - out.bytes
+    out.used = mr_varint_put(out.bytes + out.used, values.used) - out.bytes
     return out.put(values.bytes, values.used)
 
 

@@ -1,6 +1,6 @@
-from mrcore.kernels._c cimport int64_t, uint8_t
-from mrcore.kernels.python.codec cimport ValueCodec
+from mrcore.kernels.base._c cimport int64_t, uint8_t
 from mrcore.kernels.base.memory cimport Scratch
+from mrcore.kernels.python.codec cimport ValueCodec
 
 
 cdef class Groups:

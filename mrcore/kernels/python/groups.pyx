@@ -7,10 +7,11 @@ Values that the user does not read are skipped.
 """
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t
-from mrcore.kernels.python.codec cimport ValueCodec, value_end
+from mrcore.kernels.base cimport _c
+from mrcore.kernels.base._c cimport uint8_t
 from mrcore.kernels.base.memory cimport Scratch
+from mrcore.kernels.python.codec cimport ValueCodec, value_end
+from mrcore.kernels.shuffle._c cimport mr_record_decode_bytes
 
 
 BUSY = "the values of a group were asked for while one of them was being loaded, by that one or in another thread"
@@ -51,7 +52,7 @@ cdef class Groups:
                 self.view = block
                 self.at = &block[0]
                 self.end = self.at + block.shape[0]
-        after = _c.mr_record_decode_bytes(self.at, self.end, &self.next_key, &self.next_size, &self.value, &size)
+        after = mr_record_decode_bytes(self.at, self.end, &self.next_key, &self.next_size, &self.value, &size)
         if after == NULL:
             raise CorruptionError(f"a record at {self.end - self.at} bytes before its block's end does not parse")
         self.last = self.value + size

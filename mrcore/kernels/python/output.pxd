@@ -1,7 +1,7 @@
-from mrcore.kernels._c cimport int64_t
+from mrcore.kernels.base._c cimport int64_t
+from mrcore.kernels.base.memory cimport Scratch
 from mrcore.kernels.python.chain cimport Sink
 from mrcore.kernels.python.codec cimport ValueCodec
-from mrcore.kernels.base.memory cimport Scratch
 
 
 cdef class Output(Sink):

@@ -20,13 +20,14 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from libc.string cimport memchr
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t
+from mrcore.kernels.base cimport _c
+from mrcore.kernels.base._c cimport uint8_t
+from mrcore.kernels.base.memory cimport Scratch
 from mrcore.kernels.python.chain cimport Sink
 from mrcore.kernels.python.chain import YieldError
 from mrcore.kernels.python.codec cimport ValueCodec, value_end
-from mrcore.kernels.base.memory cimport Scratch
 from mrcore.kernels.python.groups cimport Values
+from mrcore.kernels.shuffle._c cimport MR_RECORD_OVERHEAD, mr_record_decode_bytes, mr_varint_put
 
 cdef enum:
     WRITE_BYTES = 256 << 10   # text is written in pieces of about this size
@@ -241,10 +242,10 @@ cdef class Output(Sink):
 
 
 cdef int put_record(Scratch out, const uint8_t *key, size_t key_size, const uint8_t *value, size_t size) except -1:
-    out.reserve(key_size + size + _c.MR_RECORD_OVERHEAD)
-    out.used = _c.mr_varint_put(out.bytes + out.used, key_size) - out.bytes
+    out.reserve(key_size + size + MR_RECORD_OVERHEAD)
+    out.used = mr_varint_put(out.bytes + out.used, key_size) - out.bytes
     out.put(key, key_size)
-    out.used = _c.mr_varint_put(out.bytes + out.used, size) - out.bytes
+    out.used = mr_varint_put(out.bytes + out.used, size) - out.bytes
     return out.put(value, size)
 
 
@@ -307,7 +308,7 @@ def lines_of(const uint8_t[::1] block not None):
     cdef size_t key_size, size
     cdef Scratch out = Scratch()
     while at < end:
-        at = _c.mr_record_decode_bytes(at, end, &key, &key_size, &value, &size)
+        at = mr_record_decode_bytes(at, end, &key, &key_size, &value, &size)
         if at == NULL:
             raise CorruptionError("a record of lines does not parse")
         out.put(value, size)
@@ -326,7 +327,7 @@ def put_typed(const uint8_t[::1] block not None, parse, Output output not None):
     cdef const uint8_t *value
     cdef size_t key_size, size
     while at < end:
-        at = _c.mr_record_decode_bytes(at, end, &key, &key_size, &value, &size)
+        at = mr_record_decode_bytes(at, end, &key, &key_size, &value, &size)
         if at == NULL:
             raise CorruptionError("a record of lines does not parse")
         output.begin(key, key_size)
@@ -344,7 +345,7 @@ def elements_of(const uint8_t[::1] block not None, loads):
     cdef ValueCodec codec = ValueCodec(None, loads)
     found = []
     while at < end:
-        at = _c.mr_record_decode_bytes(at, end, &key, &key_size, &value, &size)
+        at = mr_record_decode_bytes(at, end, &key, &key_size, &value, &size)
         if at == NULL:
             raise CorruptionError("a record of elements does not parse")
         while value < at:
@@ -372,7 +373,7 @@ def first_elements(const uint8_t[::1] block not None, int64_t count):
     cdef Scratch out = Scratch()
     while at < end and elements < count:
         record = at
-        at = _c.mr_record_decode_bytes(at, end, &key, &key_size, &value, &size)
+        at = mr_record_decode_bytes(at, end, &key, &key_size, &value, &size)
         next = value
         while at != NULL and next != NULL and next < at and elements < count:
             next = value_end(next, at)

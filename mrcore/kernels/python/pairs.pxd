@@ -1,7 +1,7 @@
-from mrcore.kernels._c cimport int64_t, uint8_t, uint32_t
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t
+from mrcore.kernels.base.memory cimport Pages, Scratch
 from mrcore.kernels.python.chain cimport Chain, Sink
 from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec
-from mrcore.kernels.base.memory cimport Pages, Scratch
 from mrcore.kernels.shuffle.radix cimport SortBuffer
 from mrcore.kernels.shuffle.table cimport CountTable
 

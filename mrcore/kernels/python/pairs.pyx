@@ -14,12 +14,13 @@ from cpython.object cimport PyObject
 from cpython.tuple cimport PyTuple_GET_ITEM, PyTuple_GET_SIZE
 from libc.string cimport memcpy
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint8_t, uint32_t
+from mrcore.kernels.base cimport _c
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t
 from mrcore.kernels.base.cpu cimport dispatch
+from mrcore.kernels.base.memory cimport Pages, Scratch
 from mrcore.kernels.python.chain cimport Chain, Sink
 from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec
-from mrcore.kernels.base.memory cimport Pages, Scratch
+from mrcore.kernels.shuffle._c cimport MR_RADIX_ADD_SLACK, MR_TABLE_ADD_SLACK
 from mrcore.kernels.shuffle.radix cimport SortBuffer
 from mrcore.kernels.shuffle.table cimport CountTable
 
@@ -77,9 +78,9 @@ cdef class PairWriter(Sink):
             else ANYTHING
         self.last = object()  # an object that cannot be a user's value, as None could be
         self.key, self.value, self.past = Scratch(), Scratch(), Scratch()
-        self.pages = Pages(TEXT + _c.MR_TABLE_ADD_SLACK + (BATCH + 2) * (sizeof(uint32_t) + sizeof(int64_t)))
+        self.pages = Pages(TEXT + MR_TABLE_ADD_SLACK + (BATCH + 2) * (sizeof(uint32_t) + sizeof(int64_t)))
         self.text = <uint8_t *>self.pages.address
-        self.number = <int64_t *>(self.text + TEXT + _c.MR_TABLE_ADD_SLACK)
+        self.number = <int64_t *>(self.text + TEXT + MR_TABLE_ADD_SLACK)
         self.offset = <uint32_t *>(self.number + BATCH + 2)
 
     def replace(self, CountTable table, SortBuffer buffer not None):
@@ -137,7 +138,7 @@ cdef class PairWriter(Sink):
             self.keys.encode(key, self.key)
         except (KeyTypeError, ValueError) as error:
             raise YieldError(str(error)) from None
-        self.key.reserve(_c.MR_RADIX_ADD_SLACK)
+        self.key.reserve(MR_RADIX_ADD_SLACK)
         self.plain = self.table is not None and self.place is None and not self.ones and self.keys.kinds == "b"
         return 0
 
@@ -166,7 +167,7 @@ cdef class PairWriter(Sink):
         """Adds a key to the buffer directly, without the table."""
         if key != self.key.bytes:  # a copy with readable bytes after it; self.key may be in use
             self.past.used = 0
-            self.past.reserve(size + _c.MR_RADIX_ADD_SLACK)
+            self.past.reserve(size + MR_RADIX_ADD_SLACK)
             self.past.put(key, size)
             key = self.past.bytes
         self.bypass -= self.bypass > 0

@@ -7,16 +7,16 @@ longer, the last 16 of these bytes are the digits of a checksum.
 from libc.string cimport memcpy
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint8_t, uint32_t
+from mrcore.kernels.base cimport _c
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t
 from mrcore.kernels.python.chain cimport Chain
 from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec
 from mrcore.kernels.python.fold cimport Folder
 from mrcore.kernels.python.groups cimport Groups, single_value, values_of
 from mrcore.kernels.python.output cimport Output
 
-from mrcore.kernels.python.chain import elements_of_group
 from mrcore.kernels.base.hash import xxh3_64
+from mrcore.kernels.python.chain import elements_of_group
 
 cdef enum:
     KEY_MAX = 4096     # most bytes of a key in the name of its group

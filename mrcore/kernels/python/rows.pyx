@@ -4,11 +4,11 @@ from cpython.long cimport PyLong_AsLongLongAndOverflow
 from cpython.unicode cimport PyUnicode_AsUTF8AndSize
 from libc.string cimport memcpy
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_column, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base cimport _c
+from mrcore.kernels.base._c cimport int64_t, mr_column, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base.memory cimport Scratch, room_for
 from mrcore.kernels.python.chain cimport Sink
 from mrcore.kernels.values.columns cimport Columns
-from mrcore.kernels.base.memory cimport Scratch, room_for
 from mrcore.kernels.values.value cimport count_of
 
 cdef enum:

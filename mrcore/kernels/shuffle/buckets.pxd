@@ -1,6 +1,6 @@
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
+from mrcore.kernels.shuffle cimport _c
 
 
 cdef class BucketWriter:

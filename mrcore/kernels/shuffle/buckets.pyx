@@ -2,9 +2,9 @@
 from cpython.exc cimport PyErr_CheckSignals
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t, uint16_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
+from mrcore.kernels.shuffle cimport _c
 
 cdef enum:
     ROOM_MIN = 64 << 10

@@ -4,12 +4,12 @@ The order of calls: ``feed`` and ``take`` until it is ``full``; then the blocks 
 """
 from libc.string cimport memchr, memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t, uint16_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.fault cimport guard_call, guard_install
-from mrcore.kernels.shuffle.line_key cimport LineKeys
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.shuffle cimport _c
+from mrcore.kernels.shuffle.line_key cimport LineKeys
 from mrcore.kernels.shuffle.table cimport CountTable
 
 from mrcore.kernels.base.fault import TruncatedError

@@ -1,4 +1,4 @@
-from mrcore.kernels cimport _c
+from mrcore.kernels.shuffle cimport _c
 
 
 cdef class RowLayout:

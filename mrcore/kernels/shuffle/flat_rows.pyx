@@ -9,13 +9,14 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.string cimport memset
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_column, mr_flat_record, uint8_t, uint32_t
-from mrcore.kernels.shuffle.buckets cimport BucketReader, BucketWriter
+from mrcore.kernels.base._c cimport mr_column, uint8_t, uint32_t
+from mrcore.kernels.base.memory cimport Pages, Scratch, numbers_of, room_for
 from mrcore.kernels.python.chain cimport Sink
 from mrcore.kernels.python.codec cimport ValueCodec
+from mrcore.kernels.shuffle cimport _c
+from mrcore.kernels.shuffle._c cimport mr_flat_record
+from mrcore.kernels.shuffle.buckets cimport BucketReader, BucketWriter
 from mrcore.kernels.values.columns cimport Columns
-from mrcore.kernels.base.memory cimport Pages, Scratch, numbers_of, room_for
 from mrcore.kernels.values.value cimport number_of_type
 
 from mrcore.kernels.python.rows import NotRows, RowSink

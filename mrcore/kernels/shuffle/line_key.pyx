@@ -1,8 +1,8 @@
 """Normalized sort keys of lines, for the orderings of GNU sort (``csrc/shuffle/mr_line_key.h``)."""
 from libc.string cimport memchr, memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t
+from mrcore.kernels.base._c cimport uint8_t
+from mrcore.kernels.shuffle cimport _c
 
 cdef tuple ORDERINGS = ("text", "numeric", "general-numeric", "human-numeric", "month", "version")  # as mr_ordering
 cdef tuple IGNORED = ("", "nondictionary", "nonprinting")  # as mr_ignore

@@ -7,10 +7,10 @@ cimport cython
 from cpython.object cimport PyObject
 from libc.string cimport memchr, memcmp, memcpy
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t
-from mrcore.kernels.shuffle.line_key cimport LineKeys
+from mrcore.kernels.base._c cimport uint8_t
 from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.shuffle cimport _c
+from mrcore.kernels.shuffle.line_key cimport LineKeys
 
 from mrcore.errors import BadRecordError
 

@@ -11,10 +11,12 @@ from cpython.exc cimport PyErr_CheckSignals
 from libc.string cimport memcmp, memcpy, memset
 
 from mrcore.errors import CorruptionError, MrcoreError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_loser, mr_run, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.groupby.grouping cimport States
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.groupby.grouping cimport States
+from mrcore.kernels.shuffle cimport _c
+from mrcore.kernels.shuffle._c cimport mr_loser, mr_run
+from mrcore.kernels.values._c cimport mr_ordered_skip
 
 cdef enum:
     RECORDS_A_CALL = 200_000  # records per native call: about 10 ms, after which Python may handle signals
@@ -207,7 +209,7 @@ def first_columns(bytes key not None, size_t columns):
     cdef const uint8_t *begin = key
     cdef const uint8_t *at = begin
     for _ in range(columns):
-        at = _c.mr_ordered_skip(at, begin + len(key))
+        at = mr_ordered_skip(at, begin + len(key))
         if at == NULL:
             return key
     return key[:at - begin]
@@ -285,7 +287,7 @@ cdef int part_of(const uint8_t *key, size_t size, uint32_t parts, int columns) n
     """Returns the part to which a key belongs; -1: it has fewer columns."""
     cdef const uint8_t *behind = key + size if columns < 0 else key
     while columns > 0:
-        behind = _c.mr_ordered_skip(behind, key + size)
+        behind = mr_ordered_skip(behind, key + size)
         if behind == NULL:
             return -1
         columns -= 1

@@ -8,11 +8,11 @@ partition in order, for each run that :meth:`SortBuffer.begin_run` starts, until
 from libc.string cimport memset
 
 from mrcore.errors import MrcoreError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_entry, uint8_t, uint16_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport int64_t, mr_entry, uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.fault cimport guard_call, guard_install
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.shuffle cimport _c
 from mrcore.kernels.shuffle.table cimport CountTable
 
 from mrcore.kernels.base.fault import TruncatedError

@@ -1,5 +1,5 @@
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint8_t, uint32_t
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t
+from mrcore.kernels.shuffle cimport _c
 
 
 cdef class CountTable:

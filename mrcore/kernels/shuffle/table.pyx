@@ -7,12 +7,12 @@ touched only once.
 """
 from libc.string cimport memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.fault cimport guard_call, guard_install
-from mrcore.kernels.base.memory cimport Pages
 from mrcore.kernels.base.fault import TruncatedError
+from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.shuffle cimport _c
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
 cdef enum:

@@ -1,12 +1,14 @@
 """Groups rows by a whole number, if all of these lie close together (``csrc/streaming/mr_dense.h``)."""
 from libc.string cimport memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_column, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
-from mrcore.kernels.groupby.grouping cimport States
+from mrcore.kernels.aggregates._c cimport mr_states
+from mrcore.kernels.base._c cimport int64_t, mr_column, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.groupby.grouping cimport States
+from mrcore.kernels.join._c cimport mr_lookup_take
+from mrcore.kernels.streaming cimport _c
 from mrcore.kernels.streaming.windows cimport Clock
+from mrcore.kernels.values.columns cimport Columns
 
 
 cdef enum:
@@ -17,7 +19,7 @@ cdef uint64_t ROWS_MAX = 0xFFFFFFFF  # because numbers of nulls have 32 bits
 
 
 cdef size_t arena_words(States states):
-    cdef _c.mr_states *packed = &states.packed
+    cdef mr_states *packed = &states.packed
     has_text = any(_c.mr_type_is_text(packed.state[at].type) for at in range(packed.count))
     return 2 * _c.MR_BATCH * packed.limbs + (TEXT_WORDS if has_text else 0)
 
@@ -161,8 +163,8 @@ cdef class NearPanes:
         cdef size_t older = _c.mr_places_divide(&columns.column[self.clock.time], columns.rows, border, taken)
         cdef uint32_t at
         for at in range(columns.count):
-            _c.mr_lookup_take(&columns.column[at], taken, older, &self.older_rows.column[at])
-            _c.mr_lookup_take(&columns.column[at], taken + older, columns.rows - older, &self.newer_rows.column[at])
+            mr_lookup_take(&columns.column[at], taken, older, &self.older_rows.column[at])
+            mr_lookup_take(&columns.column[at], taken + older, columns.rows - older, &self.newer_rows.column[at])
         self.older_rows.rows, self.newer_rows.rows = older, columns.rows - older
         found = (self.near.begin, self.older_rows), (self.near.border, self.newer_rows)
         return found if self.newer_rows.rows else found[:1]

@@ -14,9 +14,10 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.string cimport memcmp, memcpy, memset
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint8_t, uint64_t
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint64_t
 from mrcore.kernels.base.fault cimport guard_call, guard_install
+from mrcore.kernels.shuffle._c cimport mr_record_decode, mr_record_decode_bytes, mr_varint_put
+from mrcore.kernels.streaming cimport _c
 
 cdef enum:
     ENTRY = 16  # bytes of the index for a block
@@ -64,8 +65,8 @@ cdef inline uint64_t load(const uint8_t *at) noexcept nogil:
 cdef inline const uint8_t *parse(const uint8_t *at, const uint8_t *end, bint is_sum, Record *record) noexcept nogil:
     """Returns the byte behind a record; NULL: it does not parse."""
     if is_sum:
-        return _c.mr_record_decode(at, end, &record.key, &record.key_size, &record.number)
-    return _c.mr_record_decode_bytes(at, end, &record.key, &record.key_size, &record.value, &record.value_size)
+        return mr_record_decode(at, end, &record.key, &record.key_size, &record.number)
+    return mr_record_decode_bytes(at, end, &record.key, &record.key_size, &record.value, &record.value_size)
 
 
 cdef inline int compare(const Record *record, const Search *search) noexcept nogil:
@@ -365,9 +366,9 @@ def encode_bytes(list pairs not None):
     out = start = <uint8_t *>PyBytes_AS_STRING(made)
     for pair in pairs:
         key, value = pair
-        out = _c.mr_varint_put(out, len(key))
+        out = mr_varint_put(out, len(key))
         memcpy(out, <const char *>key, len(key))
-        out = _c.mr_varint_put(out + len(key), len(value))
+        out = mr_varint_put(out + len(key), len(value))
         memcpy(out, <const char *>value, len(value))
         out += len(value)
     return made[:out - start]

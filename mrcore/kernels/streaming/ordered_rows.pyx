@@ -2,10 +2,12 @@
 """Rows whose keys ascend, as those of windows that have closed. They can be searched, so they need no table."""
 from libc.string cimport memcmp
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch
+from mrcore.kernels.shuffle._c cimport mr_rows_key, mr_rows_key_room, mr_rows_put_key
+from mrcore.kernels.streaming cimport _c
+from mrcore.kernels.values._c cimport mr_ordered_put_int
+from mrcore.kernels.values.columns cimport Columns
 
 cdef struct place:  # of a row
     uint64_t key  # where the bytes of its key end
@@ -36,13 +38,13 @@ cdef class OrderedRows:
     cdef readonly int64_t least_end, end
 
     def __init__(self, by, uint32_t end, size_t together=1):
-        cdef _c.mr_rows_key *key
+        cdef mr_rows_key *key
         columns = [*by, end]  # the end is behind the key, so that no string is the last value
         self.count, self.columns_least, self.together = len(columns), max(columns) + 1, together
-        self.by, self.keys, self.places = bytearray(len(columns) * sizeof(_c.mr_rows_key)), Scratch(), Scratch()
-        key = <_c.mr_rows_key *><uint8_t *>self.by
+        self.by, self.keys, self.places = bytearray(len(columns) * sizeof(mr_rows_key)), Scratch(), Scratch()
+        key = <mr_rows_key *><uint8_t *>self.by
         for index, column in enumerate(columns):
-            key[index] = _c.mr_rows_key(column, False, False)
+            key[index] = mr_rows_key(column, False, False)
 
     def __len__(self):
         return self.rows
@@ -61,7 +63,7 @@ cdef class OrderedRows:
         Returns:
             The number of the first row that was not added.
         """
-        cdef const _c.mr_rows_key *by = <_c.mr_rows_key *><uint8_t *>self.by
+        cdef const mr_rows_key *by = <mr_rows_key *><uint8_t *>self.by
         cdef const _c.mr_column *ends
         cdef size_t row, size, before = 0, before_size = 0, end_size
         cdef int64_t end
@@ -79,17 +81,17 @@ cdef class OrderedRows:
         else:
             before, before_size = self.begin_of(self.rows - 1), self.size_of(self.rows - 1)
             end = (<place *>self.places.bytes)[self.rows - 1].end
-        end_size = _c.mr_ordered_put_int(number, end) - number
+        end_size = mr_ordered_put_int(number, end) - number
         self.places.reserve((columns.rows - first) * sizeof(place))
         for row in range(first, columns.rows):
             if <int64_t>ends.numbers[row] != end:
                 if self.rows >= self.together:
                     return row
                 end = <int64_t>ends.numbers[row]
-                end_size = _c.mr_ordered_put_int(number, end) - number
-            self.keys.reserve(_c.mr_rows_key_room(by, self.count, columns.column, row))
+                end_size = mr_ordered_put_int(number, end) - number
+            self.keys.reserve(mr_rows_key_room(by, self.count, columns.column, row))
             key = self.keys.bytes + self.keys.used
-            size = _c.mr_rows_put_key(by, self.count, columns.column, row, key) - key - end_size
+            size = mr_rows_put_key(by, self.count, columns.column, row, key) - key - end_size
             if self.rows:
                 order = memcmp(self.keys.bytes + before, key, min(before_size, size))
                 if order > 0 or (order == 0 and before_size >= size):

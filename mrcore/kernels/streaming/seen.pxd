@@ -1,7 +1,7 @@
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.streaming cimport _c
+from mrcore.kernels.values.columns cimport Columns
 
 
 cdef class OlderIds:

@@ -1,10 +1,10 @@
 """Finds events that come again in batches of rows (``csrc/streaming/mr_seen.h``)."""
 from libc.string cimport memcpy, memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, numbers_of
+from mrcore.kernels.streaming cimport _c
+from mrcore.kernels.values.columns cimport Columns
 
 from mrcore.errors import BudgetError
 

@@ -4,13 +4,15 @@ Map tasks group rows into pieces of sessions, by the columns that :class:`Pieces
 sessions of the merged pieces. A stream does the same again and again with :class:`KeptSessions`.
 """
 from mrcore.errors import CorruptionError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_state, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
-from mrcore.kernels.groupby.grouping import KINDS
-from mrcore.kernels.groupby.grouping cimport States
+from mrcore.kernels.aggregates._c cimport mr_state, mr_state_kind, mr_states
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
+from mrcore.kernels.groupby.grouping cimport States
+from mrcore.kernels.groupby.grouping import KINDS
+from mrcore.kernels.shuffle._c cimport MR_RADIX_CHUNK
 from mrcore.kernels.shuffle.radix cimport SortBuffer
+from mrcore.kernels.streaming cimport _c
+from mrcore.kernels.values.columns cimport Columns
 from mrcore.kernels.values.value import TYPES
 
 PANES = (("min", "string"), ("min", "json"))  # states of the rows of a stream that may change: kind, and replaced windows
@@ -104,7 +106,7 @@ cdef class SessionWriter:
     """
 
     cdef _c.mr_session_writer writer
-    cdef _c.mr_states shown
+    cdef mr_states shown
     cdef States states
     cdef Scratch key, out, held, bytes, open, values, text, windows
     cdef Pages memory, sample
@@ -208,7 +210,7 @@ cdef class SessionWriter:
             raise CorruptionError("a piece of a session does not parse")
         cdef SortBuffer full = self.kept if self.writer.kept_is_full else buffer
         if self.writer.want_chunks > full.radix.chunks:
-            raise MemoryError(f"a session needs {<uint64_t>self.writer.want_chunks * _c.MR_RADIX_CHUNK} bytes of a sort "
+            raise MemoryError(f"a session needs {<uint64_t>self.writer.want_chunks * MR_RADIX_CHUNK} bytes of a sort "
                               f"buffer of {full.pool_bytes}")
         self.grow()
         return False
@@ -269,7 +271,7 @@ cdef class KeptSessions(SessionWriter):
                 kind, type = KINDS.index(name), TYPES.index(text)
                 state = &self.shown.state[self.shown.count]
                 state[0] = self.states.states.state[_c.MR_PIECES_TIMES + index]
-                state.kind, state.type = <_c.mr_state_kind>kind, <_c.mr_type>type
+                state.kind, state.type = <mr_state_kind>kind, <_c.mr_type>type
                 self.shown.count += 1
         return 0
 

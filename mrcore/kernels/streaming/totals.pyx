@@ -6,11 +6,15 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.string cimport memcmp, memcpy, memset
 
 from mrcore.errors import CorruptionError, MrcoreError
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_entry, uint8_t, uint64_t
-from mrcore.kernels.groupby.grouping cimport States
+from mrcore.kernels.base._c cimport int64_t, mr_entry, uint8_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
+from mrcore.kernels.groupby.grouping cimport States
+from mrcore.kernels.shuffle._c cimport (
+    MR_EMIT_LINES, MR_EMIT_RECORDS, MR_VALUE_SUM, mr_record_decode, mr_record_decode_bytes, mr_record_encode,
+    mr_record_encode_values, mr_sort_entries, mr_value_kind, mr_varint_get,
+)
 from mrcore.kernels.shuffle.merge import EMITS, KINDS
+from mrcore.kernels.streaming cimport _c
 
 cdef enum:
     START_BITS = 10
@@ -52,10 +56,10 @@ cdef class Totals:
         self.arena, self.out = Pages(max(bytes_max * 5 // 8, <size_t>4096)), Scratch()
         memset(&self.table, 0, sizeof(self.table))
         memset(&self.output, 0, sizeof(self.output))
-        self.table.kind = <_c.mr_value_kind>what
+        self.table.kind = <mr_value_kind>what
         self.table.folder = NULL if states is None else &states.folder
         self.table.arena, self.table.room = <uint8_t *>self.arena.address, self.arena.size
-        self.output.emit, self.output.least = _c.MR_EMIT_LINES if lines else _c.MR_EMIT_RECORDS, least
+        self.output.emit, self.output.least = MR_EMIT_LINES if lines else MR_EMIT_RECORDS, least
         self.out.reserve(OUT_BYTES)
         self.start()
 
@@ -163,7 +167,7 @@ cdef class Totals:
             entries = Pages(2 * found * sizeof(mr_entry))
             with nogil:
                 found = _c.mr_totals_changed(&self.table, &start, <mr_entry *>entries.address, found)
-                _c.mr_sort_entries(<mr_entry *>entries.address, found, <mr_entry *>entries.address + found)
+                mr_sort_entries(<mr_entry *>entries.address, found, <mr_entry *>entries.address + found)
             yield self.encode(<mr_entry *>entries.address, found, block_size)
 
     cdef list encode(self, const mr_entry *entries, size_t count, size_t block_size):
@@ -172,10 +176,10 @@ cdef class Totals:
         cdef list blocks = []
         self.out.reserve(block_size)
         while next < count:
-            if self.table.kind == _c.MR_VALUE_SUM:
-                status = _c.mr_record_encode(entries, count, &next, self.out.bytes, block_size, &written, &want)
+            if self.table.kind == MR_VALUE_SUM:
+                status = mr_record_encode(entries, count, &next, self.out.bytes, block_size, &written, &want)
             else:
-                status = _c.mr_record_encode_values(
+                status = mr_record_encode_values(
                     entries, count, &next, self.out.bytes, block_size, &written, &want, &records
                 )
             if written:
@@ -191,9 +195,9 @@ cdef class Totals:
         self.start()
 
 
-cdef _c.mr_value_kind kind_of(str kind) except *:
+cdef mr_value_kind kind_of(str kind) except *:
     cdef int found = KINDS.index(kind)
-    return <_c.mr_value_kind>found
+    return <mr_value_kind>found
 
 
 def match(const uint8_t[::1] block not None, const uint8_t[::1] other not None, str kind not None):
@@ -226,12 +230,12 @@ def leave_out(const uint8_t[::1] block not None, bytes found not None, str kind 
     cdef const uint8_t *next
     cdef const uint8_t *part
     cdef int64_t sum = 0
-    cdef bint has_sum = kind_of(kind) == _c.MR_VALUE_SUM
+    cdef bint has_sum = kind_of(kind) == MR_VALUE_SUM
     while at < end:
         if has_sum:
-            next = _c.mr_record_decode(at, end, &part, &key_size, &sum)
+            next = mr_record_decode(at, end, &part, &key_size, &sum)
         else:
-            next = _c.mr_record_decode_bytes(at, end, &part, &key_size, &part, &value_size)
+            next = mr_record_decode_bytes(at, end, &part, &key_size, &part, &value_size)
         if next == NULL:
             raise CorruptionError("a record of changes does not parse")
         record = next - at
@@ -268,7 +272,7 @@ def first_key(const uint8_t[::1] block not None):
     """
     cdef uint64_t size = 0
     cdef const uint8_t *end = &block[0] + block.shape[0]
-    cdef const uint8_t *key = _c.mr_varint_get(&block[0], end, &size)
+    cdef const uint8_t *key = mr_varint_get(&block[0], end, &size)
     if key == NULL or size > <uint64_t>(end - key):
         raise CorruptionError("the first record of a block does not parse")
     return (<const char *>key)[:size]

@@ -1,8 +1,8 @@
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint32_t
-from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base._c cimport int64_t, uint32_t
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.streaming cimport _c
 from mrcore.kernels.streaming.seen cimport SeenIds
+from mrcore.kernels.values.columns cimport Columns
 
 
 cdef class Clock:

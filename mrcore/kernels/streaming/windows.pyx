@@ -5,11 +5,12 @@ from array import array
 
 from libc.string cimport memset
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_column, uint32_t, uint64_t
-from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.base._c cimport int64_t, mr_column, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.join._c cimport mr_lookup_take
+from mrcore.kernels.streaming cimport _c
 from mrcore.kernels.streaming.seen cimport SeenIds
+from mrcore.kernels.values.columns cimport Columns
 
 
 cdef int64_t TIME_MAX = 0x7FFFFFFFFFFFFFFF
@@ -371,7 +372,7 @@ cdef int take(Columns columns, list wanted, const uint32_t *taken, size_t found,
         if is_whole:
             into.column[index] = columns.column[column]
         else:
-            _c.mr_lookup_take(&columns.column[column], taken, found, &made.column[index])
+            mr_lookup_take(&columns.column[column], taken, found, &made.column[index])
             into.column[index] = made.column[index]
     into.rows, into.owner = found, (made, columns)
     return 0

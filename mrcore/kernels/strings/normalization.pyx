@@ -1,7 +1,8 @@
 """Unicode normalization (``csrc/strings/mr_normalize.h``) of a string, and of a column for ``str.normalize``."""
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
-from mrcore.kernels._c cimport MR_NEED_ROOM, MR_OK, mr_arena, mr_column, mr_status, mr_string
+from mrcore.kernels.base._c cimport MR_NEED_ROOM, MR_OK, mr_column, mr_status, mr_string
+from mrcore.kernels.expr._c cimport mr_arena
 from mrcore.kernels.expr.function cimport Function
 
 

@@ -4,8 +4,8 @@ import os
 
 from libc.errno cimport errno as last_error
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint8_t
+from mrcore.kernels.base._c cimport int64_t, uint8_t
+from mrcore.kernels.system cimport _c
 
 cdef enum:
     WAIT_BEFORE = 1  # SYNC_FILE_RANGE_WAIT_BEFORE of linux/fs.h

@@ -1,8 +1,8 @@
 """Reads the lines that a native stage makes of text as rows: ``key TAB count``, or ``key TAB postings``."""
 from libc.string cimport memchr
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_string, uint8_t, uint64_t
+from mrcore.kernels.base._c cimport mr_string, uint8_t, uint64_t
+from mrcore.kernels.text cimport _c
 from mrcore.kernels.values.columns cimport Columns
 
 

@@ -4,11 +4,11 @@
 :class:`mrcore.kernels.shuffle.table.CountTable` with
 the tokenizer ``lines`` counts the lines that this module writes.
 """
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t
+from mrcore.kernels.base._c cimport uint8_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.fault cimport guard_call, guard_install
 from mrcore.kernels.base.fault import TruncatedError
+from mrcore.kernels.text cimport _c
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
 NGRAMS_MAX = _c.MR_NGRAMS_MAX  # most tokens of one n-gram

@@ -15,8 +15,9 @@ from cpython.number cimport PyNumber_Index
 from libc.string cimport memset
 
 from mrcore.errors import CorruptionError, MrcoreError, shown
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.shuffle._c cimport mr_varint_put
+from mrcore.kernels.text cimport _c
 
 cdef enum:
     NOGIL_BYTES_MIN = 4096  # packing this takes a few microseconds, a hundred times the cost of releasing the GIL
@@ -65,7 +66,7 @@ def encode(list postings not None):
     cdef uint32_t document
     if not postings:
         raise ValueError("a group has at least one posting")
-    at = _c.mr_varint_put(at, len(postings))
+    at = mr_varint_put(at, len(postings))
     for given, how_often in postings:
         # PyNumber_Index, because a C integer would silently turn 1.5 into 1.
         document, count = PyNumber_Index(given), PyNumber_Index(how_often)
@@ -73,8 +74,8 @@ def encode(list postings not None):
             raise ValueError(f"document {document} does not come after document {before}")
         if count < 1:
             raise ValueError(f"document {document} has the count {count}")
-        at = _c.mr_varint_put(at, document - max(before, 0))
-        at = _c.mr_varint_put(at, count)
+        at = mr_varint_put(at, document - max(before, 0))
+        at = mr_varint_put(at, count)
         before = document
     return bytes(room[:at - &room[0]])
 

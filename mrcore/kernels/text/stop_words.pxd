@@ -1,4 +1,4 @@
-from mrcore.kernels._c cimport mr_status, mr_tokenize_fn, uint8_t, uint32_t
+from mrcore.kernels.base._c cimport mr_status, mr_tokenize_fn, uint8_t, uint32_t
 from mrcore.kernels.base.memory cimport Pages
 
 

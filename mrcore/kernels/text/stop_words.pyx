@@ -1,7 +1,7 @@
 """Writes the tokens of text that are no stop words, one per line (``csrc/text/mr_stop_words.h``)."""
-from mrcore.kernels cimport _c
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.fault cimport guard_call, guard_install
+from mrcore.kernels.text cimport _c
 
 from mrcore.kernels.base.fault import TruncatedError
 from mrcore.kernels.text.tokenize import TOKENIZERS

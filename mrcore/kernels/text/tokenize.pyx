@@ -8,10 +8,10 @@ The end of the buffer ends the last token.
 from cpython.exc cimport PyErr_CheckSignals
 from libc.stdint cimport int64_t, uint8_t
 
-from mrcore.kernels cimport _c
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.fault cimport guard_call, guard_install
 from mrcore.kernels.base.fault import TruncatedError
+from mrcore.kernels.text cimport _c
 
 TOKENIZERS = ("whitespace", "ascii", "lines")  # in the order of the C enumeration
 WORD_TOKENIZERS = ("whitespace", "ascii")  # the tokenizers that find words

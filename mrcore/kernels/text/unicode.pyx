@@ -6,9 +6,10 @@ task first expands its text with this module, and then uses the whitespace token
 """
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t, uint32_t
+from mrcore.kernels.base._c cimport uint8_t, uint32_t
 from mrcore.kernels.base.fault cimport guard_call, guard_install
+from mrcore.kernels.strings._c cimport MR_CASE_ROOM, mr_case_change
+from mrcore.kernels.text cimport _c
 
 from mrcore.kernels.base.fault import TruncatedError
 
@@ -63,8 +64,8 @@ def change_case(str text not None, bint upper):
     """Returns text in lower or upper case, as the simple mappings of Unicode 16.0 have it: each letter stays one."""
     cdef bytes given = text.encode()
     cdef size_t size = len(given)
-    cdef bytes made = PyBytes_FromStringAndSize(NULL, _c.MR_CASE_ROOM(size))
-    size = _c.mr_case_change(<uint8_t *><char *>made, <const uint8_t *><const char *>given, size, upper)
+    cdef bytes made = PyBytes_FromStringAndSize(NULL, MR_CASE_ROOM(size))
+    size = mr_case_change(<uint8_t *><char *>made, <const uint8_t *><const char *>given, size, upper)
     return made[:size].decode()
 
 

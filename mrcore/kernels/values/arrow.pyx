@@ -5,8 +5,8 @@ Numbers without nulls stay where they are. This module knows addresses alone, so
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.string cimport memcpy
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int32_t, int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport int32_t, int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.values cimport _c
 from mrcore.kernels.values.columns cimport Columns
 
 

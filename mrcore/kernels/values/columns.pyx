@@ -8,10 +8,10 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from cpython.memoryview cimport PyMemoryView_FromMemory
 from libc.string cimport memcmp, memcpy
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.values.value cimport count_of, number_of_type, object_of
+from mrcore.kernels.base._c cimport int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.values cimport _c
+from mrcore.kernels.values.value cimport count_of, number_of_type, object_of
 
 BATCH = _c.MR_BATCH
 cdef enum:

@@ -8,8 +8,8 @@ from array import array
 
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_status, uint8_t, uint64_t
+from mrcore.kernels.base._c cimport int64_t, mr_status, uint8_t, uint64_t
+from mrcore.kernels.values cimport _c
 
 BEFORE = 16  # bytes of the text that must be before each number for parse_ints and parse_floats
 

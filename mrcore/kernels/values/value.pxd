@@ -1,4 +1,4 @@
-from mrcore.kernels._c cimport int64_t, mr_type
+from mrcore.kernels.base._c cimport int64_t, mr_type
 
 
 cdef int number_of_type(str name) except -1

@@ -9,8 +9,9 @@ from cpython.datetime cimport (
     date_day, datetime_hour, datetime_minute, datetime_second, datetime_microsecond,
 )
 
-from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport int64_t, mr_date, mr_string, mr_type, uint8_t, uint64_t
+from mrcore.kernels.base._c cimport int64_t, mr_string, mr_type, uint8_t, uint64_t
+from mrcore.kernels.values cimport _c
+from mrcore.kernels.values._c cimport mr_date
 
 from decimal import Decimal
 
