@@ -84,6 +84,7 @@ RENAMED_MODULES: dict[str, str] = {
     "mrcore.transfer.idle_lines": "mrcore.transfer.connection_pool",
     "mrcore.engine.python.python_map": "mrcore.engine.operators.map_task",
     "mrcore.engine.python.python_reduce": "mrcore.engine.operators.reduce_task",
+    "mrcore.distributed.worker.known_sheets": "mrcore.distributed.worker.step_contexts",
 }
 """Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
 MERGED_MODULES = {

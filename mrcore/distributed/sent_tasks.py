@@ -1,8 +1,8 @@
 """What a driver sends to workers on other machines for the tasks of a step.
 
 Each task has its spec, which is that of a task on the driver's machine. What all tasks of the step share is on a
-*sheet*: which blobs the files of the driver are in, what the input files looked like, and the long values of the specs.
-The coordinator passes both on, and looks into neither.
+*context*: which blobs the files of the driver are in, what the input files looked like, and the long values of the
+specs. The coordinator passes both on, and looks into neither.
 
 The tasks of a step are in one blob, from which a coordinator reads one after the other::
 
@@ -64,7 +64,7 @@ class SentInput(msgspec.Struct, frozen=True, array_like=True):
     checksum: int | None = None
 
 
-class Sheet(msgspec.Struct, frozen=True):
+class StepContext(msgspec.Struct, frozen=True):
     """What the tasks of a step share.
 
     Attributes:
@@ -91,14 +91,14 @@ class SentTask(msgspec.Struct, frozen=True, array_like=True):
     """A task.
 
     Attributes:
-        sheet: the blob with the sheet, and its size.
+        context: the blob with the context, and its size.
         spec: see :func:`mrcore.distributed.shared_values.encode_specs`.
         runs: the step, and the stage in it, whose outputs a reduce task merges; None: it merges none without a name.
         run_count: how many these are.
         hedge: whether to ask others for outputs that are late.
     """
 
-    sheet: tuple[str, int]
+    context: tuple[str, int]
     spec: bytes
     runs: tuple[str, int] | None = None
     run_count: int = 0
@@ -114,18 +114,18 @@ class TaskReference(msgspec.Struct, frozen=True, array_like=True):
 
 
 _REFERENCE = b"\xc1task "  # no msgpack begins with this byte
-_SHEET = msgspec.msgpack.Decoder(Sheet)
+_CONTEXT = msgspec.msgpack.Decoder(StepContext)
 _TASK = msgspec.msgpack.Decoder(SentTask)
 
 
-def encode_sheet(sheet: Sheet) -> bytes:
-    """Returns the blob with a sheet."""
-    return msgspec.msgpack.encode(sheet)
+def encode_context(context: StepContext) -> bytes:
+    """Returns the blob with a context."""
+    return msgspec.msgpack.encode(context)
 
 
-def decode_sheet(data: bytes) -> Sheet:
-    """Returns the sheet in a blob. Raises msgspec.DecodeError if it is none."""
-    return _SHEET.decode(data)
+def decode_context(data: bytes) -> StepContext:
+    """Returns the context in a blob. Raises msgspec.DecodeError if it is none."""
+    return _CONTEXT.decode(data)
 
 
 def decode_task(data: bytes) -> SentTask:

@@ -2,8 +2,8 @@
 
 The N tasks of a step often have the same M items: the run files of an earlier step, the column files of a broadcast
 join, or the splitters of a sort. In the driver they share one tuple. Encoded one by one, they would take N * M bytes.
-So every long tuple or byte string goes on the step's sheet (:mod:`mrcore.distributed.sent_tasks`), and a spec has only
-its index::
+So every long tuple or byte string goes on the step's context (:mod:`mrcore.distributed.sent_tasks`), and a spec has
+only its index::
 
     reference := a msgpack extension of type 1, whose data is the index as a little-endian u32
 

@@ -13,7 +13,7 @@ import pytest
 
 import mrcore as mr
 from mrcore.distributed.driver.arriving_outputs import ArrivingOutputs
-from mrcore.distributed.worker.known_sheets import KnownSheets
+from mrcore.distributed.worker.step_contexts import StepContextCache
 from mrcore.errors import MrcoreError
 from mrcore.executors.base import Merge, Step
 from mrcore.executors.job_events import AttemptBegan, Watcher
@@ -214,15 +214,15 @@ def test_outputs_travel_without_tls_if_a_worker_wants_that(cluster, tmp_path):
 
 def see_folder_seldom(monkeypatch, often):
     """Has workers see the driver's folder for only one of so many attempts; 0: never."""
-    attempts, get = itertools.count(1), KnownSheets.get
+    attempts, get = itertools.count(1), StepContextCache.get
 
-    def get_seldom(sheets, name):
-        sheet = copy.copy(get(sheets, name))
+    def get_seldom(contexts, name):
+        context = copy.copy(get(contexts, name))
         if not often or next(attempts) % often:
-            sheet.folder = (b"/", b"no-such-mark", b"")
-        return sheet
+            context.folder = (b"/", b"no-such-mark", b"")
+        return context
 
-    monkeypatch.setattr(KnownSheets, "get", get_seldom)
+    monkeypatch.setattr(StepContextCache, "get", get_seldom)
 
 
 @pytest.mark.sampled(3)

@@ -9,7 +9,7 @@ import pytest
 
 import mrcore as mr
 from mrcore.distributed.driver.task_packer import TaskPacker
-from mrcore.distributed.sent_tasks import decode_sheet, decode_task, read_task
+from mrcore.distributed.sent_tasks import decode_context, decode_task, read_task
 from mrcore.distributed.shared_values import ITEMS_MAX, decode_with_values
 from mrcore.engine.needs import needs_of
 from mrcore.executors.base import NOBODY
@@ -78,14 +78,14 @@ class Measuring(Inline):
         _, payload, paths = packer.pack(specs, None, 0, stays=True)
         with open(paths[payload.tasks[0].name], "rb") as file:
             tasks = file.read()
-        with open(paths[decode_task(read_task(tasks, 0)).sheet[0]], "rb") as file:
-            sheet = file.read()
+        with open(paths[decode_task(read_task(tasks, 0)).context[0]], "rb") as file:
+            context = file.read()
         packer.clear()
-        values = decode_sheet(sheet).values
+        values = decode_context(context).values
         for number, spec in enumerate(specs):
             assert decode_with_values(decode_task(read_task(tasks, number)).spec, values) == spec
         self.held = max(self.held, len(pickle.dumps(specs)) / len(specs))  # a pickle has a shared object once
-        self.submitted = max(self.submitted, (len(tasks) + len(sheet)) / len(specs))
+        self.submitted = max(self.submitted, (len(tasks) + len(context)) / len(specs))
         self.files_read = max(self.files_read, len(needs_of(specs[0])))
 
 
@@ -114,7 +114,7 @@ def test_the_bytes_of_a_task_do_not_grow_with_the_files_of_the_step_before(job, 
 
 
 @pytest.mark.parametrize("job", ["near dedup", pytest.param("broadcast join", marks=pytest.mark.slow)])
-def test_workers_fetch_the_files_that_only_the_sheet_names(job, cluster, tmp_path):
+def test_workers_fetch_the_files_that_only_the_context_names(job, cluster, tmp_path):
     folder = write_inputs(tmp_path / "in", ITEMS_MAX + 2)
     there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
     for name, executor in (("here", mr.Inline()), ("there", there)):
@@ -126,7 +126,7 @@ def test_workers_fetch_the_files_that_only_the_sheet_names(job, cluster, tmp_pat
 
 
 @pytest.mark.slow
-def test_lost_files_that_only_the_sheet_names_are_made_again(cluster, tmp_path, monkeypatch):
+def test_lost_files_that_only_the_context_names_are_made_again(cluster, tmp_path, monkeypatch):
     folder, lost, run = write_inputs(tmp_path / "in", ITEMS_MAX + 2), [], StageSteps.run
     JOBS["dedup"](folder, tmp_path / "here", {"split": "file", "executor": mr.Inline()})
 

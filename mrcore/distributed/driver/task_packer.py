@@ -12,7 +12,7 @@ import os
 
 from mrcore.distributed.driver.submissions import Payload, TaskBlob
 from mrcore.distributed.sent_modules import modules_of
-from mrcore.distributed.sent_tasks import SentFile, SentInput, SentTask, Sheet, encode_sheet, encode_tasks
+from mrcore.distributed.sent_tasks import SentFile, SentInput, SentTask, StepContext, encode_context, encode_tasks
 from mrcore.distributed.shared_values import encode_specs
 from mrcore.engine.needs import inputs_of, names_in
 from mrcore.engine.spec import NO_KEYS
@@ -94,21 +94,21 @@ class TaskPacker:
         folder = None if stays else self._marked_folder()
         attached = self._attached()
         encoded_specs, shared_values = encode_specs(specs)
-        sheet = Sheet(
+        context = StepContext(
             self._job, os.uname().nodename, tuple(files), self._inputs(specs), modules, folder, self._trace,
             None if attached is None else (attached.name, attached.size), shared_values,
         )  # fmt: skip
-        sheet_blob, sheet_path = self._write(encode_sheet(sheet))
+        context_blob, context_path = self._write(encode_context(context))
         sent = [
-            SentTask((sheet_blob.name, sheet_blob.size), encoded, *merged, self._hedge)
+            SentTask((context_blob.name, context_blob.size), encoded, *merged, self._hedge)
             for spec, encoded in zip(specs, encoded_specs, strict=True)
             for merged in [(None, 0) if spec.keys == NO_KEYS else (runs, run_count)]
         ]  # fmt: skip
         tasks_blob, tasks_path = self._write(encode_tasks(sent))
-        paths = {sheet_blob.name: sheet_path, tasks_blob.name: tasks_path}
+        paths = {context_blob.name: context_path, tasks_blob.name: tasks_path}
         paths |= {blob.name: path for path, blob in self._blobs.items()}
         further = [TaskBlob(one.blob, one.size) for one in files]
-        further += [TaskBlob(one.blob, one.size) for one in sheet.inputs if one.blob]
+        further += [TaskBlob(one.blob, one.size) for one in context.inputs if one.blob]
         further += [TaskBlob(one.blob, one.size) for one in modules]
         further += [attached] if attached else []
         if runs is not None:
@@ -118,7 +118,7 @@ class TaskPacker:
             len(specs), (), self._memory_bytes, self._cpu_milli, sizes, _hosts_of(specs), FETCH_FROM_PERCENT,
             tuple(read),
         )  # fmt: skip
-        payload = Payload((tasks_blob,), tuple(dict.fromkeys([sheet_blob, *further])))
+        payload = Payload((tasks_blob,), tuple(dict.fromkeys([context_blob, *further])))
         return stage, payload, paths
 
     def _attached(self) -> TaskBlob | None:

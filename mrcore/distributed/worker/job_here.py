@@ -43,8 +43,8 @@ if TYPE_CHECKING:
 
     from mrcore.distributed.members.locations import Locations
     from mrcore.distributed.worker.job_attempts import JobAttempts
-    from mrcore.distributed.worker.known_sheets import KnownSheet
     from mrcore.distributed.worker.place import Place
+    from mrcore.distributed.worker.step_contexts import IndexedStepContext
     from mrcore.wire.cluster_fields import JobKey
 
 IDLE_S = 1.0
@@ -73,8 +73,8 @@ class JobHere:
         self._unpacked = ""  # the blob with these, and with the job's data files
         self._waiting: dict[AttemptId, WaitingAttempt] = {}
         self._times: dict[AttemptId, AttemptTimes] = {}  # of all that have not ended
-        self._sheets: dict[AttemptId, KnownSheet] = {}
-        self._places: dict[tuple[str, tuple[bytes, ...]], tuple[bytes, ...]] = {}  # of modules, by sheet and driver's
+        self._contexts: dict[AttemptId, IndexedStepContext] = {}
+        self._places: dict[tuple[str, tuple[bytes, ...]], tuple[bytes, ...]] = {}  # of modules, by context and driver's
         self._fetchers: dict[str, Fetcher] = {}  # by step
         self._keys: dict[str, bytes] = {}  # by step
         self._slices: dict[AttemptId, list[tuple[str, int]]] = {}  # which nobody else needs when the attempt has ended
@@ -94,9 +94,9 @@ class JobHere:
             return
         self._times[attempt] = AttemptTimes()
         self.learn_keys(start.keys)
-        name, size = waiting.task.sheet
+        name, size = waiting.task.context
         self._place.blobs.pin(os.fsdecode(self.folder), [name])
-        self._place.puller.want(name, size, lambda error: self._go_on(attempt, self._take_sheet, error))
+        self._place.puller.want(name, size, lambda error: self._go_on(attempt, self._take_context, error))
 
     def learn_keys(self, keys: Sequence[JobKey]) -> None:
         """Takes the keys with which outputs of steps may be fetched."""
@@ -202,17 +202,17 @@ class JobHere:
         except Exception as wrong:  # a driver may have sent anything
             self._end_waiting(attempt, MrcoreError(f"{type(wrong).__name__}: {wrong}"))
 
-    def _take_sheet(self, attempt: AttemptId) -> None:
+    def _take_context(self, attempt: AttemptId) -> None:
         waiting = self._waiting[attempt]
-        sheet = self._sheets[attempt] = self._place.sheets.get(waiting.task.sheet[0])
-        announced = waiting.take_sheet(sheet)
-        files = [one for name, one in sheet.files.items() if waiting.outputs.pop(name, None)]
+        context = self._contexts[attempt] = self._place.contexts.get(waiting.task.context[0])
+        announced = waiting.take_context(context)
+        files = [one for name, one in context.files.items() if waiting.outputs.pop(name, None)]
         self._bring(attempt, waiting, announced)
         wanted = [(one.name, one.blob, one.size) for one in files]
-        read = [sheet.inputs.get(path) for path in dict.fromkeys(span.path for span in inputs_of(waiting.spec))]
+        read = [context.inputs.get(path) for path in dict.fromkeys(span.path for span in inputs_of(waiting.spec))]
         wanted += [(name_here(one), one.blob, one.size) for one in read if one and one.blob and not state_here(one)]
-        wanted += [(b"", one.blob, one.size) for one in sheet.modules if not one.is_here]
-        wanted += [(b"", *sheet.attachments)] if sheet.attachments else []
+        wanted += [(b"", one.blob, one.size) for one in context.modules if not one.is_here]
+        wanted += [(b"", *context.attachments)] if context.attachments else []
         waiting.blobs += len(wanted)
         self._place.blobs.pin(os.fsdecode(self.folder), [blob for _, blob, _ in wanted])
         for name, blob, size in wanted:
@@ -309,15 +309,15 @@ class JobHere:
         waiting = self._waiting.get(attempt)
         if waiting is None or not waiting.is_ready:
             return
-        sheet = self._sheets[attempt]
+        context = self._contexts[attempt]
         try:
             spec = with_inputs(waiting.spec, lambda span: placed(
-                span, sheet.inputs.get(span.path), sheet.host, self.folder, self._place.nearest
+                span, context.inputs.get(span.path), context.host, self.folder, self._place.nearest
             ))  # fmt: skip
             spec = with_modules(spec, lambda places: self._own_places(places, waiting))
-            if sheet.attachments and sheet.attachments[0] != self._unpacked:
-                self._variables = environment() | unpack(self._place.blobs.path(sheet.attachments[0]), self.folder)
-                self._unpacked = sheet.attachments[0]
+            if context.attachments and context.attachments[0] != self._unpacked:
+                self._variables = environment() | unpack(self._place.blobs.path(context.attachments[0]), self.folder)
+                self._unpacked = context.attachments[0]
         except MrcoreError as error:
             self._end_waiting(attempt, error)
             return
@@ -325,20 +325,20 @@ class JobHere:
             self._attempts = self._make_attempts(self._report)
         del self._waiting[attempt]
         memory = waiting.start.memory_bytes if waiting.start.is_checked else self._place.share  # equal bytes need that
-        spec = msgspec.structs.replace(spec, memory=memory, folder=sheet.folder)
+        spec = msgspec.structs.replace(spec, memory=memory, folder=context.folder)
         runs = tuple(waiting.runs.values())
         start = msgspec.structs.replace(
             waiting.start, spec=encode_spec(spec), inputs=runs, inputs_total=len(runs), keys=(),
-            traceparent="" if spec.code is None else traceparent_of(sheet.trace, shown_attempt(attempt)),
+            traceparent="" if spec.code is None else traceparent_of(context.trace, shown_attempt(attempt)),
         )  # fmt: skip
         places = None if spec.code is None else spec.code.places or None
         self._attempts.start(start, ProcessEnvironment(self._variables, places))
 
     def _own_places(self, places: tuple[bytes, ...], waiting: WaitingAttempt) -> tuple[bytes, ...]:
         """Returns from where functions import their modules on this machine."""
-        known = waiting.task.sheet[0], places
+        known = waiting.task.context[0], places
         if known not in self._places:
-            modules = self._sheets[waiting.start.attempt].modules
+            modules = self._contexts[waiting.start.attempt].modules
             self._places[known] = place_modules(self.folder, places, modules, self._place.blobs.path)
         return self._places[known]
 
@@ -354,7 +354,7 @@ class JobHere:
         if isinstance(message, wire.AttemptFinished | wire.AttemptFailed):
             if (times := self._times.pop(message.attempt, None)) is not None:
                 message = times.added_to(message)
-            self._sheets.pop(message.attempt, None)
+            self._contexts.pop(message.attempt, None)
             keys = self._slices.pop(message.attempt, ())
             others = {key for some in self._slices.values() for key in some}  # of an attempt that came after it
             self._remove_slices([key for key in keys if key not in others])

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
     from mrcore.distributed.blob_puller import BlobPuller
     from mrcore.distributed.datasets.part_locations import PartLocations
-    from mrcore.distributed.worker.known_sheets import KnownSheets
+    from mrcore.distributed.worker.step_contexts import StepContextCache
     from mrcore.storage.blobs import BlobStore
     from mrcore.storage.budget import DiskBudget
     from mrcore.transfer.transfer_counts import TransferCounts
@@ -27,7 +27,7 @@ class Place(NamedTuple):
     """What the jobs on a machine share.
 
     Attributes:
-        blobs, sheets, puller: have the drivers' files, and get those that are missing.
+        blobs, contexts, puller: have the drivers' files, and get those that are missing.
         disk, share: the budget of all files, and bytes of memory that a task may hold.
         loop, tls, note: has the thread; is for connections to other workers; takes lines for the log.
         nearer: returns a reference to a remote file that reads what is here of it from this disk.
@@ -36,7 +36,7 @@ class Place(NamedTuple):
     """
 
     blobs: BlobStore
-    sheets: KnownSheets
+    contexts: StepContextCache
     puller: BlobPuller
     disk: DiskBudget | None
     share: int

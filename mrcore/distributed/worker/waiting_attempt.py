@@ -13,7 +13,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from mrcore.distributed.worker.known_sheets import KnownSheet
+    from mrcore.distributed.worker.step_contexts import IndexedStepContext
     from mrcore.engine.needs import Need
     from mrcore.engine.spec import TaskSpec
     from mrcore.ids import AttemptId
@@ -35,8 +35,8 @@ class WaitingAttempt:
 
     Attributes:
         task: what the driver has sent.
-        spec: exists once the sheet is here, because it refers to that.
-        early_inputs: the outputs that were announced before the sheet came; None: it has come.
+        spec: exists once the context is here, because it refers to that.
+        early_inputs: the outputs that were announced before the context came; None: it has come.
         blobs: how many blobs it waits for.
         outputs: by name, the outputs of earlier steps that it waits for.
         runs: by task, those of its own step that are here.
@@ -47,14 +47,14 @@ class WaitingAttempt:
         self.start, self.task = start, decode_task(start.spec)
         self.spec: TaskSpec
         self.early_inputs: list[InputFile] | None = list(start.inputs)
-        self.blobs = 1  # the sheet
+        self.blobs = 1  # the context
         self.outputs: dict[bytes, Need] = {}
         self.runs: dict[str, InputFile] = {}
         self.coming: set[str] = set()
 
-    def take_sheet(self, sheet: KnownSheet) -> list[InputFile]:
+    def take_context(self, context: IndexedStepContext) -> list[InputFile]:
         """Finds out what the attempt needs; returns the outputs that were announced so far."""
-        self.spec = decode_with_values(self.task.spec, sheet.values)
+        self.spec = decode_with_values(self.task.spec, context.values)
         self.outputs = {os.path.basename(need.name): need for need in needs_of(self.spec)}
         announced = self.early_inputs or []
         self.early_inputs = None

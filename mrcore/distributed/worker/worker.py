@@ -37,10 +37,10 @@ from mrcore.distributed.worker.held_outputs import HeldOutputs
 from mrcore.distributed.worker.input_lists import InputLists
 from mrcore.distributed.worker.job_attempts import JobAttempts
 from mrcore.distributed.worker.job_here import JobHere
-from mrcore.distributed.worker.known_sheets import KnownSheets
 from mrcore.distributed.worker.place import Place
 from mrcore.distributed.worker.printed import PrintedLogs
 from mrcore.distributed.worker.removal import Removal
+from mrcore.distributed.worker.step_contexts import StepContextCache
 from mrcore.distributed.worker.told_counts import ToldCounts
 from mrcore.errors import MrcoreError, class_name, shown
 from mrcore.executors.attempt_runner import class_of
@@ -151,7 +151,7 @@ class Worker:
         )  # fmt: skip
         share = options.memory_bytes // options.slots
         self._place = Place(
-            blobs, KnownSheets(blobs), self.puller, self._disk, share, self, tls, options.note, self._parts.nearer,
+            blobs, StepContextCache(blobs), self.puller, self._disk, share, self, tls, options.note, self._parts.nearer,
             None if self._members is None else self._members.parts, server.counts,
         )  # fmt: skip
         self._copies = OutputCopies(os.path.join(options.folder, b"copies"), self._place, self._folder, self._take_copy)

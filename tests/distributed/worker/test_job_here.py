@@ -6,11 +6,11 @@ import msgspec
 import pytest
 
 from mrcore.distributed.blob_puller import BlobPuller, piece_of
-from mrcore.distributed.sent_tasks import SentTask, Sheet
+from mrcore.distributed.sent_tasks import SentTask, StepContext
 from mrcore.distributed.worker import job_here
 from mrcore.distributed.worker.job_here import JobHere
-from mrcore.distributed.worker.known_sheets import KnownSheets
 from mrcore.distributed.worker.place import Place
+from mrcore.distributed.worker.step_contexts import StepContextCache
 from mrcore.engine.spec import CountKeys, PartWrite, RunSource, Span, TaskSpec, encode_spec
 from mrcore.ids import AttemptId, FailureClass
 from mrcore.storage.blobs import BlobStore, name_of_bytes
@@ -33,7 +33,7 @@ class Machine:
         self.there = BlobStore(os.fsencode(folder / "there"), 1 << 30)
         blobs = BlobStore(os.fsencode(folder / "here"), 1 << 30)
         self.puller = BlobPuller(blobs, self.asked.append)
-        place = Place(blobs, KnownSheets(blobs), self.puller, None, 1 << 20, loop, None, self.notes.append)
+        place = Place(blobs, StepContextCache(blobs), self.puller, None, 1 << 20, loop, None, self.notes.append)
         self.job = JobHere(os.fsencode(folder / "job"), place, make_attempts, self.said.append)
 
     def start(self, task, attempt=ATTEMPT, inputs=()):
@@ -42,33 +42,35 @@ class Machine:
             self.puller.take(piece_of(self.there, self.asked.pop(0)))
 
 
-def task_with(sheet, spec):
-    return msgspec.msgpack.encode(SentTask(sheet, spec))
+def task_with(context, spec):
+    return msgspec.msgpack.encode(SentTask(context, spec))
 
 
-def sheet_with(**fields):
-    return msgspec.msgpack.encode(msgspec.to_builtins(Sheet("j1", "host"), builtin_types=(bytes,)) | fields)
+def context_with(**fields):
+    return msgspec.msgpack.encode(msgspec.to_builtins(StepContext("j1", "host"), builtin_types=(bytes,)) | fields)
 
 
-@pytest.mark.parametrize("sheet", [
+@pytest.mark.parametrize("context", [
     b"\xc1",
-    sheet_with(inputs=7),
-    sheet_with(inputs=[(PATH, PATH, 5, 5, "../../escaped")]),
-    sheet_with(inputs=[(PATH, PATH, -5, 5, "a" * 64)]),
+    context_with(inputs=7),
+    context_with(inputs=[(PATH, PATH, 5, 5, "../../escaped")]),
+    context_with(inputs=[(PATH, PATH, -5, 5, "a" * 64)]),
 ], ids=["no msgpack", "other types", "a blob elsewhere", "a size below 0"])  # fmt: skip
-def test_a_sheet_that_cannot_be_is_a_failure_of_its_attempt(tmp_path, sheet):
+def test_a_context_that_cannot_be_is_a_failure_of_its_attempt(tmp_path, context):
     machine = Machine(tmp_path)
-    machine.there.put(name := name_of_bytes(sheet), sheet)
-    machine.start(task_with((name, len(sheet)), encode_spec(counting(0, Span(PATH, 0, 5, 5)))))
+    machine.there.put(name := name_of_bytes(context), context)
+    machine.start(task_with((name, len(context)), encode_spec(counting(0, Span(PATH, 0, 5, 5)))))
     (end,) = machine.said
     assert end.attempt == ATTEMPT and end.failure in (FailureClass.DEFECT, FailureClass.BAD_INPUT)
     assert machine.job.running() == [] and os.listdir(tmp_path / "job") == []
 
 
-@pytest.mark.parametrize("task", [b"", b"\xc1", task_with((name_of_bytes(sheet_with()), len(sheet_with())), b"\x90")])
+@pytest.mark.parametrize(
+    "task", [b"", b"\xc1", task_with((name_of_bytes(context_with()), len(context_with())), b"\x90")]
+)
 def test_a_task_that_cannot_be_is_a_failure_of_its_attempt(tmp_path, task):
     machine = Machine(tmp_path)
-    machine.there.put(name_of_bytes(sheet_with()), sheet_with())
+    machine.there.put(name_of_bytes(context_with()), context_with())
     machine.start(task)
     assert [end.failure for end in machine.said] == [FailureClass.DEFECT]
 
@@ -104,15 +106,15 @@ class Here:
 
 
 def test_an_attempt_takes_slices_that_an_earlier_one_had_even_if_their_output_was_made_again(tmp_path, monkeypatch):
-    here, sheet = Here(), sheet_with()
+    here, context = Here(), context_with()
     monkeypatch.setattr(job_here, "Fetcher", here.fetcher)
     machine = Machine(tmp_path, here, lambda say: here)
-    machine.there.put(name := name_of_bytes(sheet), sheet)
+    machine.there.put(name := name_of_bytes(context), context)
     spec = TaskSpec(1, RunSource(names=(b"j1-p0.0.7",)), (CountKeys(),), PartWrite(), MEMORY)
     for number in range(3):
         if number == 2:
             os.unlink(tmp_path / "job" / "j1-p0.0.7.0@1")
         output = InputFile(f"j1-p0.0.7.{number}", 9, bytes(8), ("w:1",))
-        machine.start(task_with((name, len(sheet)), encode_spec(spec)), AttemptId("j1-p1", 0, 1, number), (output,))
+        machine.start(task_with((name, len(context)), encode_spec(spec)), AttemptId("j1-p1", 0, 1, number), (output,))
     assert [attempt.attempt for attempt in here.started] == [0, 1, 2]
     assert (here.fetched, here.forgotten) == (["j1-p0.0.7.0", "j1-p0.0.7.2"], ["j1-p0.0.7.0"])
