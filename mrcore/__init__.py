@@ -32,7 +32,7 @@ _HOMES = {
     **dict.fromkeys(
         ("DataFrame", "from_arrow", "from_dict", "from_dicts", "from_pandas", "from_polars"), "mrcore.dataflow.frames"
     ),
-    "data_file": "mrcore.storage.attachments",
+    "data_file": "mrcore.storage.inputs.attachments",
     **dict.fromkeys(("ObjectInfo", "Store", "StoreSettings"), "mrcore.storage.stores.base"),
     **dict.fromkeys(("configure_store", "register_store"), "mrcore.storage.stores.settings"),
     "listen": "mrcore.dataflow.listening",
@@ -229,7 +229,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.results import JobResult as JobResult
     from mrcore.runtime.results import JobResults as JobResults
     from mrcore.runtime.results import PipelineResult as PipelineResult
-    from mrcore.storage.attachments import data_file as data_file
+    from mrcore.storage.inputs.attachments import data_file as data_file
     from mrcore.storage.stores.base import ObjectInfo as ObjectInfo
     from mrcore.storage.stores.base import Store as Store
     from mrcore.storage.stores.base import StoreSettings as StoreSettings

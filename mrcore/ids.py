@@ -6,7 +6,8 @@ File names, journals, messages, records, the history and errors have the same sp
     p0r1         the same step, run a second time because an output of an earlier step was lost
     p0.1.17      task 17 of its stage 1, and the file with the output that counts
     p0.1.17.2    attempt 2 of that task, and the file that it writes; its first intermediate merge: p0.1.17.2.merge-0
-                 if that file is a list of part files (mrcore.storage.part_list), the first of these: p0.1.17.2.part-0
+                 if that file is a list of part files (mrcore.storage.outputs.part_list), the first of these:
+                 p0.1.17.2.part-0
 
 The scheduler calls each step a job, because it knows nothing larger. This module imports only the standard library.
 """

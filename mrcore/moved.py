@@ -48,6 +48,15 @@ SPLIT_PACKAGES = {
         "mrcore.kernels.text",
         "mrcore.kernels.values",
     ),
+    "mrcore.storage": (
+        "mrcore.storage.epochs",
+        "mrcore.storage.filesystem",
+        "mrcore.storage.inputs",
+        "mrcore.storage.intermediate",
+        "mrcore.storage.job_history",
+        "mrcore.storage.journals",
+        "mrcore.storage.outputs",
+    ),
 }
 """Packages, and the packages to which their modules have moved under the same names."""
 RENAMED_MODULES: dict[str, str] = {

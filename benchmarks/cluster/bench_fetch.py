@@ -28,7 +28,7 @@ from collections.abc import Callable, Iterator
 
 from mrcore.net.certificates import Certificate, own_certificate
 from mrcore.net.port_tls import dialler_context
-from mrcore.storage.runfile import RunWriter
+from mrcore.storage.intermediate.runfile import RunWriter
 from mrcore.transfer.fetch_connection import FetchConnection
 from mrcore.transfer.fetch_events import Ask, Input, Place
 from mrcore.transfer.fetcher import Fetched, Fetcher

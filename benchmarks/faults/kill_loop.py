@@ -32,8 +32,8 @@ from mrcore.ids import parse_attempt, parse_step
 from mrcore.scheduler.ledger import Ledger, decode_ledger
 from mrcore.scheduler.records import decode_record
 from mrcore.scheduler.stage_ledger import NO_ATTEMPT
-from mrcore.storage.disk import RealFile
-from mrcore.storage.journal_replay import Replay
+from mrcore.storage.journals.disk import RealFile
+from mrcore.storage.journals.journal_replay import Replay
 
 JOBS = {  # an output directory has fewer parts than the native jobs have workers, so several tasks write one part
     "python": "run job.py in -o out/ --resume -j 2 --split file -R 4 --speculation off",

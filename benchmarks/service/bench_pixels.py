@@ -30,8 +30,8 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
-from mrcore.storage.history import JobRecord
-from mrcore.storage.history_served import ServedRecord
+from mrcore.storage.job_history.history import JobRecord
+from mrcore.storage.job_history.history_served import ServedRecord
 from tests.service.browser.chromium import go, launched, sign_in
 from tests.service.running_service import RunningService, wait_for
 

@@ -27,8 +27,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 from mrcore.service.job_order import JobOrder
 from mrcore.service.messages import Submission
 from mrcore.service.times import time_text
-from mrcore.storage.history_files import new_id
-from mrcore.storage.history_served import ServedRecord
+from mrcore.storage.job_history.history_files import new_id
+from mrcore.storage.job_history.history_served import ServedRecord
 from tests.service.running_service import RunningService, wait_for
 
 NOTHING = b"import mrcore as mr\n\n\nclass Nothing(mr.MapReduce):\n    def map(self, record, ctx):\n        return ()\n"

@@ -29,7 +29,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from mrcore.storage.history import JobRecord, encode_line
+from mrcore.storage.job_history.history import JobRecord, encode_line
 from mrcore.telemetry.otlp_json import JsonRequests
 from mrcore.telemetry.spans import SpanTree, origin_of
 

@@ -15,8 +15,8 @@ from mrcore.errors import UsageError, shown
 from mrcore.formats.inputs import Input, find_inputs
 from mrcore.formats.paths import Paths, like
 from mrcore.formats.registry import SUFFIXES
-from mrcore.storage.files import reading, writing
-from mrcore.storage.remote_files import host_and_place
+from mrcore.storage.filesystem.files import reading, writing
+from mrcore.storage.inputs.remote_files import host_and_place
 from mrcore.urls import refuse_url
 
 

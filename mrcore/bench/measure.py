@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from mrcore import resources
 from mrcore.errors import MrcoreError, shown
-from mrcore.storage.files import reading
+from mrcore.storage.filesystem.files import reading
 
 T = TypeVar("T")
 BLOCK_BYTES = 1 << 20

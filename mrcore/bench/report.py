@@ -13,7 +13,7 @@ from msgspec import Struct
 from mrcore.bench.machine import Machine
 from mrcore.config import show_size
 from mrcore.errors import InputError, shown
-from mrcore.storage.files import reading
+from mrcore.storage.filesystem.files import reading
 
 
 class Options(Struct, frozen=True):

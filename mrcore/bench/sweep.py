@@ -24,9 +24,9 @@ from mrcore.bench.trial import Job, Trial
 from mrcore.config import parse_size
 from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.formats.inputs import check_unchanged
-from mrcore.storage.files import writing
-from mrcore.storage.removal import remove_tree
-from mrcore.storage.small_files import replace_file
+from mrcore.storage.filesystem.files import writing
+from mrcore.storage.filesystem.removal import remove_tree
+from mrcore.storage.filesystem.small_files import replace_file
 from mrcore.urls import refuse_url
 from mrcore.version import __version__
 

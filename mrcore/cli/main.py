@@ -174,7 +174,7 @@ def _open_standard_descriptors() -> set[int]:
 
 def _look_for_remote_files(arguments: argparse.Namespace) -> None:
     """Lets verbs that have no option for a cluster, such as ``head``, read files on the disks of its workers."""
-    from mrcore.storage.remote_files import host_and_place
+    from mrcore.storage.inputs.remote_files import host_and_place
 
     if any(host_and_place(os.fsencode(path)) for path in getattr(arguments, "paths", ())):
         from mrcore.distributed.driver.input_finder import look_where_told

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     import argparse
 
     from mrcore.service.job_order import JobOrder
-    from mrcore.storage.history_served import ServedRecord
+    from mrcore.storage.job_history.history_served import ServedRecord
 
 LOOK_S = 0.1
 POLITE_S, PATIENT_S = 2.0, 10.0
@@ -39,7 +39,7 @@ class ServedJob:
     def run(self, requests: Requests) -> int:
         """Returns the exit status."""
         from mrcore.cli.main import main
-        from mrcore.storage.output_owners import Submitter, act_for
+        from mrcore.storage.outputs.output_owners import Submitter, act_for
 
         act_for(Submitter(self._order.owner, self._order.is_admin))
         os.environ["TRACEPARENT"] = self._order.traceparent  # not that of the service's own start
@@ -49,7 +49,7 @@ class ServedJob:
 
     def _perform(self, arguments: argparse.Namespace, closed: set[int]) -> int:
         from mrcore.cli.main import perform
-        from mrcore.storage.files import reading
+        from mrcore.storage.filesystem.files import reading
 
         arguments.record = self._record
         arguments.is_distrusted = self._order.submission.bundle is None  # NAME must not call what the file has imported
@@ -78,7 +78,7 @@ class ServedJob:
         from mrcore.engine.spec import Library
         from mrcore.engine.udf.libraries import LIBRARIES_FILE, LIBRARIES_MAX, differences, warning
         from mrcore.service.job_variables import load_variables
-        from mrcore.storage.small_files import read_beginning
+        from mrcore.storage.filesystem.small_files import read_beginning
 
         os.environ.update(load_variables(self._order.variables))
         path = os.path.join(os.path.dirname(job.partition(".py:")[0]), LIBRARIES_FILE)
@@ -95,7 +95,7 @@ class ServedJob:
         from mrcore.formats.paths import like
         from mrcore.service.allowed import Allowed
         from mrcore.service.refusal import Refusal
-        from mrcore.storage.remote_files import dataset_of
+        from mrcore.storage.inputs.remote_files import dataset_of
         from mrcore.urls import is_url
 
         allowed = Allowed(self._order.roots)
@@ -145,7 +145,7 @@ def _enter() -> None:
 
     from mrcore.cli.entry import leave
     from mrcore.service.job_order import JobOrder
-    from mrcore.storage.history_served import ServedRecord
+    from mrcore.storage.job_history.history_served import ServedRecord
 
     order = msgspec.json.decode(sys.stdin.buffer.read(), type=JobOrder)
     record = ServedRecord.claim(order.id, order.about())

@@ -35,7 +35,7 @@ class ServedStream:
     def run(self, requests: Requests) -> int:
         """Returns the exit status."""
         from mrcore.cli.main import main
-        from mrcore.storage.output_owners import Submitter, act_for
+        from mrcore.storage.outputs.output_owners import Submitter, act_for
 
         act_for(Submitter(self._order.owner, self._order.is_admin))
         threading.Thread(target=self._shorten_log, name="mrcore-log", daemon=True).start()
@@ -63,7 +63,7 @@ class ServedStream:
         from mrcore.errors import InputError
         from mrcore.formats.paths import followed_paths, text_paths
         from mrcore.formats.skipping import Skipping
-        from mrcore.storage.history_files import jobs_folder
+        from mrcore.storage.job_history.history_files import jobs_folder
 
         confine_links(self._order.roots, os.path.realpath(os.fsdecode(os.path.dirname(jobs_folder()))))
         skipping = Skipping(followed_paths(text_paths((), all_files=all_files), ()))  # tables skip more
@@ -85,7 +85,7 @@ class ServedStream:
     def _end(self, status: int, *, is_asked: bool) -> StreamEnd:
         from mrcore.errors import MrcoreError, plain_text
         from mrcore.service.stream_folder import StreamEnd
-        from mrcore.storage.stream_records import record_by_id
+        from mrcore.storage.job_history.stream_records import record_by_id
 
         error, record = self._error, record_by_id(self._folder.id)
         if not status or (is_asked and not isinstance(error, Exception)):

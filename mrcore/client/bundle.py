@@ -13,8 +13,8 @@ from mrcore.engine.udf.interpreter_settings import interpreter_settings
 from mrcore.engine.udf.libraries import LIBRARIES_FILE, imported_libraries
 from mrcore.engine.udf.module_files import checks_of_modules
 from mrcore.errors import InputError, UsageError, shown
-from mrcore.storage.attachments import read_data_file
-from mrcore.storage.source_file import read_source
+from mrcore.storage.inputs.attachments import read_data_file
+from mrcore.storage.inputs.source_file import read_source
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from mrcore.client.requests import Requests
 from mrcore.errors import UsageError
 from mrcore.runtime.trace.context import current_parent
 from mrcore.service.messages import Blob, Job, JobPage, Resources, Submission
-from mrcore.storage.attachments import files_of, variables_of
+from mrcore.storage.inputs.attachments import files_of, variables_of
 from mrcore.urls import is_url, refuse_folded, unfolded
 
 TYPE_CHECKING = False

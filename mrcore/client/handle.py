@@ -214,7 +214,7 @@ class ServedHandle(JobHandle[Any]):
         Raises:
             OutputExistsError: the folder has files, or cannot be written.
         """
-        from mrcore.storage.copied_folder import copy_files
+        from mrcore.storage.outputs.copied_folder import copy_files
 
         found = self._requests.get(f"{self._path}/output", Output)
         parts = [*found.parts, *([Part("_manifest.json", 0)] if found.has_manifest else [])]

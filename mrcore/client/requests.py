@@ -23,7 +23,7 @@ from mrcore.errors import AuthenticationError, InputError, MrcoreError, Protocol
 from mrcore.net.tokens import FILE_VARIABLE, VARIABLE, usual_file
 from mrcore.service.messages import Problem
 from mrcore.service.state_folder import local_service
-from mrcore.storage.secret_files import read_secret
+from mrcore.storage.filesystem.secret_files import read_secret
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from mrcore.formats.compressed import READABLE, kind_of
 from mrcore.formats.compression import ENDINGS, MEMORY
 from mrcore.formats.row_form import Columnar, RowForm, file_format
 from mrcore.plan.physical.reducers import MultiPass
-from mrcore.storage.mapped import open_input
+from mrcore.storage.inputs.mapped import open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

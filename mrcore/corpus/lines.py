@@ -12,9 +12,9 @@ from mrcore.engine.scan.row_boundaries import next_line
 from mrcore.errors import InputError, did_you_mean, shown
 from mrcore.formats.compression import Compressor
 from mrcore.formats.row_form import BOM
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import changed
-from mrcore.storage.remote_files import read_at, read_into
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import changed
+from mrcore.storage.inputs.remote_files import read_at, read_into
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -137,7 +137,7 @@ class LineWriter:
 
     def append(self, path: bytes) -> None:
         """Copies a piece that a task has written."""
-        from mrcore.storage.partfile import pieces_of_part
+        from mrcore.storage.outputs.partfile import pieces_of_part
 
         for data in pieces_of_part(path):
             self._is_empty = False

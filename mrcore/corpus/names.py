@@ -11,8 +11,8 @@ from mrcore.formats.compression import ENDINGS
 from mrcore.formats.inputs import OUTPUT_EXTRAS
 from mrcore.formats.paths import PIPE_COPY
 from mrcore.formats.row_form import TextLines, file_format
-from mrcore.storage.manifest import is_relative
-from mrcore.storage.mapped import STDIN, shown_name
+from mrcore.storage.inputs.mapped import STDIN, shown_name
+from mrcore.storage.outputs.manifest import is_relative
 from mrcore.urls import is_url
 
 TYPE_CHECKING = False

@@ -23,9 +23,9 @@ from mrcore.notes import note
 from mrcore.runtime.sinks.directory import DirectorySink
 from mrcore.runtime.stages.delivery import listed_parts
 from mrcore.runtime.stages.left_parts import remove_file
-from mrcore.storage.manifest import REPORTS
-from mrcore.storage.partfile import pieces_of_part
-from mrcore.storage.remote_files import local_copy
+from mrcore.storage.inputs.remote_files import local_copy
+from mrcore.storage.outputs.manifest import REPORTS
+from mrcore.storage.outputs.partfile import pieces_of_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -32,10 +32,10 @@ from mrcore.notes import note
 from mrcore.plan.physical.describe import describe_inputs
 from mrcore.runtime.stages.delivery import listed_parts
 from mrcore.runtime.stages.runner import StageTasks
-from mrcore.storage.mapped import open_input
-from mrcore.storage.partfile import read_part
-from mrcore.storage.remote_files import is_remote
-from mrcore.storage.sealed import read_sealed, write_sealed
+from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
+from mrcore.storage.inputs.mapped import open_input
+from mrcore.storage.inputs.remote_files import is_remote
+from mrcore.storage.outputs.partfile import read_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

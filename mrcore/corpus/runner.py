@@ -9,7 +9,7 @@ from mrcore.corpus.scan import Scan, join_table, write_shuffled
 from mrcore.corpus.steps import Decontaminate, Dedup
 from mrcore.corpus.task import Task
 from mrcore.kernels.corpus import contamination, dedup
-from mrcore.storage.work_files import remove_output
+from mrcore.storage.intermediate.work_files import remove_output
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -28,7 +28,7 @@ from mrcore.formats.row_form import Columnar, JsonLines, TextLines
 from mrcore.kernels.corpus import contamination, dedup
 from mrcore.kernels.corpus.documents import FIELDS_MAX, SKIPPED, Documents
 from mrcore.kernels.strings.normalization import FORMS
-from mrcore.storage.mapped import changed, open_input
+from mrcore.storage.inputs.mapped import changed, open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

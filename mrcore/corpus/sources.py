@@ -18,8 +18,8 @@ from mrcore.formats.table_formats import format_of
 from mrcore.notes import note
 from mrcore.plan.nodes import Scan, Table
 from mrcore.plan.options import check_reducers
-from mrcore.storage.mapped import STDIN, shown_name
-from mrcore.storage.remote_files import dataset_of
+from mrcore.storage.inputs.mapped import STDIN, shown_name
+from mrcore.storage.inputs.remote_files import dataset_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -20,7 +20,7 @@ from mrcore.formats.parquet import ParquetFile, array_at
 from mrcore.formats.parquet_intervals import parquet_writer
 from mrcore.formats.row_form import Arrow, Column, Parquet
 from mrcore.kernels.corpus.documents import BATCH
-from mrcore.storage.remote_files import read_at
+from mrcore.storage.inputs.remote_files import read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -20,12 +20,12 @@ from mrcore.engine.spec import CorpusTask, PartWrite, ShuffleWrite, TaskResult
 from mrcore.errors import CorruptionError, shown
 from mrcore.kernels.corpus.documents import Places, Records
 from mrcore.kernels.shuffle.buckets import BucketWriter
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import FileState
-from mrcore.storage.mapping import map_read_only
-from mrcore.storage.ownership import own_opener
-from mrcore.storage.runfile import RunWriter
-from mrcore.storage.sealed import read_sealed
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.filesystem.mapping import map_read_only
+from mrcore.storage.filesystem.ownership import own_opener
+from mrcore.storage.filesystem.sealed import read_sealed
+from mrcore.storage.inputs.mapped import FileState
+from mrcore.storage.intermediate.runfile import RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -126,7 +126,7 @@ class Task:
             self._hold(size)
             weakref.finalize(view.obj, self._hold, -size)
             return view
-        from mrcore.storage.mapped_out import FileBuffers
+        from mrcore.storage.filesystem.mapped_out import FileBuffers
 
         if (disk := self.env.disk) is None:
             return FileBuffers(self.env.folder).allocate(size)

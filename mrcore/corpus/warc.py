@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 
 from mrcore.errors import InputError, shown
-from mrcore.storage.mapped import STDIN, shown_name
+from mrcore.storage.inputs.mapped import STDIN, shown_name
 
 WARC_HEAD_BYTES = 128
 _FIRST_RECORD = rb"(?:\xef\xbb\xbf)?\s*WARC/\d+\.\d+\r?\n[\w-]+:"  # the version, and the name of a header

@@ -9,7 +9,7 @@ import sys
 from typing import Any, TypeVar
 
 from mrcore.errors import MrcoreError, UsageError, shorten_traceback
-from mrcore.storage.remote_files import host_and_place
+from mrcore.storage.inputs.remote_files import host_and_place
 from mrcore.urls import refuse_url, unfolded
 
 TYPE_CHECKING = False

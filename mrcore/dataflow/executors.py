@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from mrcore.dataflow.arguments import Path
-    from mrcore.storage.attachments import Attachments
+    from mrcore.storage.inputs.attachments import Attachments
 
 
 class Inline(NamedTuple):
@@ -192,7 +192,7 @@ def options_of(executor: Executor | None, split: int | None = None) -> Options:
 def _attachments_of(local: Local) -> Attachments | None:
     if local.env is None and local.files is None:
         return None
-    from mrcore.storage.attachments import attachments_of
+    from mrcore.storage.inputs.attachments import attachments_of
 
     return attachments_of(local.env, local.files)
 

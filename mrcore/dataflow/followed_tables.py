@@ -20,7 +20,7 @@ from mrcore.formats.paths import followed_paths
 from mrcore.formats.row_form import file_format
 from mrcore.formats.skipping import Skipping
 from mrcore.plan.nodes import FollowedTable, Table
-from mrcore.storage.stream_records import list_records
+from mrcore.storage.job_history.stream_records import list_records
 from mrcore.streaming.planner.kept_schema import with_kept_schema
 from mrcore.streaming.runner.state_folder import read_begun
 from mrcore.streaming.runner.stream_inputs import inputs_of, is_same_input

@@ -30,7 +30,7 @@ from mrcore.plan.rewrite.rules import forget_times
 from mrcore.plan.rewrite.samples import place_samples
 from mrcore.plan.rewrite.tiers import choose_tiers
 from mrcore.plan.text_rows import implied_columns
-from mrcore.storage.remote_files import is_remote, read_at
+from mrcore.storage.inputs.remote_files import is_remote, read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -15,7 +15,7 @@ from mrcore.plan.physical.operator_choice import operator_of
 from mrcore.plan.rewrite.caches import use_caches
 from mrcore.runtime.driver import run_ends
 from mrcore.runtime.job_control import JobControl
-from mrcore.storage.remote_files import is_remote
+from mrcore.storage.inputs.remote_files import is_remote
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

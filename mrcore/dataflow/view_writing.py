@@ -14,7 +14,7 @@ from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.plan.nodes import Scan, Table, walk
 from mrcore.plan.properties import columns_of, element_type
 from mrcore.runtime.sinks.places import sink_at
-from mrcore.storage.key_file import records_of_part
+from mrcore.storage.outputs.key_file import records_of_part
 from mrcore.streaming.planner import view_forms
 from mrcore.streaming.view.view_records import records_of_pairs, records_of_rows
 from mrcore.views.documents import CutNote

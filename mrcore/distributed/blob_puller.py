@@ -6,14 +6,14 @@ import contextlib
 from typing import NamedTuple
 
 from mrcore.errors import CorruptionError, InputError, MrcoreError
-from mrcore.storage.blobs import read_piece
+from mrcore.storage.inputs.blobs import read_piece
 from mrcore.wire.blob_messages import PIECE_BYTES, AskPiece, BlobPiece
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.storage.blobs import BlobStore, BlobWriter
+    from mrcore.storage.inputs.blobs import BlobStore, BlobWriter
 
 ASKED_MAX = 4
 """Pieces that are asked for and have not come: enough to keep a long way busy, and few enough for other messages."""

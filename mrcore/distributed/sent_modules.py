@@ -18,8 +18,8 @@ import msgspec
 from mrcore.engine.udf.later_imports import imported_later
 from mrcore.engine.udf.module_files import checks_of_modules
 from mrcore.errors import ProtocolError, shown
-from mrcore.storage.blobs import name_of_file
-from mrcore.storage.files import link_or_copy, writing
+from mrcore.storage.filesystem.files import link_or_copy, writing
+from mrcore.storage.inputs.blobs import name_of_file
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -20,7 +20,7 @@ import msgspec
 from mrcore.distributed.sent_modules import SentModule
 from mrcore.errors import CorruptionError, InputError, reason, shown
 from mrcore.ids import Trace
-from mrcore.storage.mapped import SAMPLED_BYTES, open_input, prefix_checksum, state_of
+from mrcore.storage.inputs.mapped import SAMPLED_BYTES, open_input, prefix_checksum, state_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.engine.spec import Span
-    from mrcore.storage.mapped import FileState
+    from mrcore.storage.inputs.mapped import FileState
 
 _NUMBER = struct.Struct("<Q")
 _TWO = struct.Struct("<QQ")
@@ -51,7 +51,7 @@ class SentInput(msgspec.Struct, frozen=True, array_like=True):
         size, mtime_ns: by which they know that it is the same.
         blob: has the file, if the driver has sent it; else empty.
         remote: under which path a worker can read it from the machine that has it; empty: it is on no worker's disk
-            alone (:meth:`mrcore.storage.remote_files.RemoteFile.reference`).
+            alone (:meth:`mrcore.storage.inputs.remote_files.RemoteFile.reference`).
         checksum: of samples of its bytes, by which workers know it when it has grown; None: it may not grow.
     """
 

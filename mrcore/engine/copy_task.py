@@ -7,7 +7,7 @@ import os
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import CopyText, PartWrite, TaskResult
 from mrcore.errors import CorruptionError, shown
-from mrcore.storage.files import reading
+from mrcore.storage.filesystem.files import reading
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

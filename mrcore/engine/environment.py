@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Code, Span
     from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
     from mrcore.ids import AttemptId, Trace
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
 
     class Kept(Protocol):
         """An object whose memory the next task can reuse, if its scheme is the same."""
@@ -133,5 +133,5 @@ def name_apart(name: bytes) -> bytes:
 
 
 def slice_name(path: bytes, partition: int) -> bytes:
-    """Returns the name, or path, of a slice of a run file (:mod:`mrcore.storage.run_slices`)."""
+    """Returns the name, or path, of a slice of a run file (:mod:`mrcore.storage.intermediate.run_slices`)."""
     return b"%s@%d" % (path, partition)

@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.storage.mapped import shown_name
+from mrcore.storage.inputs.mapped import shown_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -20,7 +20,7 @@ from mrcore.findings import Finding
 from mrcore.formats.line_order import LineOrder
 from mrcore.formats.row_form import Column, RowForm, TableForm
 from mrcore.formats.text_options import TextOptions
-from mrcore.storage.mapped import FileState
+from mrcore.storage.inputs.mapped import FileState
 
 REGEX = "regex:"  # before the pattern of a tokenizer
 UNICODE_REGEX = "regex:(?u"  # before one that is matched against str even where the text is bytes
@@ -426,12 +426,12 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
         limit: a task with users' functions ends after so many elements; None: it has no limit.
         table: the file is one of Parquet or Arrow; functions make its rows as lines of CSV.
         folders: columns whose values are the names of folders: there is a file for each combination of values, and a
-            list of them (:mod:`mrcore.storage.part_list`). The rows come sorted by these columns.
+            list of them (:mod:`mrcore.storage.outputs.part_list`). The rows come sorted by these columns.
         text: what happens to the text on its way into the file; None: nothing.
         into: the text goes there, and the task leaves no file of its own.
         samples: of keyed lines, as for :class:`ShuffleWrite`.
-        columns: rows of these go into a column file (:mod:`mrcore.storage.column_file`); functions make them as lines
-            of CSV. Keyed lines stay lines until they are merged.
+        columns: rows of these go into a column file (:mod:`mrcore.storage.intermediate.column_file`); functions make
+            them as lines of CSV. Keyed lines stay lines until they are merged.
         measures_text: the payload of a column file of groups is the size that they have as CSV.
         partition_by: the columns by which a column file is partitioned.
         seed: with ``samples``, chooses the keys that are sampled.
@@ -469,7 +469,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
 
     @property
     def is_list(self) -> bool:
-        """Whether the task's output only lists its files (:mod:`mrcore.storage.part_list`)."""
+        """Whether the task's output only lists its files (:mod:`mrcore.storage.outputs.part_list`)."""
         return self.kind in ("list", "folders")
 
     @property
@@ -503,8 +503,8 @@ class TaskSpec(msgspec.Struct, frozen=True):
         task: its number among the map tasks, or the reduce tasks, of its step.
         memory: bytes that it may hold, without what users' functions hold.
         sync: its output must be on the disk when it is done.
-        folder: a :class:`mrcore.storage.marked_folder.MarkedFolder`, into which a worker on another machine moves the
-            output if it can; None: the output stays in the job's folder.
+        folder: a :class:`mrcore.storage.outputs.marked_folder.MarkedFolder`, into which a worker on another machine
+            moves the output if it can; None: the output stays in the job's folder.
         sync_after_s: an output that is complete sooner than this after the task's start is not synced.
         upload: the URL of a folder into which the output is uploaded (:mod:`mrcore.engine.store_tasks`).
     """

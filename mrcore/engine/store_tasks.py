@@ -19,15 +19,15 @@ from mrcore.engine.least_memory import READ_AHEAD_LEAST, read_ahead_bytes
 from mrcore.engine.spec import RowSource, TextSource
 from mrcore.errors import CorruptionError, shown
 from mrcore.formats.row_form import Columnar
-from mrcore.storage.files import reading
-from mrcore.storage.part_list import FolderPart, beside, read_list
-from mrcore.storage.partfile import PartWriter
-from mrcore.storage.remote_files import find_object
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.remote_files import find_object
+from mrcore.storage.intermediate.work_files import remove_output
+from mrcore.storage.outputs.part_list import FolderPart, beside, read_list
+from mrcore.storage.outputs.partfile import PartWriter
 from mrcore.storage.stores import access
 from mrcore.storage.stores.object_reader import clear_cache
 from mrcore.storage.stores.read_ahead import BLOCK_MAX, BLOCKS, announced, expecting
 from mrcore.storage.stores.request_threads import in_parallel
-from mrcore.storage.work_files import remove_output
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

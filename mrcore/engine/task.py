@@ -29,8 +29,8 @@ from mrcore.engine.spec import (
 from mrcore.errors import BudgetError
 from mrcore.findings import Findings
 from mrcore.kernels.base.memory import TASK_MEMORY
-from mrcore.storage.files import write_error
-from mrcore.storage.remote_files import is_object
+from mrcore.storage.filesystem.files import write_error
+from mrcore.storage.inputs.remote_files import is_object
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -26,7 +26,8 @@ class Attach(NamedTuple):
         token: the secret that proves that a worker belongs to the job.
         name: of the worker; no other worker of this job has had it.
         slots, memory_bytes: what the worker registers with.
-        disk: the job's budget of intermediate files, as a :class:`mrcore.storage.budget.DiskQuota`; None: it has none.
+        disk: the job's budget of intermediate files, as a :class:`mrcore.storage.intermediate.budget.DiskQuota`; None:
+            it has none.
         disk_slot: the worker's slot in that budget while it works for the job.
         log: file for what users' functions print; empty: they print to where the process was started.
         cwd: the directory that relative paths start from; empty: the process stays in its own.

@@ -29,12 +29,12 @@ from mrcore.errors import (
     plain_text,
 )
 from mrcore.ids import FailureClass, LossReason, parse_attempt
-from mrcore.storage.budget import DiskBudget
-from mrcore.storage.files import open_standard, skip_syncs_for, take_sync_times
-from mrcore.storage.partfile import file_check
-from mrcore.storage.remote_files import set_reader
-from mrcore.storage.runfile import RunReader
-from mrcore.storage.work_files import remove_output
+from mrcore.storage.filesystem.files import open_standard, skip_syncs_for, take_sync_times
+from mrcore.storage.inputs.remote_files import set_reader
+from mrcore.storage.intermediate.budget import DiskBudget
+from mrcore.storage.intermediate.runfile import RunReader
+from mrcore.storage.intermediate.work_files import remove_output
+from mrcore.storage.outputs.partfile import file_check
 from mrcore.tuples import NamedTuple
 from mrcore.wire.cluster_fields import PATH_BYTES_MAX, TEXT_MAX, TRACEBACK_MAX, InputFile, RecordPosition, clipped
 
@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     from mrcore.executors.containment import Container
     from mrcore.executors.user_modules import UserModules
     from mrcore.ids import Trace
-    from mrcore.storage.budget import DiskQuota
+    from mrcore.storage.intermediate.budget import DiskQuota
     from mrcore.wire.cluster_messages import StartAttempt
 
 _FINAL = (InputError, BudgetError, SerializationError, UsageError)
@@ -137,7 +137,7 @@ class Runner:
 
                 result = answer_of(result, env.folder)
             if start.has_digests and result.check:
-                from mrcore.storage.output_digests import output_digest  # the same
+                from mrcore.storage.outputs.output_digests import output_digest  # the same
 
                 digest = output_digest(env.output)
             if spec.folder is not None and result.check:
@@ -248,7 +248,7 @@ def class_of(error: MrcoreError) -> FailureClass:
 
 def _move(output: bytes, place: tuple[bytes, bytes, bytes]) -> tuple[int, int] | None:
     """Moves a finished output into the driver's folder if this machine sees that; returns from when to when."""
-    from mrcore.storage.marked_folder import MarkedFolder, find_mark, move_into  # for workers of clusters alone
+    from mrcore.storage.outputs.marked_folder import MarkedFolder, find_mark, move_into  # for workers of clusters alone
 
     folder, began_ns = MarkedFolder(*place), time.monotonic_ns()
     with uninterrupted((INTERRUPT,)):  # otherwise the mark might stay open

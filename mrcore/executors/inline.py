@@ -12,9 +12,9 @@ from mrcore.errors import BadRecordError, JobCancelledError, MrcoreError, UserCo
 from mrcore.executors.base import NOBODY
 from mrcore.executors.job_events import AttemptBegan, AttemptEnded, Consumed, Noted, StageBegan, numbers_of
 from mrcore.ids import AttemptId
-from mrcore.storage import standard_input
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import STDIN
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs import standard_input
+from mrcore.storage.inputs.mapped import STDIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from mrcore.executors.base import Step
     from mrcore.executors.job_events import Watcher
     from mrcore.ids import Trace
-    from mrcore.storage.attachments import Attachments
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.inputs.attachments import Attachments
+    from mrcore.storage.intermediate.budget import DiskBudget
 
 
 class Inline:
@@ -121,7 +121,7 @@ class Inline:
     def _variables_set(self) -> contextlib.AbstractContextManager[None]:
         if not self._variables:
             return contextlib.nullcontext()
-        from mrcore.storage.attachments import variables_set
+        from mrcore.storage.inputs.attachments import variables_set
 
         return variables_set(self._variables)
 

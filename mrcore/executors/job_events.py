@@ -114,7 +114,7 @@ class RecordAtWork(msgspec.Struct, frozen=True):
 class Ended(msgspec.Struct, frozen=True):
     """The job is over; no event follows."""
 
-    outcome: str  # one of mrcore.storage.history.OUTCOMES
+    outcome: str  # one of mrcore.storage.job_history.history.OUTCOMES
     error: str = ""
     traceback: str = ""  # of the user's function that failed
 

@@ -23,13 +23,15 @@ _DECOMPRESSORS = {
 """By compression. All names but these and that of pyarrow are relative to ``mrcore``."""
 EVERY_JOB = ("executors.attempt_runner", "executors.worker_client", "engine.copy_task", "engine.parts.text_part")
 ROWS = (
-    "engine.rows.group_tasks", "engine.scan.boundary_task", "engine.aggregates.registry", "storage.run_index",
+    "engine.rows.group_tasks", "engine.scan.boundary_task", "engine.aggregates.registry",
+    "storage.intermediate.run_index",
     "engine.parts.column_part", "engine.aggregates.value_aggregates",
 )  # fmt: skip
 COLUMNAR = (*ROWS, "engine.scan.parquet_rows", "engine.scan.pushdown", "engine.expr.expression_types")
 BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet")
 FUNCTIONS = (
-    "engine.operators.map_task", "engine.operators.reduce_task", "engine.shuffle.line_merge", "storage.run_index",
+    "engine.operators.map_task", "engine.operators.reduce_task", "engine.shuffle.line_merge",
+    "storage.intermediate.run_index",
     "engine.parts.run_part", "engine.python.text_records", "engine.shuffle.collector", "engine.python.literals",
 )  # fmt: skip
 ROW_STAGES = (
@@ -92,7 +94,7 @@ def modules_of(
     for packing in sorted(_DECOMPRESSORS.keys() & packings):
         names += ["engine.scan.pieces", _DECOMPRESSORS[packing]]
     if any(isinstance(stage.reducer, MultiPass) for stage in graph.stages):
-        names += ["corpus.runner", "storage.run_index", "engine.parts.list_part"]
+        names += ["corpus.runner", "storage.intermediate.run_index", "engine.parts.list_part"]
         names += [PYARROW, "corpus.tables"] if needs_pyarrow else []
         if len(graph.stages) == 1:
             return tuple(names)
@@ -101,7 +103,7 @@ def modules_of(
     if any(isinstance(read, Text) and read.keys.ngrams for read in graph.inputs):
         names += ["kernels.text.ngrams"]
     if any(map(is_index, graph.stages)):
-        names += ["engine.text.indexer", "storage.documents"]
+        names += ["engine.text.indexer", "storage.outputs.documents"]
     if any(stage.is_fused and stage.is_sketched for stage in graph.stages):
         names += ["engine.text.sketch"]
     if any(read.form is not None for read in graph.inputs) or any(stage.grouping for stage in graph.stages):

@@ -14,7 +14,7 @@ import msgspec
 from mrcore import errors
 from mrcore.formats.inputs import Input
 from mrcore.formats.row_form import Column, ColumnarForm, Parquet, open_columnar
-from mrcore.storage.mapped import FileState
+from mrcore.storage.inputs.mapped import FileState
 
 MARK = b"?"  # with which the frame of a question begins, and that of its clones
 CLONES_MAX = 64

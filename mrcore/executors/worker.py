@@ -42,8 +42,8 @@ from mrcore.formats.arrow_library import NumPy
 from mrcore.ids import FileKind, kind_of_file
 from mrcore.kernels.system.process import clone, die_with_parent, end_children, mark_process
 from mrcore.net.unix_socket import connect, receive_with_descriptors
-from mrcore.storage import standard_input
-from mrcore.storage.budget import DiskQuota
+from mrcore.storage.inputs import standard_input
+from mrcore.storage.intermediate.budget import DiskQuota
 from mrcore.wire.frames import FrameDecoder, encode_frame
 
 _PAUSE_MS = 2  # within which the next question comes, if there is one

@@ -24,7 +24,7 @@ from mrcore.errors import MrcoreError, UsageError
 from mrcore.executors import process_tree
 from mrcore.executors.attach import Attach, encode_attach
 from mrcore.kernels.system.process import memfd_create, pidfd_open
-from mrcore.storage import standard_input
+from mrcore.storage.inputs import standard_input
 from mrcore.wire.frames import encode_frame
 
 TYPE_CHECKING = False

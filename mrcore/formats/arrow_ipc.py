@@ -28,7 +28,7 @@ from mrcore.formats.row_form import Arrow
 from mrcore.formats.spark_calendar import Calendar
 from mrcore.formats.table_writer import TableWriter
 from mrcore.formats.time_corrections import is_time
-from mrcore.storage.remote_files import expect_samples, object_of, read_at, size_of
+from mrcore.storage.inputs.remote_files import expect_samples, object_of, read_at, size_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,8 +9,8 @@ import msgspec
 from mrcore.formats.decompression import open_head, open_start
 from mrcore.formats.row_form import BOM, Csv
 from mrcore.kernels.values.columns import Columns
-from mrcore.storage.files import reading
-from mrcore.storage.remote_files import read_at
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.remote_files import read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ import os
 import re
 
 from mrcore.errors import InputError, UsageError, shown
-from mrcore.storage.mapped import HEAD_BYTES as HEAD_BYTES
-from mrcore.storage.mapped import STDIN, shown_name
+from mrcore.storage.inputs.mapped import HEAD_BYTES as HEAD_BYTES
+from mrcore.storage.inputs.mapped import STDIN, shown_name
 
 COMPRESSIONS = ("auto", "none")
 AS_BYTES = "--compression none, in Python compression='none'"

@@ -13,7 +13,7 @@ from mrcore.errors import InputError
 from mrcore.formats.compressed import AS_BYTES, has_packed_name, lacks_mark, packing_of
 from mrcore.formats.registry import COLUMNAR, SUFFIXES
 from mrcore.formats.skipping import is_beside_tables, some_of
-from mrcore.storage.mapped import STDIN, show_input, shown_name
+from mrcore.storage.inputs.mapped import STDIN, show_input, shown_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

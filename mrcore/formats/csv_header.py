@@ -17,7 +17,7 @@ from mrcore.errors import BadRecordError, shown
 from mrcore.formats.json_text import json_encoder, text_in_json
 from mrcore.formats.row_form import BOM
 from mrcore.kernels.formats.csv import CsvReader
-from mrcore.storage.remote_files import read_at
+from mrcore.storage.inputs.remote_files import read_at
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

@@ -34,9 +34,9 @@ from mrcore.formats.epoch_folders import epochs_of
 from mrcore.formats.inputs import OUTPUT_MANIFEST, sampled
 from mrcore.formats.row_form import BOM, Column
 from mrcore.notes import note
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import open_input, show_input
-from mrcore.storage.remote_files import is_beside_output, read_at
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import open_input, show_input
+from mrcore.storage.inputs.remote_files import is_beside_output, read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

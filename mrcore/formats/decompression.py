@@ -31,10 +31,10 @@ from mrcore.formats.compressed import (
     window_of,
 )
 from mrcore.formats.content import TABLES, content_of, packing_of_rows
-from mrcore.storage import streams
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import GROWS, open_input, read_unchanged, sample, show_input, shown_name
-from mrcore.storage.remote_files import expect_samples, reader_from
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs import streams
+from mrcore.storage.inputs.mapped import GROWS, open_input, read_unchanged, sample, show_input, shown_name
+from mrcore.storage.inputs.remote_files import expect_samples, reader_from
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
     from mrcore.formats.inputs import Input
-    from mrcore.storage.mapped import FileState
+    from mrcore.storage.inputs.mapped import FileState
 
 MEMORY = {
     "gzip": 1 << 20, "bzip2": 8 << 20, "xz": 72 << 20, "lzma": 72 << 20, "zstd": 16 << 20, "lz4": 9 << 20,

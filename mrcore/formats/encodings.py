@@ -12,7 +12,7 @@ import codecs
 
 from mrcore.errors import UsageError
 from mrcore.formats.decompression import ERRORS, open_text
-from mrcore.storage.files import reading
+from mrcore.storage.filesystem.files import reading
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -20,10 +20,10 @@ import re
 from bisect import bisect_right
 
 from mrcore.errors import InputError, shown
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import open_input
-from mrcore.storage.remote_files import is_beside_output, read_at, size_of
-from mrcore.storage.replaced import CURRENT
+from mrcore.storage.epochs.replaced import CURRENT
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import open_input
+from mrcore.storage.inputs.remote_files import is_beside_output, read_at, size_of
 from mrcore.tuples import NamedTuple
 from mrcore.urls import is_url
 

@@ -21,10 +21,10 @@ from mrcore.formats.compressed import HEAD_BYTES, packing_of
 from mrcore.formats.inputs import check_unchanged
 from mrcore.formats.row_form import Csv
 from mrcore.notes import note
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import GROWS, FileState, open_input, prefix_checksum
-from mrcore.storage.remote_files import count_byte, is_remote
-from mrcore.storage.writers import being_written
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.filesystem.writers import being_written
+from mrcore.storage.inputs.mapped import GROWS, FileState, open_input, prefix_checksum
+from mrcore.storage.inputs.remote_files import count_byte, is_remote
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -50,7 +50,7 @@ class Snapshot(NamedTuple):
 
     path: bytes
     state: FileState
-    checked_bytes: int  # the limit of :func:`mrcore.storage.mapped.prefix_checksum`
+    checked_bytes: int  # the limit of :func:`mrcore.storage.inputs.mapped.prefix_checksum`
     checksum: int
     is_growing: bool = False
 

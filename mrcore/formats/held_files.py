@@ -8,9 +8,9 @@ from typing import Any
 
 from mrcore.errors import InputError
 from mrcore.formats.paths import HELD, AllFiles
-from mrcore.storage.files import writing
-from mrcore.storage.owned_folder import OwnedFolder
-from mrcore.storage.workdir import choose_tmp
+from mrcore.storage.filesystem.files import writing
+from mrcore.storage.intermediate.owned_folder import OwnedFolder
+from mrcore.storage.intermediate.workdir import choose_tmp
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

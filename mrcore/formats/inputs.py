@@ -1,7 +1,7 @@
 """Makes the list of inputs from what a user types: files, folders, globs and standard input.
 
 ``HOST:PATH`` is a file, a folder or a glob on the disk of a worker, and ``cluster:NAME`` a dataset that workers keep
-(:mod:`mrcore.storage.remote_files`). A URL is one of these in a store (:mod:`mrcore.formats.object_listing`).
+(:mod:`mrcore.storage.inputs.remote_files`). A URL is one of these in a store (:mod:`mrcore.formats.object_listing`).
 
 The order is part of the contract: arguments come in their order, and the files of a folder or a glob by the bytes of
 their paths. A folder is read with its subfolders. A link to a folder is followed only if an argument names it, and not
@@ -25,11 +25,20 @@ from mrcore.formats.compressed import RECODED as RECODED
 from mrcore.formats.content import TABLES, check_content, check_mostly_text, content_of, has_binary_name
 from mrcore.formats.paths import Operands, options_of
 from mrcore.formats.skipping import INCLUDE, Skipping, check_unversioned, some_of
-from mrcore.storage import standard_input
-from mrcore.storage.files import NEW, read_error, reading
-from mrcore.storage.manifest import REPORTS
-from mrcore.storage.mapped import GROWS, STDIN, FileState, changed, open_input, read_unchanged, shown_name, state_of
-from mrcore.storage.remote_files import (
+from mrcore.storage.epochs.replaced import CURRENT, REPLACED, where_it_is
+from mrcore.storage.filesystem.files import NEW, read_error, reading
+from mrcore.storage.inputs import standard_input
+from mrcore.storage.inputs.mapped import (
+    GROWS,
+    STDIN,
+    FileState,
+    changed,
+    open_input,
+    read_unchanged,
+    shown_name,
+    state_of,
+)
+from mrcore.storage.inputs.remote_files import (
     check_remote,
     check_whole,
     expect_samples,
@@ -40,7 +49,7 @@ from mrcore.storage.remote_files import (
     read_at,
     remember_object,
 )
-from mrcore.storage.replaced import CURRENT, REPLACED, where_it_is
+from mrcore.storage.outputs.manifest import REPORTS
 from mrcore.tuples import NamedTuple
 from mrcore.urls import is_url
 
@@ -60,7 +69,7 @@ SAMPLED_OBJECTS = 64  # at which planning looks for their columns; tasks check t
 LOOK_REMOTE_FILES = 2  # each of these costs a connection
 EXPANSION = 4  # bytes of text for each compressed byte, about
 STREAM = "stream"
-"""The packing of a stream of rows, whose first bytes the planner has read (:mod:`mrcore.storage.streams`)."""
+"""The packing of a stream of rows, whose first bytes the planner has read (:mod:`mrcore.storage.inputs.streams`)."""
 _UNCOMPRESSED = frozenset(("", STREAM, RECODED, *UNICODE))
 
 UNREADABLE = "unreadable"

@@ -9,7 +9,7 @@ from __future__ import annotations
 from mrcore.errors import BadRecordError
 from mrcore.formats.row_form import BOM
 from mrcore.kernels.formats.json import JsonPass
-from mrcore.storage.mapped import show_input
+from mrcore.storage.inputs.mapped import show_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

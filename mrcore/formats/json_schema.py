@@ -26,8 +26,8 @@ from mrcore.formats.json_documents import LOOK_BYTES, LinesOfDocuments, is_docum
 from mrcore.formats.row_form import BOM, Column, check_type
 from mrcore.kernels.formats.csv import is_missing
 from mrcore.kernels.formats.json import JsonPass, shapes_of
-from mrcore.storage import streams
-from mrcore.storage.mapped import STDIN, show_input
+from mrcore.storage.inputs import streams
+from mrcore.storage.inputs.mapped import STDIN, show_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

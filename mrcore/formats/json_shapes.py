@@ -18,7 +18,7 @@ from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.csv_schema import SAMPLE_BYTES
 from mrcore.formats.decompression import open_head, open_text
 from mrcore.formats.row_form import BOM
-from mrcore.storage.remote_files import expect_samples, read_at
+from mrcore.storage.inputs.remote_files import expect_samples, read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

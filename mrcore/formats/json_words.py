@@ -12,7 +12,7 @@ import re
 from mrcore.errors import MrcoreError, shown
 from mrcore.findings import Kind, report
 from mrcore.notes import note
-from mrcore.storage.mapped import STDIN, shown_name
+from mrcore.storage.inputs.mapped import STDIN, shown_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,8 +13,8 @@ from xxhash import xxh3_64_intdigest
 
 from mrcore.formats.compressed import HEAD_BYTES, READABLE, kind_of, large_window, packing_by_name
 from mrcore.formats.content import TABLES, has_binary_name
-from mrcore.storage.mapped import FileState
-from mrcore.storage.remote_files import expect_samples, remember_object
+from mrcore.storage.inputs.mapped import FileState
+from mrcore.storage.inputs.remote_files import expect_samples, remember_object
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ import re
 
 from mrcore.errors import InputError, shown
 from mrcore.formats.skipping import INCLUDE, TABLE_LOGS, format_by_log, tell_versioned
-from mrcore.storage.remote_files import remember_object
+from mrcore.storage.inputs.remote_files import remember_object
 from mrcore.storage.stores import access
 from mrcore.storage.stores.base import Store
 from mrcore.storage.stores.lease import NAME as LEASE

@@ -28,7 +28,7 @@ from mrcore.formats.row_form import WIDE_DECIMALS
 from mrcore.formats.spark_calendar import Calendar, without_marks
 from mrcore.formats.time_corrections import CLIP, OUT_OF_RANGE, corrected_times, is_time
 from mrcore.kernels.values.value import DECIMALS
-from mrcore.storage.remote_files import object_of
+from mrcore.storage.inputs.remote_files import object_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

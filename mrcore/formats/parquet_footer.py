@@ -23,8 +23,8 @@ from mrcore.formats.parquet_writers import Trust, ends_of, trust_in, writer_of
 from mrcore.formats.row_form import PLAIN_TYPES, Parquet
 from mrcore.formats.spark_calendar import Calendar, first_unchanged_day, legacy_marks
 from mrcore.kernels.formats.thrift import BINARY, INT, INT_SET, STRUCTS, read_struct
-from mrcore.storage.byte_ranges import ranges_of
-from mrcore.storage.remote_files import expect_samples
+from mrcore.storage.inputs.byte_ranges import ranges_of
+from mrcore.storage.inputs.remote_files import expect_samples
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from mrcore.formats.column_ranges import Range
     from mrcore.formats.inputs import Input
     from mrcore.formats.row_form import Column
-    from mrcore.storage.byte_ranges import ByteRanges
+    from mrcore.storage.inputs.byte_ranges import ByteRanges
 
 MAGIC, ENCRYPTED = b"PAR1", b"PARE"
 DEFAULT_FORM = Parquet()

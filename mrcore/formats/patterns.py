@@ -12,8 +12,8 @@ import fnmatch
 import glob
 import os
 
-from mrcore.storage.files import reading
-from mrcore.storage.replaced import where_it_is
+from mrcore.storage.epochs.replaced import where_it_is
+from mrcore.storage.filesystem.files import reading
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

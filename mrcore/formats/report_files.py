@@ -11,7 +11,7 @@ import os
 
 from mrcore.formats.skipping import some_of
 from mrcore.notes import note
-from mrcore.storage.manifest import REPORTS
+from mrcore.storage.outputs.manifest import REPORTS
 from mrcore.urls import is_url
 
 TYPE_CHECKING = False

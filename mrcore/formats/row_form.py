@@ -229,7 +229,7 @@ class NamedColumnar(Columnar, frozen=True, array_like=True, tag="columnar"):
 
 
 class TableFile(msgspec.Struct, frozen=True, array_like=True, tag="table"):
-    """The file has the table of a broadcast hash join (:mod:`mrcore.storage.table_file`).
+    """The file has the table of a broadcast hash join (:mod:`mrcore.storage.intermediate.table_file`).
 
     Attributes:
         sharers: the number of processes that map it on a host. Each counts its share of the memory.
@@ -241,7 +241,7 @@ class TableFile(msgspec.Struct, frozen=True, array_like=True, tag="table"):
 
 
 class ColumnFiles(msgspec.Struct, frozen=True, array_like=True, tag="columns"):
-    """The files are those that a stage left (:mod:`mrcore.storage.column_file`)."""
+    """The files are those that a stage left (:mod:`mrcore.storage.intermediate.column_file`)."""
 
     encoding: ClassVar[str] = ""
     quote: ClassVar[str] = ""

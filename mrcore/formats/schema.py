@@ -22,8 +22,8 @@ from mrcore.errors import UsageError, shown
 from mrcore.formats.paths import Paths
 from mrcore.formats.row_form import WIDE_TYPES, Column, check_type
 from mrcore.formats.time_formats import split_type
-from mrcore.storage.remote_files import local_copy
-from mrcore.storage.source_file import read_source
+from mrcore.storage.inputs.remote_files import local_copy
+from mrcore.storage.inputs.source_file import read_source
 from mrcore.urls import is_url, unfolded
 
 TYPE_CHECKING = False

@@ -4,8 +4,9 @@ Every reader skips the bookkeeping of other programs. Readers of tables also ski
 as Hadoop and pyarrow do, and documentation. A file that the user names, or a folder ``name=value``, is never skipped.
 Streams also skip what somebody may still be writing, and rename later. The bookkeeping beside mrcore's own output is no
 input with any option (:mod:`mrcore.formats.inputs`), nor are deleted files that are still open
-(:mod:`mrcore.storage.removal`). Files that Databricks marks as uncommitted (:mod:`mrcore.formats.commit_markers`) are
-skipped too, except that named ones and those of streams are read with a note.
+(:mod:`mrcore.storage.filesystem.removal`). Files that Databricks marks as uncommitted
+(:mod:`mrcore.formats.commit_markers`) are skipped too, except that named ones and those of streams are read with a
+note.
 """
 
 from __future__ import annotations
@@ -18,10 +19,10 @@ import re
 from mrcore.errors import InputError, shown
 from mrcore.formats.compressed import has_packed_name
 from mrcore.formats.registry import SUFFIXES
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import open_input
-from mrcore.storage.remote_files import expect_samples, read_at, size_of
-from mrcore.storage.removal import is_leftover
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.filesystem.removal import is_leftover
+from mrcore.storage.inputs.mapped import open_input
+from mrcore.storage.inputs.remote_files import expect_samples, read_at, size_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,10 +13,10 @@ import re
 
 from mrcore.config import MIB, show_size
 from mrcore.errors import BudgetError, MrcoreError, shown
-from mrcore.storage import standard_input
-from mrcore.storage.files import reading, write_fully, writing
-from mrcore.storage.mapped import STDIN, open_input
-from mrcore.storage.streams import memory_file
+from mrcore.storage.filesystem.files import reading, write_fully, writing
+from mrcore.storage.inputs import standard_input
+from mrcore.storage.inputs.mapped import STDIN, open_input
+from mrcore.storage.inputs.streams import memory_file
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -92,7 +92,7 @@ class Spool:
                         self.memory_bytes += size
                         return head
                 size += count
-            from mrcore.storage.workdir import choose_tmp
+            from mrcore.storage.intermediate.workdir import choose_tmp
 
             tmp, _ = choose_tmp(self._tmp, small=False, option=self._option)
             with writing(tmp):

@@ -13,7 +13,7 @@ from mrcore.formats.parquet_footer import expect_footers
 from mrcore.formats.parquet_schema import plain_name
 from mrcore.formats.row_form import WIDE_DECIMALS, Column
 from mrcore.kernels.values.value import DECIMALS
-from mrcore.storage.mapped import open_input
+from mrcore.storage.inputs.mapped import open_input
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

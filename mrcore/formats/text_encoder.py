@@ -58,8 +58,8 @@ def plain_copy(path: bytes, compression: str) -> Iterator[bytes]:
     import tempfile
 
     from mrcore.formats.decompression import Decompressor
-    from mrcore.storage.files import reading, writing
-    from mrcore.storage.mapped import open_input
+    from mrcore.storage.filesystem.files import reading, writing
+    from mrcore.storage.inputs.mapped import open_input
 
     with writing(os.fsencode(tempfile.gettempdir())), tempfile.TemporaryFile() as copy:
         with open_input(path) as fd, memoryview(bytearray(_PIECE_BYTES)) as piece:

@@ -12,8 +12,8 @@ import re
 from typing import Any
 
 from mrcore.errors import CorruptionError, InputError, MrcoreError, SerializationError, shown
-from mrcore.storage.files import reading
-from mrcore.storage.ownership import others_may_write, why_not_own
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.filesystem.ownership import others_may_write, why_not_own
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

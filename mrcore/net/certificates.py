@@ -20,7 +20,7 @@ import subprocess
 from mrcore.errors import InputError, MrcoreError, shown
 from mrcore.extras import install_advice
 from mrcore.net.tls import listener_context
-from mrcore.storage.secret_files import read_public, read_secret, write_secret
+from mrcore.storage.filesystem.secret_files import read_public, read_secret, write_secret
 from mrcore.tuples import NamedTuple
 
 NAME = b"tls.pem"

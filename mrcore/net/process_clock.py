@@ -1,7 +1,8 @@
 """The clock of a process: hybrid stamps of the machine's time, for all its connections, log lines and records.
 
-A coordinator and a worker keep a file with a number that no stamp has reached (:mod:`mrcore.storage.clock_file`). So
-their stamps go on after a restart, also when the machine's clock was set back by an hour meanwhile.
+A coordinator and a worker keep a file with a number that no stamp has reached
+(:mod:`mrcore.storage.journals.clock_file`). So their stamps go on after a restart, also when the machine's clock was
+set back by an hour meanwhile.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.storage.clock_file import ClockFile
+    from mrcore.storage.journals.clock_file import ClockFile
 
 LEAD_MS = 10_000
 """How far ahead the number in a file is when it is written. A thread writes the next one after half of that, so that no

@@ -37,7 +37,7 @@ import secrets
 import stat
 
 from mrcore.errors import InputError, MrcoreError, UsageError, shown
-from mrcore.storage.secret_files import read_secret, write_secret
+from mrcore.storage.filesystem.secret_files import read_secret, write_secret
 from mrcore.wire.greetings import Role
 
 TYPE_CHECKING = False

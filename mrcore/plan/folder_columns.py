@@ -19,8 +19,8 @@ from mrcore.formats.inputs import OUTPUT_MANIFEST
 from mrcore.formats.paths import options_of
 from mrcore.formats.patterns import find_matches
 from mrcore.formats.row_form import NUMBERS, PLAIN_TYPES, Column, Csv
-from mrcore.storage.mapped import open_input
-from mrcore.storage.remote_files import host_and_place, is_beside_output, read_at, size_of
+from mrcore.storage.inputs.mapped import open_input
+from mrcore.storage.inputs.remote_files import host_and_place, is_beside_output, read_at, size_of
 from mrcore.urls import is_url
 
 TYPE_CHECKING = False

@@ -9,7 +9,7 @@ from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.storage.attachments import Attachments
+    from mrcore.storage.inputs.attachments import Attachments
 
 WORKERS_MAX = 1024
 ATTEMPTS_MAX = 1000

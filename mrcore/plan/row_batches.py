@@ -18,7 +18,7 @@ from mrcore.plan.nested_types import arrow_type_of
 from mrcore.plan.nodes import RowBatches, Table
 from mrcore.plan.schemas import PLAIN
 from mrcore.plan.text_numbers import note_once
-from mrcore.storage.mapped import open_input
+from mrcore.storage.inputs.mapped import open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -60,7 +60,7 @@ def read_words(name: str) -> list[bytes] | str:
         InputError: the file cannot be read.
         UsageError: it is too large, or UTF-16.
     """
-    from mrcore.storage.files import reading
+    from mrcore.storage.filesystem.files import reading
 
     if name == "english" and not os.path.lexists(name):
         return name

@@ -15,8 +15,8 @@ from mrcore.formats.paths import options_of
 from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, Parquet, file_format, open_columnar
 from mrcore.notes import note
 from mrcore.plan.nodes import Table
-from mrcore.storage.mapped import STDIN, open_input
-from mrcore.storage.remote_files import host_and_place
+from mrcore.storage.inputs.mapped import STDIN, open_input
+from mrcore.storage.inputs.remote_files import host_and_place
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

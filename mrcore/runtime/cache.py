@@ -14,9 +14,9 @@ import threading
 
 from mrcore.errors import MrcoreError
 from mrcore.plan.physical.scans import Stored, StoredPart
-from mrcore.storage.files import publish
-from mrcore.storage.owned_folder import OwnedFolder
-from mrcore.storage.partfile import copy_part
+from mrcore.storage.filesystem.files import publish
+from mrcore.storage.intermediate.owned_folder import OwnedFolder
+from mrcore.storage.outputs.partfile import copy_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

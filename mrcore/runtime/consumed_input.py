@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from mrcore.storage import standard_input
-from mrcore.storage.mapped import STDIN
+from mrcore.storage.inputs import standard_input
+from mrcore.storage.inputs.mapped import STDIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -13,7 +13,8 @@ if TYPE_CHECKING:
 
 
 def consume_standard_input(inputs: Iterable[Input]) -> None:
-    """Calls :func:`mrcore.storage.standard_input.consume` if standard input is among the inputs that were read."""
+    """Calls :func:`mrcore.storage.inputs.standard_input.consume` if standard input is among the inputs that were read.
+    """
     whole_file = standard_input.name_for_all()
     for source in inputs:
         if source.path == STDIN:  # read like a pipe, from an offset; its size is at most that of a sample

@@ -14,9 +14,9 @@ from mrcore.errors import OutputExistsError, shown
 from mrcore.formats.inputs import OUTPUT_IDENTITY
 from mrcore.notes import note
 from mrcore.runtime.sinks.group import resumable
-from mrcore.storage.manifest import REPORTS
-from mrcore.storage.remote_files import local_copy
-from mrcore.storage.workdir import default_tmp
+from mrcore.storage.inputs.remote_files import local_copy
+from mrcore.storage.intermediate.workdir import default_tmp
+from mrcore.storage.outputs.manifest import REPORTS
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.identity import Identity
     from mrcore.runtime.sinks.base import Sink
     from mrcore.runtime.sinks.group import SinkGroup
-    from mrcore.storage.manifest import Part
+    from mrcore.storage.outputs.manifest import Part
 
 
 class Finished(NamedTuple):

@@ -32,9 +32,9 @@ from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.partitions import decides_parts
 from mrcore.plan.physical.reducers import Count, Distinct, Index, LineSort, Size
 from mrcore.plan.physical.scans import Earlier, Files, LeftRows, Rows, Stored, Text
-from mrcore.storage.mapped import shown_name
-from mrcore.storage.partfile import file_check
-from mrcore.storage.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
+from mrcore.storage.filesystem.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
+from mrcore.storage.inputs.mapped import shown_name
+from mrcore.storage.outputs.partfile import file_check
 from mrcore.urls import is_url
 from mrcore.version import __version__
 
@@ -279,7 +279,7 @@ def _is_plain(path: bytes) -> bool:
     """Whether tasks take the bytes of a file as they are. They decide that themselves, so no digest covers it."""
     from mrcore.formats.compressed import HEAD_BYTES, packing_of
     from mrcore.formats.content import content_of
-    from mrcore.storage.small_files import read_beginning
+    from mrcore.storage.filesystem.small_files import read_beginning
 
     try:
         head = read_beginning(os.path.realpath(path), HEAD_BYTES)
@@ -384,7 +384,7 @@ def write_identity(path: bytes, identity: Identity) -> None:
     """Writes an identity in place of an earlier one; it is durable when this returns.
 
     Raises:
-        OutputExistsError, DiskFullError: see :func:`mrcore.storage.sealed.write_sealed`.
+        OutputExistsError, DiskFullError: see :func:`mrcore.storage.filesystem.sealed.write_sealed`.
     """
     write_sealed(path, msgspec.msgpack.encode(identity))
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from mrcore.executors.job_events import JobEvent
     from mrcore.plan.physical.stages import StageGraph
-    from mrcore.storage.history_served import ServedRecord
+    from mrcore.storage.job_history.history_served import ServedRecord
 
 
 class JobControl(Watcher):

@@ -25,9 +25,9 @@ from mrcore.runtime.sinks.group import resumable
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.runtime.stages.step_numbers import KeptSteps
 from mrcore.runtime.trace.context import names_collector
-from mrcore.storage.budget import RAISE, DiskBudget
-from mrcore.storage.remote_files import find_remote
-from mrcore.storage.workdir import MEMORY_BYTES_MAX, choose_tmp, default_tmp, temporary
+from mrcore.storage.inputs.remote_files import find_remote
+from mrcore.storage.intermediate.budget import RAISE, DiskBudget
+from mrcore.storage.intermediate.workdir import MEMORY_BYTES_MAX, choose_tmp, default_tmp, temporary
 from mrcore.urls import is_url, without_secrets
 from mrcore.version import __version__
 
@@ -48,8 +48,8 @@ if TYPE_CHECKING:
     from mrcore.runtime.progress.history_writer import HistoryWriter
     from mrcore.runtime.sinks.group import SinkGroup
     from mrcore.runtime.skipped import Skipped
-    from mrcore.storage.history import JobRecord
-    from mrcore.storage.workdir import WorkDir
+    from mrcore.storage.intermediate.workdir import WorkDir
+    from mrcore.storage.job_history.history import JobRecord
 
 _IDENTITY = "identity"
 _STACK_LEAST, _STACK_BYTES = 1 << 20, 8 << 20  # stack of threads that run tasks: compressors keep tables there
@@ -346,7 +346,7 @@ class JobScope:
 
     def _begin_record(self, workers: int) -> None:
         """Begins the job's record in the history, unless an earlier executor has."""
-        from mrcore.storage.history import JobRecord
+        from mrcore.storage.job_history.history import JobRecord
 
         if self._has_run:
             return

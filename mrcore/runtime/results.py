@@ -12,7 +12,7 @@ import msgspec
 from mrcore.errors import BadRecordError, InputError, shown
 from mrcore.formats.row_form import Columnar, JsonLines, RowForm, file_format
 from mrcore.plan.physical.outputs import Records
-from mrcore.storage.remote_files import dataset_of, local_copy
+from mrcore.storage.inputs.remote_files import dataset_of, local_copy
 from mrcore.tuples import NamedTuple
 
 BYTES_AT_ONCE = 1 << 18  # of lines that become elements together
@@ -151,7 +151,7 @@ def _read_records(form: RowForm, path: str) -> Iterator[Any]:
     from mrcore.formats.compressed import kind_of
     from mrcore.formats.inputs import find_inputs
     from mrcore.formats.text_encoder import plain_copy
-    from mrcore.storage.mapped import open_input
+    from mrcore.storage.inputs.mapped import open_input
 
     if isinstance(form, Columnar):
         with open_input(name := os.fsencode(path)) as fd:

@@ -10,8 +10,8 @@ from typing import Any
 
 from mrcore.engine.skipped_rows import first_rows, numbered
 from mrcore.formats.inputs import OUTPUT_SKIPPED
-from mrcore.storage.mapped import sample
-from mrcore.storage.remote_files import local_copy
+from mrcore.storage.inputs.mapped import sample
+from mrcore.storage.inputs.remote_files import local_copy
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

@@ -15,11 +15,11 @@ from mrcore.formats.spool import Spool, name_of
 from mrcore.plan.physical.scans import Documents, Files
 from mrcore.plan.physical.stages import Source
 from mrcore.runtime.sinks.spelling import PYTHON
-from mrcore.storage import streams
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import STDIN
-from mrcore.storage.partfile import PartWriter
-from mrcore.storage.workdir import choose_tmp, temporary
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs import streams
+from mrcore.storage.inputs.mapped import STDIN
+from mrcore.storage.intermediate.workdir import choose_tmp, temporary
+from mrcore.storage.outputs.partfile import PartWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

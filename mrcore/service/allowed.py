@@ -12,7 +12,7 @@ from urllib.parse import unquote
 
 from mrcore.errors import UsageError, shown
 from mrcore.service.refusal import Refusal, bad_request
-from mrcore.storage.history_files import jobs_folder
+from mrcore.storage.job_history.history_files import jobs_folder
 from mrcore.urls import (
     canonical_url,
     checked_url,

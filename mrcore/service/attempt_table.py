@@ -1,7 +1,8 @@
 """The attempts of one job as columns of numbers: 30 bytes for each, so that a million fit into the service.
 
 The columns have what lists are filtered and sorted by. All else stays in the record, and a row has the offset of its
-event there. :mod:`mrcore.storage.history_replay` makes objects of the same events, for commands that print them all.
+event there. :mod:`mrcore.storage.job_history.history_replay` makes objects of the same events, for commands that print
+them all.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from mrcore.service.task_messages import AttemptError, Outcome, Worker
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.storage.history_reader import StoredJob
+    from mrcore.storage.job_history.history_reader import StoredJob
 
 OUTCOMES: tuple[Outcome, ...] = get_args(Outcome)
 RUNNING, COMMITTED, FAILED, LOST = range(4)

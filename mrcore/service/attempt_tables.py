@@ -6,11 +6,11 @@ import asyncio
 import time
 
 from mrcore.service.attempt_table import AttemptTable
-from mrcore.storage.history_reader import RUNNING
+from mrcore.storage.job_history.history_reader import RUNNING
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.storage.history_reader import StoredJob
+    from mrcore.storage.job_history.history_reader import StoredJob
 
 TABLES_MAX, ROWS_MAX = 32, 1_200_000
 """The table that is asked for stays, however large it is."""

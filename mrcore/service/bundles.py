@@ -19,8 +19,8 @@ import zipfile
 import zlib
 
 from mrcore.service.refusal import Refusal, bad_request
-from mrcore.storage.files import link_or_copy, sync_file
-from mrcore.storage.removal import list_names, remove_tree
+from mrcore.storage.filesystem.files import link_or_copy, sync_file
+from mrcore.storage.filesystem.removal import list_names, remove_tree
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ from mrcore.service.allowed import Allowed, is_under
 from mrcore.service.output_checks import check_place
 from mrcore.service.refusal import Refusal, bad_request
 from mrcore.service.settings import is_text
-from mrcore.storage.attachments import files_of, variables_of
-from mrcore.storage.output_guard import is_job_running, job_is_running
+from mrcore.storage.inputs.attachments import files_of, variables_of
+from mrcore.storage.outputs.output_guard import is_job_running, job_is_running
 from mrcore.urls import has_secret, is_url
 
 TYPE_CHECKING = False
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.service.bundles import Bundles
     from mrcore.service.messages import Submission, Value
     from mrcore.service.settings import Option, Settings
-    from mrcore.storage.output_owners import Submitter
+    from mrcore.storage.outputs.output_owners import Submitter
 
 FIELDS = {"output": "output", "reducers": "reducers", "combiner": "combiner", "workers": "resources.workers",
           "memory": "resources.memory"}  # fmt: skip

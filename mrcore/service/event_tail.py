@@ -7,13 +7,13 @@ from typing import Annotated
 
 import msgspec
 
-from mrcore.storage.history_files import EVENTS
+from mrcore.storage.job_history.history_files import EVENTS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.storage.history_reader import StoredJob
+    from mrcore.storage.job_history.history_reader import StoredJob
 
 PIECE_BYTES = 128 << 10
 LINE_BYTES_MAX = 16 << 20

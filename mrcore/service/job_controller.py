@@ -21,9 +21,9 @@ from mrcore.service.job_variables import load_variables, remove_variables, save_
 from mrcore.service.messages import LIVE, Job, JobDetail, Submission
 from mrcore.service.refusal import Refusal, no_job
 from mrcore.service.times import time_text
-from mrcore.storage.history_files import is_locked, new_id, remove_record
-from mrcore.storage.history_reader import RUNNING, StoredJob, job_by_id
-from mrcore.storage.output_owners import Submitter
+from mrcore.storage.job_history.history_files import is_locked, new_id, remove_record
+from mrcore.storage.job_history.history_reader import RUNNING, StoredJob, job_by_id
+from mrcore.storage.outputs.output_owners import Submitter
 from mrcore.urls import is_url
 
 TYPE_CHECKING = False

@@ -6,13 +6,13 @@ import collections
 import os
 
 from mrcore.service.event_tail import EventTail, decode_line
-from mrcore.storage.history_files import EVENTS
+from mrcore.storage.job_history.history_files import EVENTS
 from mrcore.telemetry.metrics import Histogram, Metric
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.service.messages import Job
-    from mrcore.storage.history_reader import StoredJob
+    from mrcore.storage.job_history.history_reader import StoredJob
 
 READ_BYTES = 1 << 20
 """Of a job's events at one look: enough for 25,000 tasks a second."""

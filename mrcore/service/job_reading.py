@@ -10,7 +10,7 @@ import msgspec
 from mrcore.service.job_order import JobOrder
 from mrcore.service.messages import Job, JobDetail, PhaseCount, PlanStage, SlowRecord
 from mrcore.service.times import time_of_record
-from mrcore.storage.history_reader import RUNNING, StoredJob
+from mrcore.storage.job_history.history_reader import RUNNING, StoredJob
 from mrcore.urls import is_url, without_secrets
 
 T = TypeVar("T")

@@ -11,8 +11,8 @@ import time
 
 import msgspec
 
-from mrcore.storage.files import reading
-from mrcore.storage.secret_files import write_secret
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.filesystem.secret_files import write_secret
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -22,8 +22,8 @@ from mrcore.service.job_index import drop_job, put_job
 from mrcore.service.job_order import JobOrder
 from mrcore.service.job_reading import job_of, order_of
 from mrcore.service.refusal import Refusal
-from mrcore.storage.history_reader import RUNNING, StoredJob, job_by_id
-from mrcore.storage.history_served import ServedRecord
+from mrcore.storage.job_history.history_reader import RUNNING, StoredJob, job_by_id
+from mrcore.storage.job_history.history_served import ServedRecord
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -8,17 +8,17 @@ from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError
 from mrcore.service.job_reading import order_of, output_of
 from mrcore.service.refusal import Refusal
 from mrcore.service.stream_folder import StreamFolder, served_ids
-from mrcore.storage.history_files import served_folder, service_folder, swept_ids
-from mrcore.storage.history_reader import job_by_id
-from mrcore.storage.output_guard import Kind, check_streams
-from mrcore.storage.output_owners import DATASET, Owners, place_of
-from mrcore.storage.stream_records import record_by_id
+from mrcore.storage.job_history.history_files import served_folder, service_folder, swept_ids
+from mrcore.storage.job_history.history_reader import job_by_id
+from mrcore.storage.job_history.stream_records import record_by_id
+from mrcore.storage.outputs.output_guard import Kind, check_streams
+from mrcore.storage.outputs.output_owners import DATASET, Owners, place_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from mrcore.storage.output_owners import Submitter
+    from mrcore.storage.outputs.output_owners import Submitter
 
 
 def check_place(who: Submitter, path: str, kind: Kind | None = None, *, replaces: bool = True) -> None:

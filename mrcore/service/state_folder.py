@@ -12,9 +12,9 @@ import time
 from mrcore.errors import MrcoreError, UsageError, reason, shown
 from mrcore.service.access import Caller, hash_of, make_token, revoke_token
 from mrcore.service.messages import NewToken
-from mrcore.storage.files import PRIVATE, write_atomically
-from mrcore.storage.history_files import is_locked, make_folders, service_folder
-from mrcore.storage.locks import NoLocksError, try_lock
+from mrcore.storage.filesystem.files import PRIVATE, write_atomically
+from mrcore.storage.filesystem.locks import NoLocksError, try_lock
+from mrcore.storage.job_history.history_files import is_locked, make_folders, service_folder
 
 OWNER = "owner"
 """The token of the user who runs the service. It is in the file ``token``."""

@@ -25,8 +25,8 @@ from mrcore.service.stream_messages import ALIVE, NewStream, Stream, StreamDetai
 from mrcore.service.stream_reading import all_streams, brief, find_stream, mark_of
 from mrcore.service.stream_restarts import StreamRestarts
 from mrcore.service.times import time_text
-from mrcore.storage.output_owners import Submitter
-from mrcore.storage.stream_records import find_record, forget_record, record_by_id, stream_id
+from mrcore.storage.job_history.stream_records import find_record, forget_record, record_by_id, stream_id
+from mrcore.storage.outputs.output_owners import Submitter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -15,10 +15,10 @@ import msgspec
 
 from mrcore.kernels.system.process import signal_if
 from mrcore.service.stream_messages import NewStream
-from mrcore.storage.files import PRIVATE, write_atomically
-from mrcore.storage.history_files import LOCK, is_locked, make_folders, service_folder
-from mrcore.storage.locks import lock_file
-from mrcore.storage.removal import remove_tree
+from mrcore.storage.filesystem.files import PRIVATE, write_atomically
+from mrcore.storage.filesystem.locks import lock_file
+from mrcore.storage.filesystem.removal import remove_tree
+from mrcore.storage.job_history.history_files import LOCK, is_locked, make_folders, service_folder
 
 T = TypeVar("T")
 ID = re.compile(r"[0-9a-f]{16}")

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from mrcore.service.stream_messages import NewStream
-    from mrcore.storage.output_owners import Submitter
+    from mrcore.storage.outputs.output_owners import Submitter
 
 
 class StreamLines(CommandLines):

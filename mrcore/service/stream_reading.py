@@ -26,7 +26,14 @@ from mrcore.service.stream_messages import (
     StreamState,
 )
 from mrcore.service.times import time_of_record, time_text
-from mrcore.storage.stream_records import RUNNING, StreamRecord, list_records, read_status, record_by_id, stream_id
+from mrcore.storage.job_history.stream_records import (
+    RUNNING,
+    StreamRecord,
+    list_records,
+    read_status,
+    record_by_id,
+    stream_id,
+)
 from mrcore.telemetry.metrics import SERIES_MAX, Metric
 
 BUSY = 0.8

@@ -20,7 +20,7 @@ from mrcore.service.refusal import Refusal
 from mrcore.service.stream_folder import StreamEnd, StreamFolder, StreamOrder, served_ids
 from mrcore.service.stream_reading import find_stream
 from mrcore.service.times import time_text
-from mrcore.storage.stream_records import end_record, find_record, record_by_id
+from mrcore.storage.job_history.stream_records import end_record, find_record, record_by_id
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

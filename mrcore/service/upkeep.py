@@ -23,8 +23,8 @@ from mrcore.service.output_checks import service_owners
 from mrcore.service.refusal import Refusal
 from mrcore.service.stream_reading import bundles_of_streams
 from mrcore.service.times import time_text
-from mrcore.storage.history_files import jobs_folder, record_ids, remove_record, served_folder, swept_ids
-from mrcore.storage.history_reader import RUNNING, job_by_id
+from mrcore.storage.job_history.history_files import jobs_folder, record_ids, remove_record, served_folder, swept_ids
+from mrcore.storage.job_history.history_reader import RUNNING, job_by_id
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -1,1 +1,1 @@
-"""Files on disk: mapped input, run files, journals and atomic commit."""
+"""Files on disk and in object stores, by their role in a job. All other packages here build on ``filesystem``."""

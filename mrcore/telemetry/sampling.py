@@ -10,13 +10,13 @@ from __future__ import annotations
 import heapq
 from collections import OrderedDict
 
-from mrcore.storage.history_timeline import COMMITTED, TimelineReader
+from mrcore.storage.job_history.history_timeline import COMMITTED, TimelineReader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.storage.history_timeline import Attempt
+    from mrcore.storage.job_history.history_timeline import Attempt
 
 ALL_TASKS, SLOWEST = 10_000, 1_000
 WAITING_MAX = 10_000

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from xxhash import xxh3_64_hexdigest, xxh3_128_hexdigest
 
-from mrcore.storage.history_timeline import NUMBERS, RUNNING, TIME_MAX, UNKNOWN, Timeline, count_in, text_in
+from mrcore.storage.job_history.history_timeline import NUMBERS, RUNNING, TIME_MAX, UNKNOWN, Timeline, count_in, text_in
 from mrcore.telemetry.sampling import TaskSampler
 from mrcore.tuples import NamedTuple
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
     from typing import Any
 
-    from mrcore.storage.history_timeline import Attempt
+    from mrcore.storage.job_history.history_timeline import Attempt
     from mrcore.telemetry.sampling import Task
 
 Attributes = dict[str, str | int]

@@ -7,14 +7,14 @@ All lines of one text have the same stamp, and only a stable sort keeps their or
 from __future__ import annotations
 
 from mrcore.errors import shown
-from mrcore.storage.history_timeline import TimelineReader, count_in, text_in
+from mrcore.storage.job_history.history_timeline import TimelineReader, count_in, text_in
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.storage.history_reader import StoredJob
-    from mrcore.storage.history_timeline import Attempt
+    from mrcore.storage.job_history.history_reader import StoredJob
+    from mrcore.storage.job_history.history_timeline import Attempt
 
 PRINTED_BYTES = 64 << 10  # the end of what one attempt printed
 

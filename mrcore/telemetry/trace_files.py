@@ -8,8 +8,8 @@ from __future__ import annotations
 import itertools
 from datetime import datetime
 
-from mrcore.storage.history_reader import RUNNING
-from mrcore.storage.history_timeline import Timeline, count_in, text_in
+from mrcore.storage.job_history.history_reader import RUNNING
+from mrcore.storage.job_history.history_timeline import Timeline, count_in, text_in
 from mrcore.telemetry.chrome import encode_chrome
 from mrcore.telemetry.otlp_json import JsonRequests
 from mrcore.telemetry.perfetto import encode_perfetto
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
     from typing import Any, TypeVar
 
-    from mrcore.storage.history_reader import Event, StoredJob
+    from mrcore.storage.job_history.history_reader import Event, StoredJob
     from mrcore.telemetry.sampling import Task
     from mrcore.telemetry.tracks import Mark
 

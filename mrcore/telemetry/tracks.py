@@ -11,14 +11,14 @@ import heapq
 
 from xxhash import xxh3_64_hexdigest
 
-from mrcore.storage.history_timeline import NUMBERS, TimelineReader, count_in, text_in
+from mrcore.storage.job_history.history_timeline import NUMBERS, TimelineReader, count_in, text_in
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from mrcore.storage.history_timeline import Attempt, Stage
+    from mrcore.storage.job_history.history_timeline import Attempt, Stage
 
 Arguments = dict[str, str | int]
 NAME_LETTERS = 80  # of an instant

@@ -29,7 +29,7 @@ from mrcore.errors import CorruptionError, InputError, UsageError, UserCodeError
 from mrcore.executors.base import Merge, Step
 from mrcore.executors.inline import Inline
 from mrcore.executors.job_events import AttemptBegan, AttemptEnded, Consumed, Noted, StageBegan
-from mrcore.storage.partfile import file_check
+from mrcore.storage.outputs.partfile import file_check
 from mrcore.testing.executor_work import PARTITIONS, Notes, Work, failing, fails, lines_of, read, talkative
 
 TYPE_CHECKING = False

@@ -13,10 +13,10 @@ from xxhash import xxh3_64
 
 from mrcore.engine.environment import slice_name
 from mrcore.errors import CorruptionError, shown
-from mrcore.storage.files import publish, sync_file, writing
-from mrcore.storage.output_digests import check_slice, output_digest
-from mrcore.storage.ownership import open_own_file
-from mrcore.storage.runfile import RunReader
+from mrcore.storage.filesystem.files import publish, sync_file, writing
+from mrcore.storage.filesystem.ownership import open_own_file
+from mrcore.storage.intermediate.runfile import RunReader
+from mrcore.storage.outputs.output_digests import check_slice, output_digest
 from mrcore.wire.fetch_messages import WHOLE
 
 TYPE_CHECKING = False
@@ -31,7 +31,7 @@ class ArrivingFile:
         path: where it will be.
         written: bytes that are there, from the first one on.
         taken: bytes that were taken for it from the disk budget.
-        proof: of a slice, if workers have agreed on the output (:mod:`mrcore.storage.output_digests`).
+        proof: of a slice, if workers have agreed on the output (:mod:`mrcore.storage.outputs.output_digests`).
     """
 
     def __init__(self, folder: bytes, wanted: Input, *, sync: bool = False) -> None:
@@ -100,7 +100,7 @@ class ArrivingFile:
 class Piece:
     """A part of a file, as one connection brings it; a context manager that closes the file.
 
-    Its errors are those of :func:`mrcore.storage.files.writing`, which no error of the network is.
+    Its errors are those of :func:`mrcore.storage.filesystem.files.writing`, which no error of the network is.
     """
 
     def __init__(self, path: bytes, fd: int, offset: int) -> None:

@@ -17,7 +17,7 @@ import time
 
 from mrcore.errors import ProtocolError
 from mrcore.net.port_tls import SEGMENT_BYTES, binding_of
-from mrcore.storage.output_digests import DIGEST_BYTES
+from mrcore.storage.outputs.output_digests import DIGEST_BYTES
 from mrcore.wire.cluster_fields import PLAIN
 from mrcore.wire.fetch_messages import (
     ANSWER_BYTES,

@@ -38,7 +38,8 @@ class Input(NamedTuple):
         size: its bytes, if they are known: those of a slice are not.
         check: its XXH3-64, as 8 bytes big-endian; empty if it is not known.
         target: the name that it gets here, as specs have it (:mod:`mrcore.engine.needs`); empty: the same.
-        digest: of the whole output (:mod:`mrcore.storage.output_digests`), if workers have agreed on it; else empty.
+        digest: of the whole output (:mod:`mrcore.storage.outputs.output_digests`), if workers have agreed on it; else
+            empty.
     """
 
     name: str

@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     import ssl
     from collections.abc import Callable, Iterable
 
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
 
 END_S = 0.08  # in which threads have to end; one that looks up a name may take longer, and does nothing afterwards
 _REFUSALS = {Kind.MISSING: LossReason.MISSING, Kind.DAMAGED: LossReason.CORRUPT}

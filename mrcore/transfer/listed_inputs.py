@@ -10,8 +10,8 @@ import os
 from typing import NamedTuple
 
 from mrcore.errors import InputError
-from mrcore.storage.mapped import SAMPLED_BYTES, FileState, changed, open_input, prefix_checksum, state_of
-from mrcore.storage.remote_files import count_byte
+from mrcore.storage.inputs.mapped import SAMPLED_BYTES, FileState, changed, open_input, prefix_checksum, state_of
+from mrcore.storage.inputs.remote_files import count_byte
 from mrcore.wire.fetch_messages import WHOLE, Kind, bytes_behind
 
 TYPE_CHECKING = False

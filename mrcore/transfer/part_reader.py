@@ -12,7 +12,7 @@ import threading
 import time
 
 from mrcore.errors import CorruptionError, InputError, MrcoreError, ProtocolError, shown
-from mrcore.storage.checked_parts import CheckedFile
+from mrcore.storage.outputs.checked_parts import CheckedFile
 from mrcore.transfer.connection_pool import keep_connection, take_connection
 from mrcore.transfer.remote_reader import CUT, PATIENCE_S, DataConnection, PortReader
 from mrcore.wire.fetch_messages import WHOLE, Answer, Kind
@@ -21,7 +21,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.storage.remote_files import RemoteFile, RemoteReader
+    from mrcore.storage.inputs.remote_files import RemoteFile, RemoteReader
 
 PAUSE_S = 0.5
 """Between two rounds in which no holder has given anything."""
@@ -32,7 +32,7 @@ class _LacksError(ProtocolError):
 
 
 class PartReader:
-    """A :class:`mrcore.storage.remote_files.RemoteReader`. It has one connection at a time.
+    """A :class:`mrcore.storage.inputs.remote_files.RemoteReader`. It has one connection at a time.
 
     Args:
         file: the part. Each of its addresses is one way to a holder.
@@ -50,7 +50,7 @@ class PartReader:
                 self._stored = CheckedFile(file.stored)
 
     def read(self, view: memoryview, offset: int) -> int:
-        """See :meth:`mrcore.storage.remote_files.RemoteReader.read`."""
+        """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.read`."""
         size = min(len(view), self.file.size - offset)
         if size <= 0:
             return 0
@@ -77,7 +77,7 @@ class PartReader:
         return self._try(lambda stored: stored.read_into(view, offset), ask)
 
     def count(self, byte: int, start: int, stop: int) -> int:
-        """See :meth:`mrcore.storage.remote_files.RemoteReader.count`."""
+        """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.count`."""
         if start >= stop:
             return 0
         return self._try(

@@ -1,5 +1,5 @@
 """Reads files on the disks of other machines, by the data ports of the workers there; see
-:mod:`mrcore.storage.remote_files`.
+:mod:`mrcore.storage.inputs.remote_files`.
 
 If a connection breaks, the reader goes on with another one. So a worker that is started again is not missed.
 """
@@ -14,7 +14,7 @@ import time
 
 from mrcore.errors import AuthenticationError, InputError, MrcoreError, ProtocolError, shown
 from mrcore.net.port_tls import binding_of, dialler_context
-from mrcore.storage.mapped import changed
+from mrcore.storage.inputs.mapped import changed
 from mrcore.wire.cluster_fields import PLAIN
 from mrcore.wire.fetch_messages import ANSWER_BYTES, GREETING_BYTES, NONCE_BYTES, WHOLE, Answer, Kind, ReaderEnd
 from mrcore.wire.greetings import UNBOUND
@@ -23,7 +23,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.storage.remote_files import RemoteFile
+    from mrcore.storage.inputs.remote_files import RemoteFile
 
 DIAL_S = 5.0
 SILENCE_S = 20.0
@@ -36,7 +36,7 @@ CUT = (OSError, ProtocolError, AuthenticationError)  # of a connection: another 
 
 
 class PortReader:
-    """A :class:`mrcore.storage.remote_files.RemoteReader`. It has one connection at a time.
+    """A :class:`mrcore.storage.inputs.remote_files.RemoteReader`. It has one connection at a time.
 
     Args:
         file: where it is.
@@ -49,7 +49,7 @@ class PortReader:
         self._lock = threading.Lock()
 
     def read(self, view: memoryview, offset: int) -> int:
-        """See :meth:`mrcore.storage.remote_files.RemoteReader.read`."""
+        """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.read`."""
         size = min(len(view), self.file.size - offset)
         if size <= 0:
             return 0
@@ -62,7 +62,7 @@ class PortReader:
         return self._try(ask)
 
     def count(self, byte: int, start: int, stop: int) -> int:
-        """See :meth:`mrcore.storage.remote_files.RemoteReader.count`."""
+        """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.count`."""
         if start >= stop:
             return 0
         return self._try(
@@ -72,7 +72,7 @@ class PortReader:
         )
 
     def check(self) -> None:
-        """See :meth:`mrcore.storage.remote_files.RemoteReader.check`."""
+        """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.check`."""
         try:
             with contextlib.closing(_dial(self.file)) as connection:
                 _check(connection.ask(0, self.file.number, 0, 1), Kind.COUNT, self._path)

@@ -13,11 +13,11 @@ from typing import NamedTuple
 
 from mrcore.errors import CorruptionError, InputError
 from mrcore.ids import parse_attempt
-from mrcore.storage.files import reading
-from mrcore.storage.output_digests import DIGEST_BYTES, leaves_of, proof_of
-from mrcore.storage.ownership import open_own_file
-from mrcore.storage.run_slices import slice_of
-from mrcore.storage.runfile import RunReader
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.filesystem.ownership import open_own_file
+from mrcore.storage.intermediate.run_slices import slice_of
+from mrcore.storage.intermediate.runfile import RunReader
+from mrcore.storage.outputs.output_digests import DIGEST_BYTES, leaves_of, proof_of
 from mrcore.wire.fetch_messages import WHOLE, Kind
 
 TYPE_CHECKING = False
@@ -52,7 +52,8 @@ class Content(NamedTuple):
 
 
 class Proofs:
-    """Proves that slices are parts of run files on which workers have agreed (:mod:`mrcore.storage.output_digests`).
+    """Proves that slices are parts of run files on which workers have agreed
+    (:mod:`mrcore.storage.outputs.output_digests`).
 
     For the first slice of a file it reads all of that. It remembers what it has found, up to ``DIGESTS_MAX``.
     """

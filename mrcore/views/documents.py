@@ -16,7 +16,7 @@ import msgspec
 from xxhash import xxh3_64_hexdigest
 
 from mrcore.errors import CorruptionError, shown
-from mrcore.storage.small_files import read_beginning, replace_file
+from mrcore.storage.filesystem.small_files import read_beginning, replace_file
 from mrcore.views.form import Form
 
 VERSION = 1

@@ -6,7 +6,7 @@ generation has few files, and a key is written again only a few times (O'Neil et
 Acta Informatica 33, 1996).
 
 Only the stream writes here, but for one thing: a batch job notes in ``STREAM`` which view the files are for. Both
-change that file only in their turn (:func:`mrcore.storage.folder_lock.taking_turn`).
+change that file only in their turn (:func:`mrcore.storage.filesystem.folder_lock.taking_turn`).
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ import secrets
 from msgspec.structs import replace
 
 from mrcore.errors import CorruptionError, InputError, shown
-from mrcore.storage.files import sync_file, writing
-from mrcore.storage.folder_lock import taking_turn
-from mrcore.storage.key_file import KeyFile, write_key_file
+from mrcore.storage.filesystem.files import sync_file, writing
+from mrcore.storage.filesystem.folder_lock import taking_turn
+from mrcore.storage.outputs.key_file import KeyFile, write_key_file
 from mrcore.views.documents import (
     CURRENT,
     LIVE,

@@ -20,7 +20,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from mrcore.storage.key_file import KeyFile
+    from mrcore.storage.outputs.key_file import KeyFile
     from mrcore.views.documents import Current, Live
 
     Scored = list[tuple[bytes, Any]]

@@ -12,7 +12,7 @@ import msgspec
 
 from mrcore.errors import MrcoreError, UsageError, plain_text, shown
 from mrcore.kernels.values.value import counted
-from mrcore.storage.stream_records import is_stream_running
+from mrcore.storage.job_history.stream_records import is_stream_running
 from mrcore.views.documents import CURRENT, Current, read_document
 from mrcore.views.keys import behind
 from mrcore.views.kinds import MISSING

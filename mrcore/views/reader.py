@@ -13,7 +13,7 @@ from time import monotonic
 from typing import Any
 
 from mrcore.errors import CorruptionError, InputError, shown
-from mrcore.storage.key_file import KeyFile
+from mrcore.storage.outputs.key_file import KeyFile
 from mrcore.views.documents import CURRENT, FRESH_S, LIVE, REBUILD, RESTART, Current, Live, Watched, live_folder
 from mrcore.views.moment import Moment, Version
 

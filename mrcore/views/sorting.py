@@ -6,7 +6,7 @@ import os
 
 from mrcore.kernels.shuffle.merge import encode_record
 from mrcore.kernels.streaming.key_index import encode_bytes
-from mrcore.storage.key_file import KeyFile, write_key_file
+from mrcore.storage.outputs.key_file import KeyFile, write_key_file
 from mrcore.views.kinds import merge
 
 TYPE_CHECKING = False

@@ -24,11 +24,11 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from mrcore.errors import OutputExistsError, UsageError, shown
-from mrcore.storage.files import is_file_locked, publish, sync_file, writing
-from mrcore.storage.folder_lock import lock_folder, taking_turn
-from mrcore.storage.key_file import write_key_file
-from mrcore.storage.output_guard import check_output, claim_output
-from mrcore.storage.removal import remove_tree
+from mrcore.storage.filesystem.files import is_file_locked, publish, sync_file, writing
+from mrcore.storage.filesystem.folder_lock import lock_folder, taking_turn
+from mrcore.storage.filesystem.removal import remove_tree
+from mrcore.storage.outputs.key_file import write_key_file
+from mrcore.storage.outputs.output_guard import check_output, claim_output
 from mrcore.views.documents import (
     CURRENT,
     STREAM,

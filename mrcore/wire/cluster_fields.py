@@ -40,7 +40,7 @@ Bytes = Annotated[int, msgspec.Meta(ge=0, le=INT64_MAX)]  # a number of bytes
 Generation = Annotated[int, msgspec.Meta(ge=1, le=INT64_MAX)]
 DurationNs = Annotated[int, msgspec.Meta(ge=1, le=INT64_MAX)]
 Check = Annotated[bytes, msgspec.Meta(min_length=8, max_length=8)]  # XXH3-64, big-endian like its hexadecimal digits
-Digest = Annotated[bytes, msgspec.Meta(max_length=32)]  # see mrcore.storage.output_digests; empty: not known
+Digest = Annotated[bytes, msgspec.Meta(max_length=32)]  # see mrcore.storage.outputs.output_digests; empty: not known
 Address = Annotated[str, msgspec.Meta(min_length=1, max_length=264, pattern=r"\A[!-~]+\Z")]  # HOST:PORT
 PLAIN = "plain:"
 """Begins the address of a data port without TLS."""

@@ -89,7 +89,7 @@ class Fetch(msgspec.Struct, frozen=True, array_like=True, tag="fetch"):
 class Prove(Fetch, frozen=True, array_like=True, tag="prove"):
     """Asks for the same, and for the proof of each slice: a count:u8 of digests, and these, before its bytes.
 
-    So a reader sees that it gets what workers have agreed on (:mod:`mrcore.storage.output_digests`).
+    So a reader sees that it gets what workers have agreed on (:mod:`mrcore.storage.outputs.output_digests`).
     """
 
 

@@ -20,18 +20,11 @@ from mrcore.corpus import report
 from mrcore.distributed.pbft import receipts
 from mrcore.formats import epoch_folders, inputs
 from mrcore.service import database
-from mrcore.storage import (
-    clock_file,
-    column_file,
-    history,
-    journal_file,
-    key_file,
-    manifest,
-    output_owners,
-    runfile,
-    sealed,
-    table_file,
-)
+from mrcore.storage.filesystem import sealed
+from mrcore.storage.intermediate import column_file, runfile, table_file
+from mrcore.storage.job_history import history
+from mrcore.storage.journals import clock_file, journal_file
+from mrcore.storage.outputs import key_file, manifest, output_owners
 from mrcore.streaming.operators import operator_choice
 from mrcore.streaming.operators.base import Wrapper
 from mrcore.streaming.operators.passed_rows import PassedText

@@ -16,8 +16,8 @@ from mrcore.cli.tools.inspect import journal_lines, run_lines
 from mrcore.formats.typed_text import read_typed
 from mrcore.kernels.join.lookup import Lookup
 from mrcore.kernels.values.columns import Columns
-from mrcore.storage.column_file import read_batches
-from mrcore.storage.table_file import map_table
+from mrcore.storage.intermediate.column_file import read_batches
+from mrcore.storage.intermediate.table_file import map_table
 from tests.compatibility import batch_cases as cases
 from tests.compatibility.archives import cases_in, releases_since, releases_with, seal, unpack, unseal
 

@@ -10,7 +10,7 @@ from collections import Counter
 import pytest
 
 import mrcore as mr
-from mrcore.storage.output_owners import Owners, Submitter
+from mrcore.storage.outputs.output_owners import Owners, Submitter
 from tests.compatibility.archives import cases_in, releases_since, releases_with, unpack
 from tests.compatibility.batch_cases import TEXTS
 from tests.compatibility.cluster_case import DETACHED, Cluster
@@ -52,7 +52,7 @@ def test_the_service_has_its_jobs_tokens_keys_and_bundles_and_runs_what_waited(r
 @pytest.mark.parametrize("release", releases_since("0.10.0", "service"))
 def test_an_output_keeps_its_owner(release, tmp_path, monkeypatch):
     # An output that is younger than its row has no owner, and these are unpacked only now.
-    monkeypatch.setattr("mrcore.storage.output_owners._born_ns", lambda place: 0)
+    monkeypatch.setattr("mrcore.storage.outputs.output_owners._born_ns", lambda place: 0)
     folder = unpack(release, "service", tmp_path)
     owners, output = Owners(str(folder / "state/mrcore/service")), bytes(folder / "data/counts")
     owners.check(output, Submitter("ann", is_admin=False))

@@ -12,7 +12,7 @@ from each import some
 
 import mrcore as mr
 from mrcore.runtime import cache
-from mrcore.storage.workdir import OURS
+from mrcore.storage.intermediate.workdir import OURS
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
 HERE = mr.Inline()

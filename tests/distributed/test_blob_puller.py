@@ -7,7 +7,7 @@ import pytest
 
 from mrcore.distributed.blob_puller import ASKED_MAX, BlobPuller, piece_of
 from mrcore.errors import InputError
-from mrcore.storage.blobs import BlobStore, name_of_bytes
+from mrcore.storage.inputs.blobs import BlobStore, name_of_bytes
 from mrcore.wire.blob_messages import PIECE_BYTES, BlobPiece
 
 BLOBS = [random.Random(5).randbytes(size) for size in (0, 1, PIECE_BYTES, 6 * PIECE_BYTES + 7)]

@@ -14,7 +14,7 @@ from mrcore.engine.spec import PartWrite
 from mrcore.errors import UsageError, UserCodeError
 from mrcore.executors.base import Step
 from mrcore.executors.job_events import Noted
-from mrcore.storage.runfile import RunWriter
+from mrcore.storage.intermediate.runfile import RunWriter
 from mrcore.testing.executor_work import PARTITIONS, Notes, Work, lines_of
 from mrcore.wire.cluster_messages import AttemptFinished
 from tests.distributed.liars import fare, predicted

@@ -15,7 +15,7 @@ from mrcore.executors.job_events import AttemptBegan, AttemptEnded, Noted, Watch
 from mrcore.executors.local.pool import worker_pool
 from mrcore.net.addresses import Address
 from mrcore.scheduler.records import AttemptCommitted, encode_record
-from mrcore.storage.history_reader import find_job
+from mrcore.storage.job_history.history_reader import find_job
 from mrcore.testing.executor_work import Work
 from mrcore.wire.driver_messages import JobOpened, RecordWritten
 from tests.distributed.small_cluster import wait_for

@@ -16,7 +16,7 @@ from mrcore.errors import InputError, UsageError
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.paths import text_paths
 from mrcore.runtime.stages import csv_splits
-from mrcore.storage import remote_files
+from mrcore.storage.inputs import remote_files
 
 ROWS = [(number, f"town {number % 7}", 'said "so",\nand left' if number % 50 == 0 else "") for number in range(20_000)]
 

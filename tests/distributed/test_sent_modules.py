@@ -8,7 +8,7 @@ import pytest
 
 from mrcore.distributed.sent_modules import SentModule, as_on_driver, modules_of, place_modules
 from mrcore.errors import ProtocolError
-from mrcore.storage.blobs import BlobStore, name_of_file
+from mrcore.storage.inputs.blobs import BlobStore, name_of_file
 
 
 @pytest.fixture

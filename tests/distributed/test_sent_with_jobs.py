@@ -13,7 +13,7 @@ from mrcore.dataflow.executors import options_of
 from mrcore.distributed.worker import job_here
 from mrcore.distributed.worker.start import chosen_data_port, open_data_port
 from mrcore.engine.udf import libraries
-from mrcore.storage import attachments
+from mrcore.storage.inputs import attachments
 from tests.distributed.small_cluster import wait_for
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests

@@ -11,8 +11,8 @@ from mrcore.errors import CorruptionError
 from mrcore.scheduler.ledger import Ledger, decode_ledger
 from mrcore.scheduler.records import decode_record
 from mrcore.scheduler.stage_ledger import NO_ATTEMPT
-from mrcore.storage.disk import RealFile
-from mrcore.storage.journal_replay import Replay
+from mrcore.storage.journals.disk import RealFile
+from mrcore.storage.journals.journal_replay import Replay
 
 FILES, REDUCERS = 5, 3
 MAPS = tuple((0, task) for task in range(FILES))

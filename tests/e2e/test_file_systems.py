@@ -21,9 +21,9 @@ from mrcore.errors import OutputExistsError, UsageError
 from mrcore.net.unix_socket import connect, listen
 from mrcore.service import database
 from mrcore.service.state_folder import lock_state
-from mrcore.storage.files import is_file_locked, link_or_copy
-from mrcore.storage.folder_lock import lock_folder, taking_turn
-from mrcore.storage.removal import remove_tree
+from mrcore.storage.filesystem.files import is_file_locked, link_or_copy
+from mrcore.storage.filesystem.folder_lock import lock_folder, taking_turn
+from mrcore.storage.filesystem.removal import remove_tree
 from tests.service.running_service import RunningService, wait_for
 
 OUTPUT = ["_SUCCESS", "_identity", "_manifest.json", "part-00000"]

@@ -315,7 +315,7 @@ STOPPED = """
 import sys
 from mrcore.cli.main import main
 from mrcore.errors import DiskFullError
-from mrcore.storage.workdir import WorkDir
+from mrcore.storage.intermediate.workdir import WorkDir
 def size(self):
     raise ERROR
 WorkDir.size = size

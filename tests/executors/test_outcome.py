@@ -15,8 +15,8 @@ from mrcore.engine.spec import RunSource, Span, TaskResult, encode_spec
 from mrcore.engine.task import run_task
 from mrcore.executors.attempt_runner import Runner, class_of
 from mrcore.ids import AttemptId, FailureClass, LossReason
-from mrcore.storage.partfile import file_check
-from mrcore.storage.work_files import remove_output
+from mrcore.storage.intermediate.work_files import remove_output
+from mrcore.storage.outputs.partfile import file_check
 from mrcore.wire.cluster_fields import TEXT_MAX, InputFile, RecordPosition
 from mrcore.wire.cluster_messages import StartAttempt
 

@@ -18,7 +18,7 @@ import mrcore as mr
 from mrcore.formats import decompression
 from mrcore.formats.compressed import packing_of
 from mrcore.formats.inputs import Input
-from mrcore.storage.mapped import state_of
+from mrcore.storage.inputs.mapped import state_of
 
 if sys.version_info >= (3, 14):
     from compression import zstd

@@ -11,7 +11,7 @@ from each import each
 
 from mrcore.cli.tools.inspect import check_segment, read_records
 from mrcore.errors import CorruptionError
-from mrcore.storage.runfile import RunReader
+from mrcore.storage.intermediate.runfile import RunReader
 
 FOLDER = Path(__file__).parent
 CORPUS = FOLDER / "corpus" / "runfile"

@@ -12,9 +12,9 @@ from descriptors import none_left_open
 from each import some
 
 from mrcore.errors import CorruptionError
-from mrcore.storage.disk import RealDisk
-from mrcore.storage.journal import open_journal
-from mrcore.storage.journal_generation import NAME
+from mrcore.storage.journals.disk import RealDisk
+from mrcore.storage.journals.journal import open_journal
+from mrcore.storage.journals.journal_generation import NAME
 
 FOLDER = Path(__file__).parent
 CORPUS = FOLDER / "corpus" / "journal"

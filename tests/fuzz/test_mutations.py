@@ -22,7 +22,7 @@ from mrcore.errors import CorruptionError, MrcoreError
 from mrcore.kernels.shuffle.merge import Merge, decode
 from mrcore.kernels.text.postings import PostingsText, pack
 from mrcore.kernels.text.postings import decode as decode_postings
-from mrcore.storage.runfile import RunReader
+from mrcore.storage.intermediate.runfile import RunReader
 
 FOLDER = Path(__file__).parent
 MADE = runpy.run_path(os.fspath(FOLDER / "generate_corpus.py"))

@@ -8,7 +8,7 @@ from mrcore.cluster.clocks.hybrid import time_of
 from mrcore.errors import CorruptionError
 from mrcore.net import process_clock
 from mrcore.net.process_clock import LEAD_MS, ProcessClock
-from mrcore.storage.clock_file import ClockFile
+from mrcore.storage.journals.clock_file import ClockFile
 
 S, HOUR = 1_000, 3_600_000
 MS = 1_000_000

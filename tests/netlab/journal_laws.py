@@ -20,8 +20,8 @@ from mrcore.executors.coordinator.settings import Settings
 from mrcore.ids import AttemptId
 from mrcore.net.process_clock import ProcessClock
 from mrcore.scheduler.records import Record, decode_record, encode_record
-from mrcore.storage.disk import RealDisk, RealFile
-from mrcore.storage.journal_replay import Replay as Reader
+from mrcore.storage.journals.disk import RealDisk, RealFile
+from mrcore.storage.journals.journal_replay import Replay as Reader
 from mrcore.testing.checkers.committed_once import CommittedOnce
 from mrcore.testing.checkers.nothing_lost import NothingLost
 from mrcore.testing.checkers.replay import Replay

@@ -19,8 +19,8 @@ from mrcore.cluster.raft.log import RaftLog
 from mrcore.distributed.raft.raft_disk import Kept, Written
 from mrcore.distributed.raft.replica import Decided
 from mrcore.scheduler.records import Record, decode_record
-from mrcore.storage.disk import RealFile
-from mrcore.storage.journal_replay import Replay as Reader
+from mrcore.storage.journals.disk import RealFile
+from mrcore.storage.journals.journal_replay import Replay as Reader
 
 _LEADS = re.compile(r"Z leads in term ([0-9]+)$", re.MULTILINE)
 

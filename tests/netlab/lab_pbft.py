@@ -17,8 +17,8 @@ from network_lab import Lab
 
 from mrcore.distributed.pbft.pbft_disk import Changed, Kept
 from mrcore.scheduler.records import Record
-from mrcore.storage.disk import RealFile
-from mrcore.storage.journal_replay import Replay
+from mrcore.storage.journals.disk import RealFile
+from mrcore.storage.journals.journal_replay import Replay
 
 _LEADS = re.compile(r"Z coordinator ([0-9]+) leads in view ([0-9]+)$", re.MULTILINE)
 

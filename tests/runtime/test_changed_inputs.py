@@ -14,7 +14,7 @@ from mrcore.formats.inputs import check_unchanged, find_inputs
 from mrcore.plan.options import Options
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.sinks.directory import DirectorySink
-from mrcore.storage.mapped import open_input
+from mrcore.storage.inputs.mapped import open_input
 
 LINES = b"".join(b"%06d word\n" % number for number in range(20_000))
 SPLIT = 70_000  # four of them

@@ -20,7 +20,7 @@ from mrcore.plan.physical.lower import graph_of
 from mrcore.runtime.driver import run_graph
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.sinks.directory import DirectorySink
-from mrcore.storage.mapped import SAMPLED_BYTES, prefix_checksum
+from mrcore.storage.inputs.mapped import SAMPLED_BYTES, prefix_checksum
 
 COUNT = 300
 FORMS = {  # complete lines, half a line, what follows, the dataset, and its elements

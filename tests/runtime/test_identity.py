@@ -30,7 +30,7 @@ from mrcore.runtime.identity import (
     upgraded_from,
     write_identity,
 )  # fmt: skip
-from mrcore.storage.sealed import read_sealed, write_sealed
+from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
 
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "formats" / "identity.md"
 STAGES = ("0" * 32,)

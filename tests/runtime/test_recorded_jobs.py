@@ -16,7 +16,7 @@ from mrcore.plan.physical.scans import Text
 from mrcore.runtime.display import progress_text
 from mrcore.runtime.progress import recorded_plan, usage
 from mrcore.runtime.progress.meter import Progress
-from mrcore.storage.history_reader import find_job
+from mrcore.storage.job_history.history_reader import find_job
 
 SECRET = "hunter2"
 cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests

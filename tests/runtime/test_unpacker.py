@@ -17,7 +17,7 @@ from mrcore.engine.scan.unpacking import plain
 from mrcore.engine.spec import CountKeys, PartWrite, Span, TaskSpec, TextSource
 from mrcore.errors import BudgetError, InputError
 from mrcore.runtime.stages.unpacker import Unpacker
-from mrcore.storage.budget import DiskBudget
+from mrcore.storage.intermediate.budget import DiskBudget
 
 TEXT = b"".join(b"line %d\n" % number for number in range(60_000))
 ENDS = [0, 100_000, 200_000, 300_000, 400_000, -1]

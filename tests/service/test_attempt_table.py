@@ -10,8 +10,8 @@ from mrcore.service import attempt_queries
 from mrcore.service.attempt_queries import attempts_of, find_rows, stage_of, timeline_of
 from mrcore.service.attempt_table import AttemptTable
 from mrcore.service.task_messages import AttemptFilter, Window
-from mrcore.storage.history_reader import StoredJob
-from mrcore.storage.history_replay import Replay
+from mrcore.storage.job_history.history_reader import StoredJob
+from mrcore.storage.job_history.history_replay import Replay
 
 SECOND = 10**9
 

@@ -8,7 +8,7 @@ import pytest
 
 from mrcore.service.job_reading import detail_of, output_of
 from mrcore.service.messages import JobDetail
-from mrcore.storage.history_reader import StoredJob
+from mrcore.storage.job_history.history_reader import StoredJob
 
 VERSION_2 = {
     "job.json": {

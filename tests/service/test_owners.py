@@ -9,8 +9,8 @@ import pytest
 import mrcore as mr
 from mrcore.errors import OutputExistsError
 from mrcore.kernels.system.process import file_status
-from mrcore.storage import output_owners
-from mrcore.storage.output_owners import Owners, Submitter
+from mrcore.storage.outputs import output_owners
+from mrcore.storage.outputs.output_owners import Owners, Submitter
 from tests.service.running_service import COUNTS
 from tests.service.test_streams import post, seen
 

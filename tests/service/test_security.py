@@ -25,7 +25,7 @@ from mrcore.service.command_line import CommandLines
 from mrcore.service.messages import SCOPES, Submission
 from mrcore.service.refusal import Refusal
 from mrcore.service.settings import Settings
-from mrcore.storage.output_owners import Submitter
+from mrcore.storage.outputs.output_owners import Submitter
 from tests.service.running_service import HELD, wait_for
 
 JOB = {"verb": "wordcount", "inputs": ["text"]}

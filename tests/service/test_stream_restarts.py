@@ -10,7 +10,7 @@ from mrcore.service.stream_folder import StreamEnd
 from mrcore.service.stream_messages import Checkpoint, StreamDetail
 from mrcore.service.stream_restarts import delay_s, was_healthy
 from mrcore.service.times import time_text
-from mrcore.storage.history_files import is_locked
+from mrcore.storage.job_history.history_files import is_locked
 from tests.service.running_service import wait_for
 from tests.service.test_streams import post, seen
 

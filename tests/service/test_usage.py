@@ -7,7 +7,7 @@ import pytest
 from mrcore.service.attempt_queries import USAGE_MAX, samples_of, stage_of
 from mrcore.service.attempt_table import AttemptTable
 from mrcore.service.job_reading import detail_of
-from mrcore.storage.history_reader import StoredJob
+from mrcore.storage.job_history.history_reader import StoredJob
 from tests.compatibility.archives import unpack
 
 

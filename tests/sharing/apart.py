@@ -20,9 +20,9 @@ from mrcore.executors.base import NOBODY, Step
 from mrcore.executors.inline import Inline
 from mrcore.executors.job_events import Watcher
 from mrcore.ids import AttemptId
-from mrcore.storage.budget import DiskBudget
-from mrcore.storage.run_slices import slice_of
-from mrcore.storage.runfile import RunReader
+from mrcore.storage.intermediate.budget import DiskBudget
+from mrcore.storage.intermediate.run_slices import slice_of
+from mrcore.storage.intermediate.runfile import RunReader
 
 MACHINES = 3
 OPENING = ("open", "os.listdir", "os.scandir")

@@ -15,8 +15,8 @@ from pathlib import Path
 from mrcore.errors import MrcoreError
 from mrcore.net.certificates import Certificate
 from mrcore.net.port_tls import dialler_context
-from mrcore.storage.budget import DiskBudget
-from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
+from mrcore.storage.intermediate.budget import DiskBudget
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
 from mrcore.transfer.fetch_events import Input, Place, ReportLost
 from mrcore.transfer.fetch_ledger import FileState
 from mrcore.transfer.fetcher import Fetched, Fetcher

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from epoch_input import Input, Plan
 
-    from mrcore.storage.epoch_records import Epoch, Output, PartitionCut, Record
+    from mrcore.storage.epochs.epoch_records import Epoch, Output, PartitionCut, Record
     from mrcore.streaming.epochs.events import CutDone
 
 Files = dict[str, tuple[Row, ...]]

@@ -11,7 +11,7 @@ from zlib import crc32
 
 import msgspec
 
-from mrcore.storage.epoch_records import Output, PartitionCut, StateRun
+from mrcore.storage.epochs.epoch_records import Output, PartitionCut, StateRun
 from mrcore.streaming.epochs import events
 from mrcore.windowing.lattice import Lattice
 from mrcore.windowing.panes import place_of

@@ -16,12 +16,12 @@ from epoch_worker import Disk, Row, Worker
 from seeded_world import play_seed
 
 from mrcore.errors import WorkerLostError
-from mrcore.storage.epoch_records import Epoch, Snapshot
+from mrcore.storage.epochs.epoch_records import Epoch, Snapshot
 from mrcore.streaming.epochs import events
 from mrcore.streaming.epochs.ledger import Ledger
 
 if TYPE_CHECKING:
-    from mrcore.storage.epoch_records import Record
+    from mrcore.storage.epochs.epoch_records import Record
 
 STEPS_MAX = 10_000
 """A story that takes longer has stopped for ever."""

@@ -11,7 +11,7 @@ import itertools
 import random
 from collections.abc import Callable, Iterator, Sequence
 
-from mrcore.storage.journal_generation import NAME
+from mrcore.storage.journals.journal_generation import NAME
 
 BLOCK = 32
 FEW_BLOCKS = 5  # so many may be on the disk or not in every combination, and more of them in some

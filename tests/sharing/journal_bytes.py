@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from mrcore.storage.disk import RealDisk
-from mrcore.storage.journal import Journal, Recovery, open_journal
-from mrcore.storage.journal_generation import NAME
+from mrcore.storage.journals.disk import RealDisk
+from mrcore.storage.journals.journal import Journal, Recovery, open_journal
+from mrcore.storage.journals.journal_generation import NAME
 
 SALT = 0x1122334455667788
 EMPTY = 64

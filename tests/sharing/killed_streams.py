@@ -16,7 +16,7 @@ from typing import Any
 import mrcore as mr
 from mrcore import resources
 from mrcore.executors import process_tree
-from mrcore.storage.epoch_records import Epoch
+from mrcore.storage.epochs.epoch_records import Epoch
 from mrcore.streaming.epochs import events
 from mrcore.streaming.runner.handle import StreamHandle
 from mrcore.streaming.runner.loop import StreamLoop

@@ -7,7 +7,7 @@ from mrcore.plan.nodes import Counting, Distinct, Group, Node, Postings, Scan, S
 from mrcore.plan.options import Options
 from mrcore.plan.physical.lower import graph_of
 from mrcore.runtime.driver import run_graph
-from mrcore.storage.workdir import WorkDir, temporary
+from mrcore.storage.intermediate.workdir import WorkDir, temporary
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

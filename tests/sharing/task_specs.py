@@ -25,7 +25,7 @@ from mrcore.engine.task import run_task
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import Code, Elements, Operator, Source, Span, Target, TaskResult
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
 
 MEMORY = 64 << 20
 WORDS, LINES = KeyExtraction(), KeyExtraction("lines")

@@ -17,7 +17,7 @@ import mrcore as mr
 from mrcore.errors import InputError
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.paths import Operands, table_paths, text_paths
-from mrcore.storage.attachments import STORES_VARIABLE
+from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.storage.stores import access
 from mrcore.storage.stores.base import ObjectInfo
 from tests.stores.proxy import Proxy

@@ -8,7 +8,7 @@ import pytest
 
 import mrcore as mr
 from mrcore.errors import UsageError
-from mrcore.storage.attachments import STORES_VARIABLE
+from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.storage.stores.settings import configure_from_text, settings_of
 
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from mrcore.cli.printing.stamp_text import stamp_text
-from mrcore.storage.history_reader import Event
+from mrcore.storage.job_history.history_reader import Event
 from mrcore.telemetry.trace_files import trace_file
 
 JOB = "20261121-213210-7f3a2c"

@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from mrcore.storage import history_timeline as timeline
+from mrcore.storage.job_history import history_timeline as timeline
 from mrcore.telemetry import sampling
 from mrcore.telemetry.otlp_json import JsonRequests
 from mrcore.telemetry.otlp_protobuf import ProtobufRequests

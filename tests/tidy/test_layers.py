@@ -55,10 +55,11 @@ WIRE_KNOWS = {"errors", "ids", "tuples"}  # so that a worker's first message cos
 
 SERVICE_KNOWS = {"errors", "ids", "version", "config", "urls", "telemetry", "views", "service"}
 SERVICE_KNOWS |= {"resources"}  # the cores and the memory of its machine
-HISTORY = ("mrcore.storage.history", "mrcore.storage.stream_records", "mrcore.storage.output_")  # and whose a place is
+HISTORY = ("mrcore.storage.job_history.", "mrcore.storage.outputs.output_")  # and whose a place is
 PRIMITIVES = (
-    "mrcore.kernels.system.process", "mrcore.storage.attachments", "mrcore.storage.files", "mrcore.storage.locks",
-    "mrcore.storage.removal", "mrcore.storage.secret_files",
+    "mrcore.kernels.system.process", "mrcore.storage.inputs.attachments", "mrcore.storage.filesystem.files",
+    "mrcore.storage.filesystem.locks",
+    "mrcore.storage.filesystem.removal", "mrcore.storage.filesystem.secret_files",
 )  # fmt: skip
 STANDARD = {*sys.stdlib_module_names, "annotationlib"}  # also what newer Pythons have
 
@@ -202,9 +203,9 @@ def no_circles(tree: Tree) -> Iterator[Breach]:
 
 RULES: dict[Rule, dict[str, str]] = {  # each rule with sources that break it
     imports_go_downward: {
-        "mrcore/storage/runfile.py": "from mrcore.engine import spec",
+        "mrcore/storage/intermediate/runfile.py": "from mrcore.engine import spec",
         "mrcore/engine/window.py": "def f():\n    from mrcore.streaming.state import State",
-        "mrcore/kernels/shuffle/table.pyx": "from mrcore.storage.files cimport reading",
+        "mrcore/kernels/shuffle/table.pyx": "from mrcore.storage.filesystem.files cimport reading",
         "mrcore/cluster/ring.py": "if TYPE_CHECKING:\n    from mrcore.wire.frames import FrameDecoder",
         "mrcore/errors.py": "import mrcore.kernels.base.cpu",
         "mrcore/runtime/driver.py": "from mrcore.runtime.streams.handle import StreamHandle",
@@ -221,7 +222,7 @@ RULES: dict[Rule, dict[str, str]] = {  # each rule with sources that break it
     },
     service_knows_only_the_history: {
         "mrcore/service/a.py": "from mrcore.engine.spec import TaskSpec",
-        "mrcore/service/b.py": "def f():\n    from mrcore.storage.manifest import read_parts",
+        "mrcore/service/b.py": "def f():\n    from mrcore.storage.outputs.manifest import read_parts",
     },
     sans_io_is_pure: {
         "mrcore/wire/frames.py": "import socket",

@@ -14,7 +14,7 @@ from xxhash import xxh3_64_digest
 from mrcore.errors import BudgetError
 from mrcore.ids import LossReason
 from mrcore.net.certificates import own_certificate
-from mrcore.storage.budget import DiskBudget
+from mrcore.storage.intermediate.budget import DiskBudget
 from mrcore.transfer import fetch_asking
 from mrcore.transfer.fetch_events import ReportLost
 from mrcore.transfer.fetch_hedges import NEVER, Hedges

@@ -11,7 +11,7 @@ import pytest
 from view_stories import INLINE, append, cut_all, running, sales, sell, until, words
 
 import mrcore as mr
-from mrcore.storage.folder_lock import lock_folder
+from mrcore.storage.filesystem.folder_lock import lock_folder
 from mrcore.streaming.sinks.live_part import LivePart
 from mrcore.views import generations, reader
 from mrcore.views.switch import NewVersion

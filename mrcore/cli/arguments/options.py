@@ -228,7 +228,7 @@ def _cluster_of(arguments: argparse.Namespace) -> ClusterPlace | EnginePlace | N
         raise UsageError("--workers does not apply to a cluster, whose workers set their own -j: remove it")
     if arguments.executor != "cluster":
         return _engine_of(arguments)
-    from mrcore.storage.remote_files import dataset_of
+    from mrcore.storage.inputs.remote_files import dataset_of
 
     is_folder = arguments.output is not None and dataset_of(os.fsencode(arguments.output)) is None
     if arguments.detach and (not is_folder or getattr(arguments, "single", False)):

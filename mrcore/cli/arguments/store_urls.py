@@ -60,7 +60,7 @@ def object_at(path: bytes) -> StoredObject | None:
     """
     if not is_url(path) or path.endswith(b"/") or path.count(b"/") < 3:
         return None
-    from mrcore.storage.remote_files import remember_object
+    from mrcore.storage.inputs.remote_files import remember_object
     from mrcore.storage.stores.access import head
 
     if (found := head(path.decode())) is not None:

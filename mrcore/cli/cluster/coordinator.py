@@ -149,7 +149,7 @@ def _with_metrics(
 
 def _with_own_remedy(text: str) -> str:
     """Returns an error with what a coordinator can do about a full disk, in the place of what a job can do."""
-    from mrcore.storage.files import ELSEWHERE
+    from mrcore.storage.filesystem.files import ELSEWHERE
 
     return text.replace(ELSEWHERE, "move its --state to another disk")
 

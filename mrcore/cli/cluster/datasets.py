@@ -83,7 +83,7 @@ def _parts(paths: Sequence[str], *, all_files: bool) -> list[PartSource]:
     from mrcore.formats.compressed import HEAD_BYTES, compression_of
     from mrcore.formats.inputs import find_inputs, without_extras
     from mrcore.formats.paths import copied_paths
-    from mrcore.storage.mapped import sample
+    from mrcore.storage.inputs.mapped import sample
     from mrcore.urls import is_url
 
     found: dict[str, PartSource] = {}

@@ -21,7 +21,7 @@ from mrcore.service.database import NAME, connect, error_of
 from mrcore.service.messages import NewToken
 from mrcore.service.refusal import Refusal
 from mrcore.service.state_folder import ON_MACHINE, state_folder
-from mrcore.storage.secret_files import write_secret
+from mrcore.storage.filesystem.secret_files import write_secret
 from mrcore.windowing.times import parse_duration
 
 TYPE_CHECKING = False

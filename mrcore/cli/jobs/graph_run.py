@@ -15,7 +15,7 @@ from mrcore.plan.nodes import Apply, Collect, End, Node, Scan, Size, Sort
 from mrcore.plan.options import check_reducers
 from mrcore.runtime.sinks.names import parts_sink, single_sink, target_of
 from mrcore.runtime.sinks.spelling import COMMAND
-from mrcore.storage.remote_files import dataset_of
+from mrcore.storage.inputs.remote_files import dataset_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -1,7 +1,7 @@
 """``mrcore jobs``: lists the jobs that ran or run, shows what one of them did and printed, and stops jobs.
 
-It reads the records of :mod:`mrcore.storage.history`. All of it works while a job runs, and after a crash. With
-``--server``, :mod:`mrcore.cli.jobs.jobs_served` asks a service instead.
+It reads the records of :mod:`mrcore.storage.job_history.history`. All of it works while a job runs, and after a crash.
+With ``--server``, :mod:`mrcore.cli.jobs.jobs_served` asks a service instead.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.cli.jobs.jobs_list import Listed
-    from mrcore.storage.history_reader import JobSummary, StoredJob
+    from mrcore.storage.job_history.history_reader import JobSummary, StoredJob
 
 _STATES = ("queued", "running", "succeeded", "failed", "cancelled", "interrupted", "crashed", "detached")
 LATEST, LISTED = 20, 200  # jobs in a plain list on a terminal; and otherwise
@@ -108,8 +108,8 @@ def _here_or_served(here: Callable[[argparse.Namespace, set[int]], int]) -> Call
 
 def _may_wait(identity: str) -> bool:
     """Whether this is a whole ID without a record, and the user runs a service, in whose queue the job may be."""
-    from mrcore.storage.history_files import ID
-    from mrcore.storage.history_reader import job_by_id
+    from mrcore.storage.job_history.history_files import ID
+    from mrcore.storage.job_history.history_reader import job_by_id
 
     if not ID.fullmatch(identity) or job_by_id(identity) is not None:
         return False
@@ -128,7 +128,7 @@ def _run_served(arguments: argparse.Namespace, closed: set[int]) -> int:
 def run_watch(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Shows how far a job is until it ends."""
     from mrcore.cli.jobs.jobs_local import watch
-    from mrcore.storage.history_reader import find_job
+    from mrcore.storage.job_history.history_reader import find_job
 
     watch(find_job(arguments.job))
     return 0
@@ -137,7 +137,7 @@ def run_watch(arguments: argparse.Namespace, closed: set[int]) -> int:
 def run_output(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints the output of a job."""
     from mrcore.cli.jobs.jobs_local import print_output
-    from mrcore.storage.history_reader import find_job
+    from mrcore.storage.job_history.history_reader import find_job
 
     print_output(find_job(arguments.job))
     return 0
@@ -145,8 +145,8 @@ def run_output(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints the list of jobs."""
-    from mrcore.storage.history_files import jobs_folder
-    from mrcore.storage.history_reader import list_jobs
+    from mrcore.storage.job_history.history_files import jobs_folder
+    from mrcore.storage.job_history.history_reader import list_jobs
 
     check_open()
     words = (arguments.search or "").casefold().split()
@@ -178,7 +178,7 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
 def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints what is known of a job."""
     from mrcore.cli.jobs.jobs_show import describe, show_lines
-    from mrcore.storage.history_reader import find_job
+    from mrcore.storage.job_history.history_reader import find_job
 
     check_open()
     about = describe(find_job(arguments.job))
@@ -194,7 +194,7 @@ def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
 def run_logs(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints what tasks printed."""
     from mrcore.cli.jobs.jobs_logs import print_logs
-    from mrcore.storage.history_reader import find_job
+    from mrcore.storage.job_history.history_reader import find_job
 
     check_open()
     print_logs(find_job(arguments.job), arguments.task, failed=arguments.failed)
@@ -203,8 +203,8 @@ def run_logs(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Asks a job to end and waits for it. Returns 1 if it still runs."""
-    from mrcore.storage.history import DETACHED
-    from mrcore.storage.history_reader import RUNNING, find_job
+    from mrcore.storage.job_history.history import DETACHED
+    from mrcore.storage.job_history.history_reader import RUNNING, find_job
 
     job = find_job(arguments.job)
     if (state := job.state) == DETACHED:
@@ -249,7 +249,7 @@ _ENDED = {
 
 def _listed(job: JobSummary) -> Listed:
     from mrcore.cli.jobs.jobs_list import Listed
-    from mrcore.storage.history_reader import job_by_id, text_of
+    from mrcore.storage.job_history.history_reader import job_by_id, text_of
 
     about = record.about if (record := job_by_id(job.id)) else {}
     paths, words = (

@@ -11,10 +11,10 @@ from mrcore.cli.printing.output import write_out, write_pieces
 from mrcore.client.handle import error_of
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.service.job_reading import detail_of, job_of, output_of
-from mrcore.storage.history_reader import RUNNING, StoredJob
-from mrcore.storage.history_served import RESULT
-from mrcore.storage.manifest import BYTES_MAX, parse_parts, read_parts
-from mrcore.storage.partfile import pieces_of_part
+from mrcore.storage.job_history.history_reader import RUNNING, StoredJob
+from mrcore.storage.job_history.history_served import RESULT
+from mrcore.storage.outputs.manifest import BYTES_MAX, parse_parts, read_parts
+from mrcore.storage.outputs.partfile import pieces_of_part
 from mrcore.urls import is_url
 
 TYPE_CHECKING = False

@@ -13,14 +13,14 @@ from dataclasses import dataclass
 
 from mrcore.cli.printing.output import write_note, write_out, write_pieces
 from mrcore.errors import UsageError, shown
-from mrcore.storage.history_replay import replay_of
+from mrcore.storage.job_history.history_replay import replay_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.storage.history_reader import StoredJob
-    from mrcore.storage.history_replay import Attempt, Note, Replay
+    from mrcore.storage.job_history.history_reader import StoredJob
+    from mrcore.storage.job_history.history_replay import Attempt, Note, Replay
 
 FAILED = ("failed", "lost", "unknown")
 

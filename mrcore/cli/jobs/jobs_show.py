@@ -7,14 +7,14 @@ import collections
 from mrcore.cli.printing.tables import clock, progress_text, table
 from mrcore.errors import shown
 from mrcore.ids import step_name
-from mrcore.storage.history_replay import COMMITTED, NUMBERS, replay_of
+from mrcore.storage.job_history.history_replay import COMMITTED, NUMBERS, replay_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-    from mrcore.storage.history_reader import StoredJob
-    from mrcore.storage.history_replay import Attempt, Phase, Replay, Worker
+    from mrcore.storage.job_history.history_reader import StoredJob
+    from mrcore.storage.job_history.history_replay import Attempt, Phase, Replay, Worker
 
 SLOWEST = 5
 ERRORS_MAX = 5  # most different errors in the text

@@ -65,7 +65,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     _start_workers(arguments)
     from mrcore.cli.jobs.graph_run import graph_for, perform, report, sink_of
     from mrcore.plan.reader_flags import naming_arguments
-    from mrcore.storage.attachments import attachments_of, variables_set
+    from mrcore.storage.inputs.attachments import attachments_of, variables_set
 
     if arguments.json and arguments.output is None:
         raise UsageError("--json requires an output path: add -o PATH")
@@ -105,8 +105,8 @@ def own_process(arguments: argparse.Namespace) -> None:
 
     from mrcore.executors.forked import SignalsGivenBack
     from mrcore.executors.process_tree import adopt_all
-    from mrcore.storage import standard_input
-    from mrcore.storage.files import reading
+    from mrcore.storage.filesystem.files import reading
+    from mrcore.storage.inputs import standard_input
 
     requests: Requests = arguments.requests
     SignalsGivenBack(requests.is_handler, (signal.SIGALRM,))
@@ -128,7 +128,7 @@ def _end_workers() -> None:
 @contextlib.contextmanager
 def prints_are_notes() -> Iterator[int]:
     """Sends what users' functions and their programs print to standard error. Yields a descriptor for the result."""
-    from mrcore.storage.files import closing_fd
+    from mrcore.storage.filesystem.files import closing_fd
 
     with closing_fd(os.dup(1)) as stdout:
         os.dup2(2, 1)
@@ -211,7 +211,7 @@ def make_job(
         UserCodeError: the file, or the job's constructor, raises an error.
     """
     from mrcore.engine.python.user_code import UserCode
-    from mrcore.storage import standard_input
+    from mrcore.storage.inputs import standard_input
 
     path, name = _job_and_name(arguments)
     if standard_input.is_named(os.fsencode(path)):  # a here-document, which own_process() has put aside
@@ -241,7 +241,7 @@ def _load(path: str, arguments: list[str]) -> ModuleType:
     from mrcore.engine.udf.beside import shadowing
     from mrcore.engine.udf.job_file import JobFile, load_job_file, module_name
     from mrcore.engine.udf.module_files import module_finder
-    from mrcore.storage.source_file import is_stream, read_source
+    from mrcore.storage.inputs.source_file import is_stream, read_source
 
     has_name = not path.startswith("/dev/fd/") and not is_stream(os.fsencode(path))
     if has_name and not path.endswith(".py"):

@@ -41,7 +41,7 @@ def add_parser(verbs: Commands) -> None:
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Writes the trace."""
-    from mrcore.storage.history_reader import find_job
+    from mrcore.storage.job_history.history_reader import find_job
     from mrcore.telemetry.trace_files import trace_file
     from mrcore.urls import is_url
 
@@ -68,7 +68,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _check_target(path: bytes, *, overwrite: bool) -> None:
-    from mrcore.storage.output_guard import check_output
+    from mrcore.storage.outputs.output_guard import check_output
 
     if not path:
         raise UsageError("empty output path: name a file with -o")
@@ -98,8 +98,8 @@ def _write_object(url: bytes, pieces: Iterable[bytes], overwrite: bool) -> None:
 def _write_file(path: bytes, pieces: Iterable[bytes]) -> None:
     from mrcore.formats.compression import compressed
     from mrcore.runtime.sinks.names import compression_of
-    from mrcore.storage.files import publish
-    from mrcore.storage.partfile import PartWriter
+    from mrcore.storage.filesystem.files import publish
+    from mrcore.storage.outputs.partfile import PartWriter
 
     pieces = compressed(pieces, compression_of(path))
     path = os.path.realpath(path)  # links to files are followed

@@ -58,7 +58,7 @@ def _unwritten(error: OSError) -> Exception:
     discard_output(1)
     if isinstance(error, BrokenPipeError):
         return BrokenPipeError(*error.args)
-    from mrcore.storage.files import write_error
+    from mrcore.storage.filesystem.files import write_error
 
     return write_error(b"standard output", error)
 

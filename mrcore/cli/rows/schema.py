@@ -46,7 +46,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.formats.row_form import Csv
     from mrcore.formats.schema import show_schema
     from mrcore.formats.time_formats import joined_type
-    from mrcore.storage import standard_input
+    from mrcore.storage.inputs import standard_input
 
     check_streams(arguments, closed)
     rows = rows_of(arguments)

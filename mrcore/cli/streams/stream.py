@@ -52,8 +52,8 @@ def add_parser(verbs: Commands) -> None:
 def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints the list of streams."""
     from mrcore.cli.printing.tables import table
-    from mrcore.storage.files import reading
-    from mrcore.storage.stream_records import RUNNING, list_records
+    from mrcore.storage.filesystem.files import reading
+    from mrcore.storage.job_history.stream_records import RUNNING, list_records
 
     check_open()
     with reading(b"the history of streams"):

@@ -7,14 +7,14 @@ import time
 
 from mrcore.cli.printing.tables import table
 from mrcore.errors import shown
-from mrcore.storage.dead_letters import path_of_letters
+from mrcore.storage.epochs.dead_letters import path_of_letters
 from mrcore.streaming.runner.status import place_of, show_time
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-    from mrcore.storage.epoch_records import Epoch, Snapshot
+    from mrcore.storage.epochs.epoch_records import Epoch, Snapshot
     from mrcore.streaming.runner.status import StreamStatus
     from mrcore.streaming.runner.stored import StoredStream
 

@@ -69,7 +69,7 @@ def follow(keys: KeyExtraction, arguments: argparse.Namespace) -> int:
     """Counts until somebody ends it, and returns the exit status."""
     from mrcore.dataflow.executors import Local
     from mrcore.dataflow.streams import stream_to
-    from mrcore.storage.workdir import choose_tmp, temporary
+    from mrcore.storage.intermediate.workdir import choose_tmp, temporary
 
     settle_output(arguments)
     with contextlib.ExitStack() as opened:

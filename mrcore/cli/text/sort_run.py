@@ -18,9 +18,9 @@ from mrcore.formats.inputs import find_inputs, partial_record
 from mrcore.formats.paths import Operands
 from mrcore.runtime.consumed_input import consume_standard_input
 from mrcore.runtime.sinks.spelling import COMMAND
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import STDIN, open_input, shown_name
-from mrcore.storage.remote_files import dataset_of, expect_samples, local_copy, reader_from
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import STDIN, open_input, shown_name
+from mrcore.storage.inputs.remote_files import dataset_of, expect_samples, local_copy, reader_from
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

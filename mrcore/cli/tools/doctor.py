@@ -203,13 +203,13 @@ def _folder(path: str | bytes) -> tuple[str, list[str]]:
 
 
 def _temporary() -> tuple[str, list[str]]:
-    from mrcore.storage.workdir import default_tmp
+    from mrcore.storage.intermediate.workdir import default_tmp
 
     return _folder(default_tmp())
 
 
 def _history() -> tuple[str, list[str]]:
-    from mrcore.storage.history_files import jobs_folder
+    from mrcore.storage.job_history.history_files import jobs_folder
 
     try:
         return _folder(os.path.dirname(jobs_folder()))
@@ -235,7 +235,7 @@ def count_words(options: Options) -> float:
     from mrcore.plan.nodes import Collect, Counting, Group, Scan, Tokens
     from mrcore.plan.physical.lower import graph_of
     from mrcore.runtime.driver import run_graph
-    from mrcore.storage.workdir import default_tmp, temporary
+    from mrcore.storage.intermediate.workdir import default_tmp, temporary
 
     start = time.monotonic()
     with temporary(default_tmp()) as work:

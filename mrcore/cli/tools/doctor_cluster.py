@@ -41,7 +41,7 @@ def _reach(place: ClusterPlace) -> str:
     from mrcore.distributed.driver.executor import ClusterExecutor
     from mrcore.executors.local.executor import JobFiles
     from mrcore.plan.options import RetryPolicy
-    from mrcore.storage.workdir import default_tmp, temporary
+    from mrcore.storage.intermediate.workdir import default_tmp, temporary
 
     start = time.monotonic()
     with (

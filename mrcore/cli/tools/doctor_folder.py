@@ -7,8 +7,8 @@ import os
 from mrcore.errors import OutputExistsError, shown
 from mrcore.net.unix_socket import listen
 from mrcore.resources import file_system_type, is_network_file_system, mount_options
-from mrcore.storage import probe
-from mrcore.storage.files import writing
+from mrcore.storage.filesystem import probe
+from mrcore.storage.filesystem.files import writing
 
 _LOCAL_LOCKS = ("localflock", "nolock", "nobrl", "local_lock=all", "local_lock=flock")  # of Lustre, NFS and SMB
 

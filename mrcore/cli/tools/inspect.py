@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
     from typing import Any
 
-    from mrcore.storage.run_footer import Segment
-    from mrcore.storage.runfile import RunReader
+    from mrcore.storage.intermediate.run_footer import Segment
+    from mrcore.storage.intermediate.runfile import RunReader
 
 KNOWN = "inspect reads run files, journals, output directories and their _manifest.json"
 MANIFEST = b"_manifest.json"
@@ -95,7 +95,7 @@ def _write_lines(lines: Iterable[str]) -> None:
 
 
 def _magic(path: bytes) -> bytes:
-    from mrcore.storage.mapped import sample
+    from mrcore.storage.inputs.mapped import sample
 
     if os.path.exists(path) and not os.path.isfile(path):  # reading a pipe could block
         return b""
@@ -115,7 +115,7 @@ def run_lines(path: bytes, *, blocks: bool, records: int | None) -> Iterator[str
         CorruptionError: names the file and the byte. The lines about everything before it were yielded.
         InputError: the file cannot be read.
     """
-    from mrcore.storage.runfile import RunReader
+    from mrcore.storage.intermediate.runfile import RunReader
 
     with RunReader(path, own=False) as reader:  # another user's file is safe, because nothing is unpickled
         segments = reader.check_footer()
@@ -162,7 +162,7 @@ def _show_value(value: object) -> str:
 def check_segment(reader: RunReader, segment: Segment) -> None:
     """Reads a segment and checks its checksums, its records, their order and their number."""
     from mrcore.kernels.shuffle.merge import Merge
-    from mrcore.storage.runfile import UNSORTED
+    from mrcore.storage.intermediate.runfile import UNSORTED
 
     if reader.kind in (*UNSORTED, "buckets"):
         if (records := sum(1 for _ in read_records(reader, segment))) != segment.records:
@@ -284,7 +284,7 @@ def _read_manifest(path: bytes) -> list[dict[str, Any]]:
     import json
 
     from mrcore.formats.inputs import OUTPUT_VERSION
-    from mrcore.storage.mapped import sample
+    from mrcore.storage.inputs.mapped import sample
 
     if os.path.exists(path) and not os.path.isfile(path):
         raise InputError(f"not an mrcore file: {shown(path)}: {KNOWN}")
@@ -310,7 +310,7 @@ def _read_manifest(path: bytes) -> list[dict[str, Any]]:
 
 def _wrong_with(part: object, version: int) -> str:
     """Returns why an entry of a manifest is not a valid part; an empty string if it is."""
-    from mrcore.storage.manifest import is_part_name, is_relative
+    from mrcore.storage.outputs.manifest import is_part_name, is_relative
 
     if not isinstance(part, dict):
         return "not an object"
@@ -346,7 +346,7 @@ def _check_part(path: bytes, part: dict[str, Any]) -> str:
 
 
 def _pieces(path: bytes) -> Iterator[bytes]:
-    from mrcore.storage.mapped import open_input
+    from mrcore.storage.inputs.mapped import open_input
 
     with open_input(path) as fd:
         yield from iter(lambda: os.read(fd, READ_BYTES), b"")

@@ -24,10 +24,10 @@ def journal_lines(path: bytes, records: int | None) -> Iterator[str]:
         CorruptionError: names the file and the byte.
         InputError: the file cannot be read.
     """
-    from mrcore.storage.disk import RealFile
-    from mrcore.storage.files import reading
-    from mrcore.storage.journal_replay import Replay
-    from mrcore.storage.mapped import open_input
+    from mrcore.storage.filesystem.files import reading
+    from mrcore.storage.inputs.mapped import open_input
+    from mrcore.storage.journals.disk import RealFile
+    from mrcore.storage.journals.journal_replay import Replay
 
     with open_input(path) as fd, reading(path):
         found = Replay(RealFile(fd), path)

@@ -23,7 +23,7 @@ from mrcore.connectors.files.renamed_logs import log_of
 from mrcore.errors import InputError
 from mrcore.formats.paths import copied_paths
 from mrcore.formats.skipping import Skipping
-from mrcore.storage.epoch_records import Snapshot
+from mrcore.storage.epochs.epoch_records import Snapshot
 from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from mrcore.connectors.files.known_files import Place
-    from mrcore.storage.epoch_records import PartitionCut, Record
+    from mrcore.storage.epochs.epoch_records import PartitionCut, Record
 
 
 def includes(given: bytes, path: bytes) -> bool:

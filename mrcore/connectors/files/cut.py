@@ -13,8 +13,8 @@ from mrcore.connectors.files.remount import remounted
 from mrcore.connectors.files.renamed_logs import log_of
 from mrcore.connectors.files.rotation import is_compressed
 from mrcore.errors import CorruptionError, InputError, shown
-from mrcore.storage.epoch_records import FutureRows
-from mrcore.storage.mapped import GROWS, FileState
+from mrcore.storage.epochs.epoch_records import FutureRows
+from mrcore.storage.inputs.mapped import GROWS, FileState
 from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
@@ -132,7 +132,8 @@ def cut_of(
 
     Args:
         complete: where files ended.
-        positions: name and position of each :class:`mrcore.storage.epoch_records.PartitionCut` that has not ended.
+        positions: name and position of each :class:`mrcore.storage.epochs.epoch_records.PartitionCut` that has not
+            ended.
         future: of all files that the stream has read.
     """
     files = {one.file.key: one for one in complete}

@@ -37,7 +37,7 @@ from mrcore.formats.content import has_binary_name
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.paths import followed_paths
 from mrcore.formats.skipping import Skipping, check_unversioned
-from mrcore.storage.mapped import STDIN
+from mrcore.storage.inputs.mapped import STDIN
 
 FILES_FEW, PAUSE_S = 10_000, 0.0002
 """With more files than this in its folders, a program pauses between two looks: so many seconds for each file. A look

@@ -16,7 +16,7 @@ from xxhash import xxh3_64_intdigest
 
 from mrcore.errors import InputError, shown
 from mrcore.kernels.system.process import file_status
-from mrcore.storage.files import read_error
+from mrcore.storage.filesystem.files import read_error
 
 HEAD_BYTES = 1024
 """Bytes at the beginning of a file, and before an offset, by which they are recognized."""

@@ -16,7 +16,7 @@ from mrcore.formats.epoch_folders import outputs_of
 from mrcore.formats.inputs import expand_pattern, find_inputs, walk_folder
 from mrcore.formats.paths import followed_paths
 from mrcore.formats.skipping import Skipping
-from mrcore.storage.replaced import CURRENT
+from mrcore.storage.epochs.replaced import CURRENT
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,13 +13,13 @@ from mrcore.connectors.files.changed_inputs import position_of
 from mrcore.connectors.files.identity import Key, Position
 from mrcore.connectors.files.lineage_finder import LineageFinder
 from mrcore.connectors.files.remount import remounted
-from mrcore.storage.epoch_records import Epoch, PartitionCut, Snapshot
+from mrcore.storage.epochs.epoch_records import Epoch, PartitionCut, Snapshot
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.storage.epoch_records import Record
+    from mrcore.storage.epochs.epoch_records import Record
 
 
 def lost_partitions(records: Sequence[Record], olddirs: Sequence[bytes]) -> dict[int, PartitionCut]:

@@ -26,7 +26,7 @@ from mrcore.connectors.files.identity import (
 from mrcore.formats.compressed import has_packed_name
 from mrcore.formats.registry import TRAILERS
 from mrcore.kernels.system.process import file_status
-from mrcore.storage.files import open_apart, read_error, reading
+from mrcore.storage.filesystem.files import open_apart, read_error, reading
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

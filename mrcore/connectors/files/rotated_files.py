@@ -13,7 +13,7 @@ import msgspec
 from mrcore.connectors.files.copies import Match, compare
 from mrcore.connectors.files.identity import FileStatus, Key, Position, end_of, status_of
 from mrcore.formats.compressed import has_packed_name
-from mrcore.storage.files import reading
+from mrcore.storage.filesystem.files import reading
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -20,7 +20,7 @@ from mrcore.connectors.listen.spool_senders import SENDERS_MAX, Senders
 from mrcore.errors import DiskFullError, shown
 from mrcore.net.addresses import WAITING
 from mrcore.net.thread_pool import ThreadPool
-from mrcore.storage import standard_input
+from mrcore.storage.inputs import standard_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.connectors.listen.listener import Listener
-    from mrcore.storage.epoch_records import Snapshot
+    from mrcore.storage.epochs.epoch_records import Snapshot
 
 
 class ListeningSource:

@@ -22,10 +22,10 @@ import threading
 import time
 
 from mrcore.errors import InputError, OutputExistsError, shown
-from mrcore.storage.files import open_apart, reading, sync_file, writing
-from mrcore.storage.locks import try_lock
-from mrcore.storage.ownership import others_may_write, why_not_own
-from mrcore.storage.removal import list_names
+from mrcore.storage.filesystem.files import open_apart, reading, sync_file, writing
+from mrcore.storage.filesystem.locks import try_lock
+from mrcore.storage.filesystem.ownership import others_may_write, why_not_own
+from mrcore.storage.filesystem.removal import list_names
 
 PART_BYTES = 64 << 20
 """A part with so many bytes is complete."""

@@ -12,8 +12,8 @@ import os
 
 from mrcore.connectors.listen.spool import Spool
 from mrcore.errors import CorruptionError, shown
-from mrcore.storage.files import open_apart, reading, write_atomically, writing
-from mrcore.storage.remote_files import count_byte
+from mrcore.storage.filesystem.files import open_apart, reading, write_atomically, writing
+from mrcore.storage.inputs.remote_files import count_byte
 
 SENDERS_MAX = 10_000
 """Senders that a spool remembers."""

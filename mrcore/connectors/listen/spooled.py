@@ -9,7 +9,7 @@ from xxhash import xxh3_64_intdigest
 from mrcore.connectors.files.identity import HEAD_BYTES, FileId, Position
 from mrcore.connectors.files.lineage import End
 from mrcore.errors import InputError, shown
-from mrcore.storage.files import reading
+from mrcore.storage.filesystem.files import reading
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

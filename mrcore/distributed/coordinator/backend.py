@@ -15,8 +15,8 @@ from mrcore.executors.coordinator.file_log import FileLog
 from mrcore.net.certificates import own_certificate
 from mrcore.net.listener import Listener, coordinator_greeting
 from mrcore.scheduler.records import DriverLeft, encode_record
-from mrcore.storage.blobs import BlobStore
-from mrcore.storage.disk import RealDisk
+from mrcore.storage.inputs.blobs import BlobStore
+from mrcore.storage.journals.disk import RealDisk
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from mrcore.distributed.driver.submissions import TaskBlob
-    from mrcore.storage.blobs import BlobStore
+    from mrcore.storage.inputs.blobs import BlobStore
 
 
 Copying = OfferBlobs | HaveBlobs | AskPiece | BlobPiece

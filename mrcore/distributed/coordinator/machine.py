@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from mrcore.executors.coordinator.coordinator import Batch, Coordinator
     from mrcore.ids import AttemptId, LossReason
-    from mrcore.storage.blobs import BlobStore
+    from mrcore.storage.inputs.blobs import BlobStore
     from mrcore.wire.stamped_frames import Clock
 
 

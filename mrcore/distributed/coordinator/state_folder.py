@@ -9,11 +9,11 @@ from collections.abc import Callable
 
 from mrcore.errors import UsageError, shown
 from mrcore.net.process_clock import process_clock
-from mrcore.storage.blobs import BlobStore
-from mrcore.storage.clock_file import ClockFile
-from mrcore.storage.files import writing
-from mrcore.storage.folder_lock import lock_folder
-from mrcore.storage.secret_files import read_secret, write_secret
+from mrcore.storage.filesystem.files import writing
+from mrcore.storage.filesystem.folder_lock import lock_folder
+from mrcore.storage.filesystem.secret_files import read_secret, write_secret
+from mrcore.storage.inputs.blobs import BlobStore
+from mrcore.storage.journals.clock_file import ClockFile
 
 BLOB_BYTES_MAX = 10 << 30
 

@@ -23,8 +23,8 @@ from mrcore.errors import MrcoreError
 from mrcore.net.addresses import Address, parse_addresses
 from mrcore.net.port_tls import dialler_context
 from mrcore.net.tokens import TokenSource, make_file
-from mrcore.storage.secret_files import read_secret
-from mrcore.storage.workdir import temporary
+from mrcore.storage.filesystem.secret_files import read_secret
+from mrcore.storage.intermediate.workdir import temporary
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -29,8 +29,8 @@ from mrcore.net.listener import Listener, coordinator_greeting
 from mrcore.net.port_tls import dialler_context
 from mrcore.net.tcp import TcpConnection
 from mrcore.net.tokens import TokenSource
-from mrcore.storage.secret_files import write_secret
-from mrcore.storage.workdir import temporary
+from mrcore.storage.filesystem.secret_files import write_secret
+from mrcore.storage.intermediate.workdir import temporary
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

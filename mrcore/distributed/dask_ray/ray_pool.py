@@ -15,7 +15,7 @@ from mrcore.distributed.dask_ray.node_end import NodeEnd
 from mrcore.distributed.dask_ray.pool import Node
 from mrcore.distributed.dask_ray.slots import hold_slot
 from mrcore.errors import MrcoreError
-from mrcore.storage.workdir import default_tmp
+from mrcore.storage.intermediate.workdir import default_tmp
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

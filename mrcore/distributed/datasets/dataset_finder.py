@@ -10,10 +10,10 @@ import time
 from mrcore.distributed.datasets.dataset_writer import check_name
 from mrcore.distributed.driver.question import ask
 from mrcore.errors import CorruptionError, InputError, OutputExistsError, shown
-from mrcore.storage.files import publish, writing
-from mrcore.storage.partfile import PartWriter
-from mrcore.storage.remote_files import CLUSTER, FoundFile, RemoteFile
-from mrcore.storage.removal import remove_tree
+from mrcore.storage.filesystem.files import publish, writing
+from mrcore.storage.filesystem.removal import remove_tree
+from mrcore.storage.inputs.remote_files import CLUSTER, FoundFile, RemoteFile
+from mrcore.storage.outputs.partfile import PartWriter
 from mrcore.transfer.part_reader import open_reader
 from mrcore.wire.dataset_messages import DatasetFound, FindDataset, list_name
 

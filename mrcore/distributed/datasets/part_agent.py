@@ -17,7 +17,7 @@ from mrcore.distributed.datasets.part_port import PartPort
 from mrcore.distributed.datasets.part_store import PartStore
 from mrcore.errors import InputError, MrcoreError
 from mrcore.ids import job_of_step
-from mrcore.storage.remote_files import CLUSTER, RemoteFile, find_remote
+from mrcore.storage.inputs.remote_files import CLUSTER, RemoteFile, find_remote
 from mrcore.transfer.part_reader import PartReader
 from mrcore.transfer.served_file import is_output
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
@@ -37,7 +37,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
     from mrcore.transfer.segment_server import SegmentServer
     from mrcore.wire.dataset_messages import DatasetNews, DatasetOrder
 

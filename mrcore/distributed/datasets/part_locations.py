@@ -13,7 +13,7 @@ from mrcore.cluster.chord.identifiers import place_of
 from mrcore.distributed.members.entries import decode_entry
 from mrcore.distributed.members.own_entries import OwnEntries
 from mrcore.errors import ProtocolError
-from mrcore.storage.remote_files import find_remote
+from mrcore.storage.inputs.remote_files import find_remote
 from mrcore.wire.dataset_messages import DropParts, PartGone, PartsHeld, list_name
 
 TYPE_CHECKING = False
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from mrcore.cluster.chord.actions import EndRead
     from mrcore.distributed.members.node import MemberNode, Self
-    from mrcore.storage.remote_files import RemoteFile
+    from mrcore.storage.inputs.remote_files import RemoteFile
     from mrcore.wire.dataset_messages import DatasetNews
 
 BLOCK = 64  # parts in an entry

@@ -15,7 +15,7 @@ import threading
 import time
 
 from mrcore.errors import BudgetError, CorruptionError, DiskFullError, InputError, ProtocolError
-from mrcore.storage.checked_parts import BLOCK_BYTES
+from mrcore.storage.outputs.checked_parts import BLOCK_BYTES
 from mrcore.wire.dataset_messages import PARTS_MAX, HeldPart, list_name
 from mrcore.wire.fetch_messages import WHOLE, Kind, Store, bytes_behind
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from mrcore.distributed.datasets.part_store import PartStore
-    from mrcore.storage.checked_parts import CheckedFile, CheckedWriter
+    from mrcore.storage.outputs.checked_parts import CheckedFile, CheckedWriter
     from mrcore.transfer.outgoing import Outgoing
     from mrcore.transfer.segment_server import SegmentServer
     from mrcore.wire.fetch_messages import Fetch, Request, ServerEnd

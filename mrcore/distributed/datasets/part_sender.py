@@ -12,8 +12,8 @@ from typing import NamedTuple
 from xxhash import xxh3_64
 
 from mrcore.errors import DiskFullError, MrcoreError, ProtocolError, shown
-from mrcore.storage.mapped import open_input
-from mrcore.storage.remote_files import read_at
+from mrcore.storage.inputs.mapped import open_input
+from mrcore.storage.inputs.remote_files import read_at
 from mrcore.transfer.connection_pool import keep_connection, take_connection
 from mrcore.transfer.remote_reader import CUT, SILENCE_S, DataConnection
 from mrcore.wire.dataset_messages import list_name

@@ -24,9 +24,9 @@ import msgspec
 
 from mrcore.distributed.worker.removal import remove_counted
 from mrcore.errors import CorruptionError, InputError, MrcoreError, shown
-from mrcore.storage.checked_parts import SUMS, CheckedFile, CheckedWriter, link_checked, read_sums
-from mrcore.storage.files import sync_directory, writing
-from mrcore.storage.sealed import read_sealed, write_sealed
+from mrcore.storage.filesystem.files import sync_directory, writing
+from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
+from mrcore.storage.outputs.checked_parts import SUMS, CheckedFile, CheckedWriter, link_checked, read_sums
 from mrcore.wire.dataset_messages import PARTS_MAX, HeldPart, owner_mark
 from mrcore.wire.fetch_messages import KEY_BYTES
 
@@ -34,7 +34,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
 
 _KEY, _NEW = b"key", b".new"
 _ID, _NUMBER = re.compile(rb"[0-9a-f]{32}"), re.compile(rb"0|[1-9][0-9]{0,9}")
@@ -156,7 +156,7 @@ class PartStore:
         return None if self._coming.total() else self._bytes
 
     def open(self, dataset: str, part: int) -> CheckedFile:
-        """Opens a part. Errors are those of :class:`mrcore.storage.checked_parts.CheckedFile`."""
+        """Opens a part. Errors are those of :class:`mrcore.storage.outputs.checked_parts.CheckedFile`."""
         return CheckedFile(self.path(dataset, part))
 
     def doubt(self, dataset: str, part: int, error: MrcoreError) -> None:
@@ -256,7 +256,8 @@ class PartStore:
             return self._take(facts)
 
     def link(self, source: bytes, facts: HeldPart) -> None:
-        """Takes the output of a task as a part. Errors are those of :func:`mrcore.storage.checked_parts.link_checked`.
+        """Takes the output of a task as a part. Errors are those of
+        :func:`mrcore.storage.outputs.checked_parts.link_checked`.
 
         Nobody else may link or copy the same part at the time.
         """

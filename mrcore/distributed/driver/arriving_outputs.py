@@ -15,9 +15,9 @@ from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.engine.needs import WHOLE
 from mrcore.errors import MrcoreError
 from mrcore.ids import AttemptId, LossReason, parse_attempt
-from mrcore.storage.files import publish
-from mrcore.storage.marked_folder import is_in
-from mrcore.storage.part_list import is_as_written, read_list
+from mrcore.storage.filesystem.files import publish
+from mrcore.storage.outputs.marked_folder import is_in
+from mrcore.storage.outputs.part_list import is_as_written, read_list
 from mrcore.transfer.fetch_events import Input, ReportLost, input_of
 from mrcore.transfer.fetcher import Fetched, Fetcher
 from mrcore.transfer.served_file import is_output

@@ -28,7 +28,7 @@ from mrcore.ids import AttemptId, FailureClass, LossReason
 from mrcore.scheduler.ledger import JobLedger, Ledger, decode_ledger
 from mrcore.scheduler.records import AnswerGiven, AttemptCommitted, OutputLost, WorkerEvicted, decode_record
 from mrcore.scheduler.spec import NO_BUILD
-from mrcore.storage.blobs import read_piece
+from mrcore.storage.inputs.blobs import read_piece
 from mrcore.wire import cluster_messages as said
 from mrcore.wire import driver_messages as wire
 from mrcore.wire.blob_messages import PIECE_BYTES, AskPiece, BlobPiece

@@ -14,8 +14,8 @@ from mrcore.distributed.driver.cluster_place import cluster_at
 from mrcore.distributed.driver.question import ask
 from mrcore.errors import InputError, shown
 from mrcore.plan.options import ClusterPlace
-from mrcore.storage import remote_files
-from mrcore.storage.remote_files import CLUSTER, FoundFile, RemoteFile
+from mrcore.storage.inputs import remote_files
+from mrcore.storage.inputs.remote_files import CLUSTER, FoundFile, RemoteFile
 from mrcore.transfer.listed_inputs import InputList
 from mrcore.transfer.part_reader import open_reader
 from mrcore.wire.input_messages import FindInputs, InputsFound

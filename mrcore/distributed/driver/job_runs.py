@@ -22,7 +22,7 @@ import msgspec
 from mrcore.engine.spec import TaskResult
 from mrcore.errors import CorruptionError, MrcoreError
 from mrcore.ids import NUMBER_MAX, AttemptId, parse_attempt, step_name
-from mrcore.storage.sealed import read_sealed, write_sealed
+from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

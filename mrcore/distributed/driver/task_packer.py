@@ -19,12 +19,12 @@ from mrcore.engine.spec import NO_KEYS
 from mrcore.formats.growing import FILES_MAX
 from mrcore.ids import parse_attempt
 from mrcore.scheduler.spec import StageSpec
-from mrcore.storage.blobs import name_of_file, write_blob
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import SAMPLED_BYTES, open_input, prefix_checksum, state_of
-from mrcore.storage.marked_folder import mark_folder
-from mrcore.storage.remote_files import find_remote, is_object
-from mrcore.storage.standard_input import name_for_all
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.blobs import name_of_file, write_blob
+from mrcore.storage.inputs.mapped import SAMPLED_BYTES, open_input, prefix_checksum, state_of
+from mrcore.storage.inputs.remote_files import find_remote, is_object
+from mrcore.storage.inputs.standard_input import name_for_all
+from mrcore.storage.outputs.marked_folder import mark_folder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import TaskSpec
     from mrcore.ids import Trace
-    from mrcore.storage.attachments import Attachments
-    from mrcore.storage.marked_folder import MarkedFolder
+    from mrcore.storage.inputs.attachments import Attachments
+    from mrcore.storage.outputs.marked_folder import MarkedFolder
 
 SHIPPED_BYTES = 64 << 20
 """Input files are sent to workers that do not see them if all together have at most so many bytes."""
@@ -125,7 +125,7 @@ class TaskPacker:
         """Returns the blob with the job's variables and data files, if it has any."""
         attachments, stores = self._attachments, self._stores
         if self._urls:
-            from mrcore.storage.attachments import Attachments
+            from mrcore.storage.inputs.attachments import Attachments
             from mrcore.storage.stores.access import variable_for_workers
 
             self._stores, (env, files) = variable_for_workers(self._urls), attachments or ({}, {})

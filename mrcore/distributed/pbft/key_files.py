@@ -31,7 +31,7 @@ from mrcore.net.tokens import (
     line_of,
     new_token,
 )
-from mrcore.storage.secret_files import write_secret
+from mrcore.storage.filesystem.secret_files import write_secret
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,8 +11,8 @@ from typing import Protocol
 from mrcore.distributed.driver.submissions import decode_payload
 from mrcore.distributed.sent_tasks import encode_reference
 from mrcore.scheduler.ledger_image import read_ledger
-from mrcore.storage.blobs import BlobStore
-from mrcore.storage.journal import Recovery
+from mrcore.storage.inputs.blobs import BlobStore
+from mrcore.storage.journals.journal import Recovery
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

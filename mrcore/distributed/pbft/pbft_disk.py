@@ -12,18 +12,18 @@ import msgspec
 
 from mrcore.distributed.coordinator.state_folder import PBFT, own_folder
 from mrcore.errors import CorruptionError, UsageError, shown
-from mrcore.storage.disk import RealDisk
-from mrcore.storage.journal import open_journal
-from mrcore.storage.journal_file import CORRUPT
-from mrcore.storage.journal_generation import NAME
-from mrcore.storage.sealed import read_sealed, write_sealed
+from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
+from mrcore.storage.journals.disk import RealDisk
+from mrcore.storage.journals.journal import open_journal
+from mrcore.storage.journals.journal_file import CORRUPT
+from mrcore.storage.journals.journal_generation import NAME
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.cluster.pbft.actions import Write
-    from mrcore.storage.disk import Disk
+    from mrcore.storage.journals.disk import Disk
 
 COMPACT_BYTES = 32 << 20
 """A journal larger than this, and than twice what it has come to, is written anew."""

@@ -1,7 +1,7 @@
 """Receipts: what a job has come to, signed by enough coordinators. Anybody can check one, without a network.
 
 ``docs/reference/formats/receipt.md`` has the file. A coordinator signs the root of a tree with a leaf for each task of
-the job's last step, which has the size and the digest of its output (:mod:`mrcore.storage.output_digests`).
+the job's last step, which has the size and the digest of its output (:mod:`mrcore.storage.outputs.output_digests`).
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ from mrcore.formats.compression import compression_in
 from mrcore.formats.inputs import OUTPUT_EXTRAS, OUTPUT_MANIFEST, OUTPUT_RECEIPT, find_inputs
 from mrcore.formats.text_encoder import plain_copy
 from mrcore.net.signatures import SignatureVerifier
-from mrcore.storage.manifest import is_part_name, read_parts, read_verb
-from mrcore.storage.output_digests import file_digest, tree_root
-from mrcore.storage.partfile import measure_file
-from mrcore.storage.secret_files import read_public
-from mrcore.storage.small_files import replace_file
+from mrcore.storage.filesystem.secret_files import read_public
+from mrcore.storage.filesystem.small_files import replace_file
+from mrcore.storage.outputs.manifest import is_part_name, read_parts, read_verb
+from mrcore.storage.outputs.output_digests import file_digest, tree_root
+from mrcore.storage.outputs.partfile import measure_file
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from mrcore.scheduler.stage_ledger import StageLedger
-    from mrcore.storage.manifest import Part
+    from mrcore.storage.outputs.manifest import Part
 
 VERSION = 1
 _DOMAIN = b"mrcore receipt 1\n"

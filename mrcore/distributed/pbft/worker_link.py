@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from mrcore.net.addresses import Address
     from mrcore.net.event_loop import EventLoop
     from mrcore.net.tokens import TokenSource
-    from mrcore.storage.blobs import BlobStore
+    from mrcore.storage.inputs.blobs import BlobStore
 
 
 class FileOwner(Protocol):

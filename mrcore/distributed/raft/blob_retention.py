@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from mrcore.cluster.raft.log import Snapshot
     from mrcore.distributed.driver.submissions import TaskBlob
     from mrcore.scheduler.records import Record
-    from mrcore.storage.blobs import BlobStore
+    from mrcore.storage.inputs.blobs import BlobStore
 
 
 class BlobRetention:

@@ -17,9 +17,9 @@ from mrcore.distributed.raft.replica import encode_image
 from mrcore.errors import CorruptionError, UsageError, shown
 from mrcore.executors.coordinator.file_log import FileLog
 from mrcore.scheduler.ledger import encode_ledger
-from mrcore.storage.disk import RealDisk
-from mrcore.storage.files import sync_directory, writing
-from mrcore.storage.journal_file import CORRUPT
+from mrcore.storage.filesystem.files import sync_directory, writing
+from mrcore.storage.journals.disk import RealDisk
+from mrcore.storage.journals.journal_file import CORRUPT
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,8 +13,8 @@ import os
 import msgspec
 
 from mrcore.distributed.raft.group_changes import name_in_log
-from mrcore.storage.files import sync_directory, writing
-from mrcore.storage.sealed import read_sealed, write_sealed
+from mrcore.storage.filesystem.files import sync_directory, writing
+from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

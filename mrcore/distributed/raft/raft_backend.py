@@ -13,7 +13,7 @@ from typing import Protocol
 from mrcore.cluster.clocks.interval import IntervalClock
 from mrcore.distributed.raft.replica import Decided, encode_decided, encode_image
 from mrcore.executors.coordinator.replicated_log import DeposedError
-from mrcore.storage.journal import Recovery
+from mrcore.storage.journals.journal import Recovery
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.raft.replica import Replica
     from mrcore.net.event_loop import EventLoop
     from mrcore.net.greeting import Known, PeerConnection
-    from mrcore.storage.blobs import BlobStore
+    from mrcore.storage.inputs.blobs import BlobStore
     from mrcore.wire.view_messages import SeenLog
 
 ENTRY_BYTES = 1 << 20

@@ -12,14 +12,14 @@ from mrcore.cluster.raft.entries import Entry, Number
 from mrcore.cluster.raft.log import RaftLog, Snapshot
 from mrcore.cluster.raft.node import Durable
 from mrcore.errors import CorruptionError, shown
-from mrcore.storage.journal import open_journal
+from mrcore.storage.journals.journal import open_journal
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.cluster.raft.actions import Write
-    from mrcore.storage.disk import Disk
+    from mrcore.storage.journals.disk import Disk
 
 
 class Written(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="raft1"):

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 from mrcore.errors import UsageError, shown
 from mrcore.net.process_clock import process_clock
-from mrcore.storage.clock_file import ClockFile
-from mrcore.storage.folder_lock import lock_folder
+from mrcore.storage.filesystem.folder_lock import lock_folder
+from mrcore.storage.journals.clock_file import ClockFile
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ import contextlib
 import os
 import shutil
 
-from mrcore.storage.removal import remove_tree
+from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.transfer.fetch_events import ReportLost, input_of, places_of
 from mrcore.transfer.fetcher import Fetched, Fetcher
 from mrcore.transfer.served_file import COPY

@@ -18,8 +18,8 @@ import msgspec
 from mrcore.errors import CorruptionError, InputError, MrcoreError, shown
 from mrcore.formats.growing import FILES_MAX, without_incomplete_lines
 from mrcore.formats.inputs import Input, find_inputs, packing_for_others
-from mrcore.storage.mapped import SAMPLED_BYTES, open_input, prefix_checksum
-from mrcore.storage.sealed import read_sealed, write_sealed
+from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
+from mrcore.storage.inputs.mapped import SAMPLED_BYTES, open_input, prefix_checksum
 from mrcore.transfer.listed_inputs import InputList, ListedFile
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 from mrcore.wire.fetch_messages import KEY_BYTES

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from mrcore.executors.local.pool import ProcessEnvironment, WorkerPool
     from mrcore.executors.local.worker_slot import WorkerSettings, WorkerSlot
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
 
 TICK_S = 0.25
 

@@ -29,9 +29,9 @@ from mrcore.executors.attempt_runner import class_of
 from mrcore.executors.local.pool import ProcessEnvironment
 from mrcore.executors.worker_process import environment
 from mrcore.ids import AttemptId, FailureClass, parse_attempt
-from mrcore.storage.attachments import unpack
-from mrcore.storage.files import link_or_copy, writing
-from mrcore.storage.work_files import remove_output
+from mrcore.storage.filesystem.files import link_or_copy, writing
+from mrcore.storage.inputs.attachments import unpack
+from mrcore.storage.intermediate.work_files import remove_output
 from mrcore.transfer.fetch_events import Input, ReportLost, input_of
 from mrcore.transfer.fetcher import Fetched, Fetcher
 from mrcore.wire import cluster_messages as wire

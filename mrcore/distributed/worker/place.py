@@ -12,8 +12,8 @@ if TYPE_CHECKING:
     from mrcore.distributed.blob_puller import BlobPuller
     from mrcore.distributed.datasets.part_locations import PartLocations
     from mrcore.distributed.worker.step_contexts import StepContextCache
-    from mrcore.storage.blobs import BlobStore
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.inputs.blobs import BlobStore
+    from mrcore.storage.intermediate.budget import DiskBudget
     from mrcore.transfer.transfer_counts import TransferCounts
 
 

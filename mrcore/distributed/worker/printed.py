@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 
 from mrcore.executors.local.worker_slot import JobRecorder
-from mrcore.storage.blobs import read_piece
+from mrcore.storage.inputs.blobs import read_piece
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 
 

@@ -10,7 +10,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.distributed.sent_modules import SentModule
     from mrcore.distributed.sent_tasks import SentFile, SentInput, StepContext
-    from mrcore.storage.blobs import BlobStore
+    from mrcore.storage.inputs.blobs import BlobStore
 
 CONTEXTS_MAX = 16
 

@@ -49,11 +49,11 @@ from mrcore.executors.local.pool import worker_pool
 from mrcore.executors.local.worker_slot import WorkerSettings
 from mrcore.ids import AttemptId, job_of_step, parse_attempt
 from mrcore.net.unix_socket import listen
-from mrcore.storage.blobs import BlobStore
-from mrcore.storage.budget import DiskBudget
-from mrcore.storage.files import NO_SPACE, writing
-from mrcore.storage.partfile import file_check
-from mrcore.storage.removal import remove_tree
+from mrcore.storage.filesystem.files import NO_SPACE, writing
+from mrcore.storage.filesystem.removal import remove_tree
+from mrcore.storage.inputs.blobs import BlobStore
+from mrcore.storage.intermediate.budget import DiskBudget
+from mrcore.storage.outputs.partfile import file_check
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.blob_messages import BlobPiece
 from mrcore.wire.cluster_fields import TEXT_MAX, HeldFile, clipped

@@ -17,7 +17,7 @@ from typing import Any, cast
 
 from mrcore.errors import BadRecordError
 from mrcore.kernels.values.value import DECIMALS, dicts_of, read_value
-from mrcore.storage.documents import unescape
+from mrcore.storage.outputs.documents import unescape
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -40,7 +40,7 @@ from mrcore.formats.row_form import Columnar, Csv, Parquet
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.output import elements_of
 from mrcore.kernels.python.pairs import ElementFeed
-from mrcore.storage.runfile import RunReader, RunWriter
+from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

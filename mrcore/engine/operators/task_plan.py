@@ -18,7 +18,7 @@ from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.user_functions import MapRowBatches, PythonFunction, UserObject, unwrap
 from mrcore.engine.python.program import Program, RowFeeding, RowMerging, RowPairing, RowShuffle, RowWriting, Shuffle
 from mrcore.engine.spec import Code
-from mrcore.storage.partfile import PartWriter, read_part
+from mrcore.storage.outputs.partfile import PartWriter, read_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.csv_pieces import CsvPieces
     from mrcore.engine.spec import KeySample, PartWrite
     from mrcore.kernels.values.columns import Columns
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
 
     Progress = Callable[[int], None]
 

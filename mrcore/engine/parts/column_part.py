@@ -1,10 +1,12 @@
-"""Writes a part as a column file (:mod:`mrcore.storage.column_file`), in which a task leaves rows for later stages."""
+"""Writes a part as a column file (:mod:`mrcore.storage.intermediate.column_file`), in which a task leaves rows for
+later stages.
+"""
 
 from __future__ import annotations
 
 from mrcore.engine.parts import RowPart
 from mrcore.kernels.values.columns import Columns, LineWriter
-from mrcore.storage.column_file import ColumnWriter, read_batches
+from mrcore.storage.intermediate.column_file import ColumnWriter, read_batches
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

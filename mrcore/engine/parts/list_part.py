@@ -1,4 +1,5 @@
-"""Writes a part that consists of several files. Its own file is their list (:mod:`mrcore.storage.part_list`)."""
+"""Writes a part that consists of several files. Its own file is their list (:mod:`mrcore.storage.outputs.part_list`).
+"""
 
 from __future__ import annotations
 
@@ -7,13 +8,13 @@ import itertools
 import os
 
 from mrcore.engine.parts import Part, open_part
-from mrcore.storage.part_list import FolderPart, beside, encode_list, part_name
-from mrcore.storage.partfile import PartWriter
+from mrcore.storage.outputs.part_list import FolderPart, beside, encode_list, part_name
+from mrcore.storage.outputs.partfile import PartWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import PartWrite
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
 
 
 class ListPart(Part):

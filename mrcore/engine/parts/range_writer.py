@@ -7,7 +7,7 @@ import os
 
 from mrcore.errors import CorruptionError, OutputExistsError, shown
 from mrcore.kernels.system.process import allocate, start_writeback
-from mrcore.storage.files import WRITEBACK_BYTES, open_apart, writing
+from mrcore.storage.filesystem.files import WRITEBACK_BYTES, open_apart, writing
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

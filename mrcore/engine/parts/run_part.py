@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore.engine.parts import Part
-from mrcore.storage.runfile import RunWriter
+from mrcore.storage.intermediate.runfile import RunWriter
 
 
 class RunPart(Part):

@@ -10,8 +10,8 @@ from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.table_writer import FixedBatches, cell_type
 from mrcore.kernels.values.arrow import buffers_of
-from mrcore.storage.mapped import open_input
-from mrcore.storage.partfile import PartWriter
+from mrcore.storage.inputs.mapped import open_input
+from mrcore.storage.outputs.partfile import PartWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

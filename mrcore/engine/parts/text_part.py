@@ -7,9 +7,9 @@ import os
 
 from mrcore.engine.parts import Part
 from mrcore.errors import CorruptionError, shown
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import open_input
-from mrcore.storage.partfile import PartWriter
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import open_input
+from mrcore.storage.outputs.partfile import PartWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

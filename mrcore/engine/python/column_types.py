@@ -17,7 +17,7 @@ from mrcore.errors import UserCodeError
 from mrcore.formats.typed_text import LINES, NUMBERS, PICKLE_MARK, parse_line
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.output import Output, mixed_lines
-from mrcore.storage.files import reading
+from mrcore.storage.filesystem.files import reading
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

@@ -16,8 +16,8 @@ from typing import Any
 from mrcore.engine.spec import SLOW_FUNCTION
 from mrcore.formats.row_form import Columnar, ColumnFiles, Parquet
 from mrcore.kernels.python.pairs import ElementFeed
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import open_input
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

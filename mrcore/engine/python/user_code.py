@@ -21,7 +21,7 @@ from mrcore.kernels.base.memory import others_limit
 from mrcore.kernels.python.chain import YieldError
 from mrcore.kernels.python.groups import ValuesReadError
 from mrcore.kernels.python.pairs import RecordTooLarge
-from mrcore.storage.files import open_directory, return_to
+from mrcore.storage.filesystem.files import open_directory, return_to
 from mrcore.terminal import escape_controls
 
 TYPE_CHECKING = False

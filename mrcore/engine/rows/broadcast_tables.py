@@ -61,7 +61,7 @@ def too_large(memory: int) -> BudgetError:
 
 
 def _mapped(side: RowSource, join: Lookup, env: TaskEnv) -> LookupTable:
-    from mrcore.storage.table_file import map_table
+    from mrcore.storage.intermediate.table_file import map_table
 
     assert isinstance(side.form, TableFile)
     types = {column.name: column.type for column in join.columns}

@@ -21,7 +21,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.rows.grouper import GroupScheme
     from mrcore.kernels.values.columns import Columns
-    from mrcore.storage.runfile import RunWriter
+    from mrcore.storage.intermediate.runfile import RunWriter
 
 BUCKETS_BYTES = 512 << 20  # most memory of the bucket writer, which touches much only for a very large record
 NEW_MAX = 0.6  # new groups per row up to which the table pays

@@ -27,7 +27,7 @@ from mrcore.kernels.groupby.gather import GroupReader, Selection
 from mrcore.kernels.groupby.group_shuffle import blocks_of
 from mrcore.kernels.groupby.grouping import States
 from mrcore.kernels.shuffle.merge import Merge
-from mrcore.storage.runfile import RunWriter
+from mrcore.storage.intermediate.runfile import RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

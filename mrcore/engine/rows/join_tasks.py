@@ -14,7 +14,7 @@ from mrcore.errors import MrcoreError, UserCodeError, shown
 from mrcore.findings import now_reading
 from mrcore.formats.row_form import Parquet, TableFile
 from mrcore.kernels.join.lookup import FILTER
-from mrcore.storage.table_file import write_table
+from mrcore.storage.intermediate.table_file import write_table
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

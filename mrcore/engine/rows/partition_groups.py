@@ -14,7 +14,7 @@ from mrcore.errors import MrcoreError
 from mrcore.kernels.groupby.gather import GroupReader
 from mrcore.kernels.groupby.grouping import GroupTable, States
 from mrcore.kernels.values.columns import Columns
-from mrcore.storage.column_file import ColumnFile
+from mrcore.storage.intermediate.column_file import ColumnFile
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -151,7 +151,7 @@ class RowPipeline:
         """Says how much memory the ids of events that come again may take. The rest goes into a folder."""
         for stage in self._stages:
             if isinstance(stage, windows.Clock) and stage.seen is not None:
-                from mrcore.storage.mapped_out import map_out
+                from mrcore.storage.filesystem.mapped_out import map_out
 
                 stage.seen.memory, stage.seen.store = memory, functools.partial(map_out, folder=folder)
 

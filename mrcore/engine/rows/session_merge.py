@@ -16,7 +16,7 @@ from mrcore.errors import BudgetError
 from mrcore.kernels.groupby.grouping import States
 from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
 from mrcore.kernels.streaming.sessions import SessionWriter
-from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

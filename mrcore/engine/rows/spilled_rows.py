@@ -12,8 +12,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.storage.budget import DiskBudget
-    from mrcore.storage.runfile import RunReader, RunWriter
+    from mrcore.storage.intermediate.budget import DiskBudget
+    from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
 HELD_SHARE = 16  # of a reduce task's memory, for the right rows of a key
 BLOCK_ROWS = 16  # of Python rows
@@ -31,7 +31,7 @@ class SpilledRows:
 
     def add(self, block: bytes, records: int) -> None:
         """Appends a block of so many records."""
-        from mrcore.storage.runfile import RunWriter
+        from mrcore.storage.intermediate.runfile import RunWriter
 
         if self._writer is None:
             self._writer, self._records = RunWriter(self._path, 1, kind="values", sync=False, disk=self._disk), 0
@@ -41,7 +41,7 @@ class SpilledRows:
 
     def blocks(self) -> Iterator[bytes | memoryview]:
         """Returns the blocks from the first on."""
-        from mrcore.storage.runfile import RunReader
+        from mrcore.storage.intermediate.runfile import RunReader
 
         assert self._writer is not None
         if self._reader is None:

@@ -7,13 +7,13 @@ from __future__ import annotations
 import contextlib
 import os
 
-from mrcore.storage.runfile import RunReader, RunWriter
+from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
 
 BLOCK_BYTES = 256 << 10
 

@@ -9,8 +9,8 @@ from mrcore.engine.spec import FindRows, RowRange, RowSource, TaskResult
 from mrcore.formats.csv_header import read_header, reader_of
 from mrcore.formats.row_form import Csv
 from mrcore.kernels.values.columns import Columns
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import open_input
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -1,4 +1,4 @@
-"""Reads the rows that earlier stages left in column files (:mod:`mrcore.storage.column_file`)."""
+"""Reads the rows that earlier stages left in column files (:mod:`mrcore.storage.intermediate.column_file`)."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Any
 
 from mrcore.formats.row_form import ROW_NUMBER, ColumnFiles
 from mrcore.kernels.values.columns import Columns
-from mrcore.storage.column_file import read_batches
+from mrcore.storage.intermediate.column_file import read_batches
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from mrcore.formats.row_form import NUMBERS, Column
 from mrcore.formats.time_formats import TIMES, formats_of, remedy_for_time
 from mrcore.kernels.formats.csv import EXACT, GAPS, GUESSED, SHORTEST, CsvReader
 from mrcore.kernels.values.columns import Columns
-from mrcore.storage.remote_files import read_at, read_into
+from mrcore.storage.inputs.remote_files import read_at, read_into
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

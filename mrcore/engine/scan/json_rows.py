@@ -16,8 +16,8 @@ from mrcore.formats.row_form import BOM, NUMBERS, Column, JsonLines
 from mrcore.formats.time_formats import TIMES, formats_of, remedy_for_time
 from mrcore.kernels.formats.json import JsonReader
 from mrcore.kernels.values.columns import Columns
-from mrcore.storage.mapped import open_input, show_input
-from mrcore.storage.remote_files import count_byte, read_at
+from mrcore.storage.inputs.mapped import open_input, show_input
+from mrcore.storage.inputs.remote_files import count_byte, read_at
 from mrcore.urls import is_url
 
 TYPE_CHECKING = False

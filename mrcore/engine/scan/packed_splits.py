@@ -13,7 +13,7 @@ import msgspec
 
 from mrcore.engine.spec import Span
 from mrcore.formats.inputs import STREAM
-from mrcore.storage.remote_files import is_remote
+from mrcore.storage.inputs.remote_files import is_remote
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

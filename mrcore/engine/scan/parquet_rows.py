@@ -28,10 +28,10 @@ from mrcore.kernels.base.hash import drawn
 from mrcore.kernels.formats.parquet_pages import BadValueError, ColumnCursor, PagePool
 from mrcore.kernels.formats.parquet_scan import BATCH_BYTES, FilteredColumns, Scan
 from mrcore.kernels.values.columns import BATCH, Columns
-from mrcore.storage.byte_ranges import ranges_of
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import open_input
-from mrcore.storage.remote_files import object_of
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.byte_ranges import ranges_of
+from mrcore.storage.inputs.mapped import open_input
+from mrcore.storage.inputs.remote_files import object_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -47,8 +47,8 @@ if TYPE_CHECKING:
     from mrcore.formats.parquet_schema import Leaf
     from mrcore.formats.row_form import Column
     from mrcore.formats.spark_calendar import LegacyMarks
-    from mrcore.storage.byte_ranges import ByteRanges
-    from mrcore.storage.mapped_out import FileBuffers
+    from mrcore.storage.filesystem.mapped_out import FileBuffers
+    from mrcore.storage.inputs.byte_ranges import ByteRanges
 
 SAMPLE_BATCHES = 2  # at each place of a file that is sampled
 SAMPLE_ROWS = 1 << 16  # most rows that are read for them, if the source keeps only a fraction
@@ -317,7 +317,7 @@ def _sampled(footer: Footer, places: int) -> Iterator[Piece]:
 def _overflow_in(folder: bytes) -> Callable[[int], memoryview]:
     @functools.cache
     def buffers() -> FileBuffers:
-        from mrcore.storage.mapped_out import FileBuffers  # which loads tempfile
+        from mrcore.storage.filesystem.mapped_out import FileBuffers  # which loads tempfile
 
         return FileBuffers(folder)
 

@@ -10,8 +10,8 @@ ways. The driver verifies every guess (:mod:`mrcore.runtime.stages.csv_splits`).
 from __future__ import annotations
 
 from mrcore.engine.scan.csv_rows import WINDOW
-from mrcore.storage.mapped import changed
-from mrcore.storage.remote_files import read_at, read_into
+from mrcore.storage.inputs.mapped import changed
+from mrcore.storage.inputs.remote_files import read_at, read_into
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ from mrcore.config import TAPER
 from mrcore.engine.scan.packed_splits import equal_pieces_of, pieces_of
 from mrcore.engine.spec import Span
 from mrcore.formats.inputs import LOOK_BYTES, Input
-from mrcore.storage.remote_files import find_remote
+from mrcore.storage.inputs.remote_files import find_remote
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -18,8 +18,8 @@ from mrcore.kernels.base.hash import drawn
 from mrcore.kernels.values.arrow import ArrowReader
 from mrcore.kernels.values.columns import BATCH, Columns
 from mrcore.kernels.values.value import dicts_of
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import open_input
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

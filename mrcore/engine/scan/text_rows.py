@@ -23,9 +23,9 @@ from mrcore.formats.csv_header import row_end
 from mrcore.formats.row_form import Columnar, ColumnFiles, Csv, JsonLines, TableFile, TextLines
 from mrcore.kernels.base.hash import drawn
 from mrcore.kernels.formats.csv import CsvReader
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import changed, open_input
-from mrcore.storage.remote_files import read_at, read_into
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import changed, open_input
+from mrcore.storage.inputs.remote_files import read_at, read_into
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

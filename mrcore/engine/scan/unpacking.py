@@ -24,10 +24,10 @@ from mrcore.formats.compressed import HEAD_BYTES, CompressedError, check_head, k
 from mrcore.formats.content import content_of, not_rows
 from mrcore.formats.inputs import RECODED, STREAM
 from mrcore.formats.row_form import Columnar
-from mrcore.storage.files import is_file_locked, open_apart, reading, writing
-from mrcore.storage.mapped import MAP_MIN, open_input, read_unchanged, sample
-from mrcore.storage.remote_files import is_object
-from mrcore.storage.streams import memory_file, read_before
+from mrcore.storage.filesystem.files import is_file_locked, open_apart, reading, writing
+from mrcore.storage.inputs.mapped import MAP_MIN, open_input, read_unchanged, sample
+from mrcore.storage.inputs.remote_files import is_object
+from mrcore.storage.inputs.streams import memory_file, read_before
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

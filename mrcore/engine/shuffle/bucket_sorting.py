@@ -11,7 +11,7 @@ import os
 
 from mrcore.engine.shuffle.merging import RUN_BYTES, Merging, fan_in, merge_memory
 from mrcore.kernels.shuffle.bucket_sort import BucketSorter, lines_of
-from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

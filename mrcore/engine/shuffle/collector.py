@@ -28,7 +28,7 @@ from mrcore.kernels.python.fold import Folder, fold_blocks
 from mrcore.kernels.python.pairs import PREFIX_BYTES, PairWriter
 from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
 from mrcore.kernels.shuffle.table import CountTable
-from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

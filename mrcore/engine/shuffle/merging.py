@@ -13,8 +13,8 @@ import os
 
 from mrcore.errors import BudgetError, shown
 from mrcore.kernels.shuffle.merge import Merge, find_key
-from mrcore.storage.run_footer import Segment
-from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
+from mrcore.storage.intermediate.run_footer import Segment
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunReader, RunWriter
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import KeyRange
     from mrcore.kernels.groupby.grouping import States
     from mrcore.kernels.shuffle.buckets import BucketReader
-    from mrcore.storage.budget import DiskBudget
-    from mrcore.storage.runfile import Extent
+    from mrcore.storage.intermediate.budget import DiskBudget
+    from mrcore.storage.intermediate.runfile import Extent
 
 FAN_IN_MAX = 512  # nine comparisons per record
 RUN_BYTES = 4 << 10  # held for each run in addition to its block

@@ -7,7 +7,7 @@ import contextlib
 from mrcore import resources
 from mrcore.engine.shuffle.merging import Limits, Merging
 from mrcore.engine.spec import RunSource
-from mrcore.storage.runfile import RunReader
+from mrcore.storage.intermediate.runfile import RunReader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

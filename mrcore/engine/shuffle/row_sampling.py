@@ -22,8 +22,8 @@ from mrcore.formats.decompression import open_head
 from mrcore.formats.inputs import Input
 from mrcore.formats.row_form import Columnar, Parquet
 from mrcore.kernels.groupby.grouping import GroupTable, States
-from mrcore.storage.mapped import FileState
-from mrcore.storage.remote_files import expect_samples
+from mrcore.storage.inputs.mapped import FileState
+from mrcore.storage.inputs.remote_files import expect_samples
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

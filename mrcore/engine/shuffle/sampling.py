@@ -19,9 +19,9 @@ from mrcore.formats.compressed import HEAD_BYTES, large_window, packing_of
 from mrcore.formats.decompression import open_text
 from mrcore.formats.inputs import LOOK_BYTES
 from mrcore.kernels.text.tokenize import spans
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import open_input
-from mrcore.storage.remote_files import expect_samples, read_at
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import open_input
+from mrcore.storage.inputs.remote_files import expect_samples, read_at
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

@@ -19,7 +19,7 @@ from mrcore.kernels.shuffle.distribute import Distributor
 from mrcore.kernels.shuffle.merge import encode_record
 from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
 from mrcore.kernels.shuffle.table import CountTable
-from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -47,7 +47,7 @@ BYPASS_BYTES, BYPASS_BYTES_MAX = 16 << 20, 256 << 20  # bytes that do so; double
 
 
 class Runs(Protocol):
-    """What takes sorted runs: a :class:`mrcore.storage.runfile.RunWriter`, or memory."""
+    """What takes sorted runs: a :class:`mrcore.storage.intermediate.runfile.RunWriter`, or memory."""
 
     def segment(self, partition: int, blocks: Iterable[memoryview | bytes], count: Callable[[], int]) -> None:
         """Adds a run of a partition."""

@@ -12,13 +12,13 @@ from mrcore.kernels.shuffle.merge import encode_bytes_record
 from mrcore.kernels.shuffle.radix import SortBuffer
 from mrcore.kernels.shuffle.table import CountTable
 from mrcore.kernels.text.postings import encode
-from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing_extensions import Buffer
 
-    from mrcore.storage.runfile import RunWriter
+    from mrcore.storage.intermediate.runfile import RunWriter
 
 TABLE_BYTES = 16 << 20
 BUFFER_BYTES = 144 << 20

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from mrcore.errors import BadRecordError
 from mrcore.kernels.text.key_rows import read_rows
-from mrcore.storage.documents import read_documents, unescape
+from mrcore.storage.outputs.documents import read_documents, unescape
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

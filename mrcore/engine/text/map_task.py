@@ -15,8 +15,8 @@ from mrcore.engine.text.combiner import Combiner, Scheme
 from mrcore.engine.text.keys import KeyFeed, expander_bytes, is_copied, table_keys
 from mrcore.engine.text.text_feed import feed_span
 from mrcore.formats.compressed import CompressedError
-from mrcore.storage.partfile import PartWriter
-from mrcore.storage.runfile import RunWriter
+from mrcore.storage.intermediate.runfile import RunWriter
+from mrcore.storage.outputs.partfile import PartWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

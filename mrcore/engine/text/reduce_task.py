@@ -84,7 +84,7 @@ def _plan_chunks(
     operator, target = spec.operator, spec.target
     if isinstance(operator, IndexKeys):
         from mrcore.kernels.text.postings import PostingsText
-        from mrcore.storage.documents import read_documents
+        from mrcore.storage.outputs.documents import read_documents
 
         postings = merging.final("records", None)
         documents = read_documents(env.file(operator.documents))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from mrcore.engine.text.combiner import WINDOW, TokenTooLong
 from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
 from mrcore.kernels.text.tokenize import TokenCounter
-from mrcore.storage.partfile import read_part
+from mrcore.storage.outputs.partfile import read_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from mrcore.engine.text.combiner import GIANT_SHARE, WINDOW, TokenTooLong
 from mrcore.formats.inputs import partial_record
 from mrcore.kernels.shuffle.distribute import Distributor
 from mrcore.kernels.shuffle.line_key import LineKeys
-from mrcore.storage.runfile import RunWriter
+from mrcore.storage.intermediate.runfile import RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

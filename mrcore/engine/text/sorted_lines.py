@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from mrcore.kernels.shuffle.line_merge import first_disorder, merge_streams
 from mrcore.resources import descriptors
-from mrcore.storage.files import reading, writing
+from mrcore.storage.filesystem.files import reading, writing
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable, Iterator, Sequence

@@ -18,10 +18,10 @@ from mrcore.formats.content import content_of, not_text
 from mrcore.formats.decompression import WINDOW_FREE, Decompressor, memory_of, window_error
 from mrcore.formats.json_words import report_json_pipe
 from mrcore.kernels.base.fault import TruncatedError
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import changed, open_bytes, open_input
-from mrcore.storage.mapping import NoMappingError
-from mrcore.storage.remote_files import block_at, is_remote, read_at, read_into
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.filesystem.mapping import NoMappingError
+from mrcore.storage.inputs.mapped import changed, open_bytes, open_input
+from mrcore.storage.inputs.remote_files import block_at, is_remote, read_at, read_into
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ import types
 from importlib.machinery import BuiltinImporter, FrozenImporter, ModuleSpec, PathFinder
 from typing import Any
 
-from mrcore.storage.files import absolute_place
+from mrcore.storage.filesystem.files import absolute_place
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -45,7 +45,7 @@ from mrcore.engine.udf.installed import LibraryModules
 from mrcore.engine.udf.interpreter_settings import DecimalSettings, decimal_settings
 from mrcore.engine.udf.module_files import checks_of_modules
 from mrcore.errors import InputError
-from mrcore.storage.source_file import read_source
+from mrcore.storage.inputs.source_file import read_source
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

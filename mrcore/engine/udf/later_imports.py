@@ -12,7 +12,7 @@ import warnings
 
 from mrcore.engine.udf.installed import is_installed
 from mrcore.errors import InputError
-from mrcore.storage.source_file import read_source
+from mrcore.storage.inputs.source_file import read_source
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

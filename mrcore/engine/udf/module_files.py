@@ -16,8 +16,8 @@ from xxhash import xxh3_128_hexdigest
 from mrcore.engine.udf.beside import with_own_imports
 from mrcore.engine.udf.installed import is_installed
 from mrcore.errors import InputError, SerializationError, shown
-from mrcore.storage.files import absolute_place
-from mrcore.storage.source_file import read_source
+from mrcore.storage.filesystem.files import absolute_place
+from mrcore.storage.inputs.source_file import read_source
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

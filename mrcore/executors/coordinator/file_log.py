@@ -6,14 +6,14 @@ import msgspec
 
 from mrcore.errors import BudgetError, CorruptionError, shown
 from mrcore.scheduler.ledger_image import read_ledger
-from mrcore.storage import journal as journals
-from mrcore.storage.journal_file import LENGTH_SIZE
+from mrcore.storage.journals import journal as journals
+from mrcore.storage.journals.journal_file import LENGTH_SIZE
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from mrcore.storage.disk import Disk
+    from mrcore.storage.journals.disk import Disk
 
 
 class FileLog:
@@ -24,7 +24,7 @@ class FileLog:
         salt: any number below 2**64 that no journal on this disk had before.
 
     Raises:
-        MrcoreError: the journal cannot be opened (:func:`mrcore.storage.journal.open_journal`).
+        MrcoreError: the journal cannot be opened (:func:`mrcore.storage.journals.journal.open_journal`).
     """
 
     linger_s = 0.0

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler import actions, events
     from mrcore.scheduler.records import Record
     from mrcore.scheduler.scheduler import Scheduler
-    from mrcore.storage.journal import Recovery
+    from mrcore.storage.journals.journal import Recovery
     from mrcore.wire import cluster_messages as wire
 
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from mrcore.scheduler.ledger import Ledger
-    from mrcore.storage.journal import Recovery
+    from mrcore.storage.journals.journal import Recovery
 
 
 class DeposedError(MrcoreError):

@@ -34,7 +34,7 @@ QUESTION_BYTES = 64 << 10
 _LOOK_S = 1.0
 _LATER = (
     "plan.tables", "dataflow.dataset", "runtime.driver", "runtime.stages.aggregate_tasks", "executors.local.executor",
-    "plan.physical.lower", "runtime.sinks.places", "runtime.progress.history_writer", "storage.history",
+    "plan.physical.lower", "runtime.sinks.places", "runtime.progress.history_writer", "storage.job_history.history",
     "engine.aggregates.column_aggregates", "plan.rewrite.predicate_pushdown", "plan.rewrite.projection_pushdown",
 )  # fmt: skip
 """Modules that a job needs. They are loaded until the answer is there."""
@@ -91,8 +91,8 @@ def _is_native(wanted: RowKeys) -> bool:
         return False
     from mrcore.engine.scan.parquet_columns import leaves_of
     from mrcore.formats.parquet_footer import open_footer
-    from mrcore.storage.files import reading
-    from mrcore.storage.mapped import open_input
+    from mrcore.storage.filesystem.files import reading
+    from mrcore.storage.inputs.mapped import open_input
 
     path, columns = wanted.files[0][0], [column for column in wanted.rows.columns if not column.in_path]
     with open_input(path) as fd, reading(path):

@@ -34,11 +34,11 @@ from mrcore.net.process_clock import process_clock
 from mrcore.net.unix_socket import listen
 from mrcore.scheduler.config import SchedulerConfig
 from mrcore.scheduler.spec import JobOptions, StageSpec
-from mrcore.storage.disk import RealDisk
-from mrcore.storage.files import publish, writing
-from mrcore.storage.memory_disk import MemoryDisk
-from mrcore.storage.part_list import is_as_written
-from mrcore.storage.workdir import temporary
+from mrcore.storage.filesystem.files import publish, writing
+from mrcore.storage.intermediate.workdir import temporary
+from mrcore.storage.journals.disk import RealDisk
+from mrcore.storage.journals.memory_disk import MemoryDisk
+from mrcore.storage.outputs.part_list import is_as_written
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -49,9 +49,9 @@ if TYPE_CHECKING:
     from mrcore.executors.base import Step
     from mrcore.ids import AttemptId
     from mrcore.plan.options import RetryPolicy
-    from mrcore.storage.attachments import Attachments
-    from mrcore.storage.budget import DiskBudget
-    from mrcore.storage.disk import Disk
+    from mrcore.storage.inputs.attachments import Attachments
+    from mrcore.storage.intermediate.budget import DiskBudget
+    from mrcore.storage.journals.disk import Disk
 
 T = TypeVar("T")
 

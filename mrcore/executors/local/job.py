@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from mrcore.ids import AttemptId, LossReason
     from mrcore.scheduler.records import Record
     from mrcore.scheduler.spec import JobOptions, StageSpec
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
 
 
 TICK_S = 0.25

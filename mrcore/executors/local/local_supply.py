@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from mrcore.executors.local.pool import ProcessEnvironment, WorkerPool
     from mrcore.executors.local.worker_slot import WorkerSettings
     from mrcore.ids import AttemptId
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
 
 STARTS_MAX = 3
 """New processes in a row that may end before they register."""

@@ -5,20 +5,20 @@ from __future__ import annotations
 import os
 import re
 
-from mrcore.storage.files import publish
-from mrcore.storage.removal import remove_files
-from mrcore.storage.work_files import remove_output
+from mrcore.storage.filesystem.files import publish
+from mrcore.storage.filesystem.removal import remove_files
+from mrcore.storage.intermediate.work_files import remove_output
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
     from mrcore.ids import AttemptId
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
 
 
 def _list_of(path: bytes) -> bytes:
-    """Returns the output that may list a part file, by the part's name; see :mod:`mrcore.storage.part_list`."""
+    """Returns the output that may list a part file, by the part's name; see :mod:`mrcore.storage.outputs.part_list`."""
     return re.sub(rb"(?:\.[0-9]+)?\.part-[0-9]+$", b"", path)
 
 

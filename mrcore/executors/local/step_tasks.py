@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler.ledger import Ledger
     from mrcore.scheduler.records import AttemptCommitted
     from mrcore.scheduler.stage_ledger import StageLedger
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
     from mrcore.wire.cluster_messages import AttemptFailed
 
 FAILURES_MAX = 64

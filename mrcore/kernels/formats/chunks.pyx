@@ -1,4 +1,4 @@
-"""Encodes and decodes the batches of a column file (:mod:`mrcore.storage.column_file`).
+"""Encodes and decodes the batches of a column file (:mod:`mrcore.storage.intermediate.column_file`).
 
 A batch is the end offset of each column's chunk, followed by the chunks (``csrc/formats/mr_chunk.h``).
 """

@@ -42,7 +42,7 @@ cdef class BucketWriter:
         self.room_max = min(max(memory - min(fixed, memory), <size_t>ROOM_MIN), <size_t>ROOM_MAX)
 
     def begin(self, run):
-        """Begins a file. ``run`` is its :class:`mrcore.storage.runfile.RunWriter`."""
+        """Begins a file. ``run`` is its :class:`mrcore.storage.intermediate.runfile.RunWriter`."""
         self.run = run
         self.buffer.used = self.buffer.count = self.records = self.spills = self.memory_peak = 0
         self.set_room(min(self.room_max, <size_t>ROOM_FIRST))

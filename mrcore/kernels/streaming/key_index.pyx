@@ -1,5 +1,6 @@
 # cython: boundscheck=False, wraparound=False
-"""Finds keys in mapped files of sorted records (:mod:`mrcore.storage.key_file`), and makes the index of such files.
+"""Finds keys in mapped files of sorted records (:mod:`mrcore.storage.outputs.key_file`), and makes the index of such
+files.
 
 A search bisects *words*, eight bytes of each block's first key, which stand side by side: to read the blocks themselves
 would miss the cache at each step. Only where a word equals that of the key does it read the whole first key.

@@ -18,8 +18,8 @@ from mrcore.formats.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input,
 from mrcore.formats.paths import Operands, options_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet, file_format
 from mrcore.plan.physical.scans import Documents, LeftRows, Rows, Text
-from mrcore.storage import streams
-from mrcore.storage.mapped import FileState, shown_name
+from mrcore.storage.inputs import streams
+from mrcore.storage.inputs.mapped import FileState, shown_name
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

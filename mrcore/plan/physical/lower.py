@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import KeyExtraction
     from mrcore.plan.physical.outputs import Emit
     from mrcore.plan.physical.stages import Cell
-    from mrcore.storage.attachments import Attachments
+    from mrcore.storage.inputs.attachments import Attachments
 
 Columns = tuple[Column, ...]
 

@@ -14,8 +14,8 @@ from mrcore.formats.parquet_footer import expect_footers, open_footer
 from mrcore.formats.parquet_schema import BYTE_ARRAY
 from mrcore.formats.row_form import Parquet
 from mrcore.plan.physical.scans import Rows, Text
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import open_input
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import open_input
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

@@ -42,7 +42,7 @@ from mrcore.plan.physical.reducers import COUNT_MAX, Count, FusedReducer, Index,
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import Files, Objects, Rows, Stored, Text
 from mrcore.plan.physical.stages import Exchange
-from mrcore.storage.budget import STEP
+from mrcore.storage.intermediate.budget import STEP
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -462,7 +462,7 @@ def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing) -> int:
     if stage.is_sketched:
         return fixed + records
     from mrcore.engine.shuffle import merging
-    from mrcore.storage.runfile import BLOCK_SIZE
+    from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 
     runs = len(splits.tasks) + records // max(1, sizing.share // 8)
     estimate = fixed + (records + SEGMENT_BYTES * runs * partitions if maps == index else 0)

@@ -9,7 +9,7 @@ from mrcore.plan.properties import element_type, has_numbers
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.storage.attachments import Attachments
+    from mrcore.storage.inputs.attachments import Attachments
 
 
 def choose_cells(plan: Node, attachments: Attachments | None) -> Node:

@@ -164,8 +164,8 @@ def _bounds_in_files(table: nodes.Table, name: str) -> Bounds:
     from mrcore.formats.column_ranges import Range
     from mrcore.formats.inputs import find_inputs, sampled
     from mrcore.formats.parquet_footer import expect_footers, open_footer
-    from mrcore.storage.files import reading
-    from mrcore.storage.mapped import open_input
+    from mrcore.storage.filesystem.files import reading
+    from mrcore.storage.inputs.mapped import open_input
 
     ranges: list[Range] = []
     try:

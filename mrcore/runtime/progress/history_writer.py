@@ -26,7 +26,7 @@ from mrcore.net.process_clock import process_clock
 from mrcore.plan.options import ClusterPlace
 from mrcore.runtime.progress.usage import Usage
 from mrcore.runtime.trace.context import is_sampled, named_resource, names_collector
-from mrcore.storage.history_files import new_id
+from mrcore.storage.job_history.history_files import new_id
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.progress.meter import ProgressMeter
     from mrcore.runtime.trace.context import Parent
     from mrcore.runtime.trace.export import TraceExport
-    from mrcore.storage.history import JobRecord
+    from mrcore.storage.job_history.history import JobRecord
 
 
 PRINTED_MAX = 16 << 20

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskResult
     from mrcore.runtime.sinks.spelling import Spelling
     from mrcore.runtime.skipped import Skipped
-    from mrcore.storage.manifest import Part
-    from mrcore.storage.workdir import WorkDir
+    from mrcore.storage.intermediate.workdir import WorkDir
+    from mrcore.storage.outputs.manifest import Part
 
     FileId = tuple[int, int]  # device and inode
 

@@ -13,8 +13,8 @@ from mrcore.errors import UsageError, shown
 from mrcore.plan.options import ClusterPlace
 from mrcore.runtime.sinks.base import Unresumed
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
-from mrcore.storage.partfile import PartWriter
-from mrcore.storage.workdir import WorkDir, temporary
+from mrcore.storage.intermediate.workdir import WorkDir, temporary
+from mrcore.storage.outputs.partfile import PartWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -63,7 +63,7 @@ class DatasetSink(Unresumed):
         """Claims the name, before the job works for nothing; see :class:`mrcore.runtime.sinks.base.Sink`."""
         from mrcore.distributed.datasets.dataset_writer import DatasetWriter
         from mrcore.distributed.driver.cluster_place import cluster_at
-        from mrcore.storage.output_guard import claim_dataset
+        from mrcore.storage.outputs.output_guard import claim_dataset
 
         place = self.cluster
         if not isinstance(place, ClusterPlace):

@@ -29,15 +29,15 @@ from mrcore.runtime.sinks.part_names import with_names
 from mrcore.runtime.sinks.publication import Publication
 from mrcore.runtime.sinks.separation import regular_file, regular_files
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
-from mrcore.storage.files import write_error, writing
-from mrcore.storage.locks import lock_file
-from mrcore.storage.manifest import FORMAT, REPORTS, Part, is_part_name, read_parts, version_of
-from mrcore.storage.output_guard import check_output, claim_output, is_job_running, job_is_running
-from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write, why_not_own
-from mrcore.storage.partfile import PartWriter, copy_part
-from mrcore.storage.removal import list_names, remove_empty
-from mrcore.storage.work_files import DONE, MOVES, OLD, Remedies, check_work, foreign, open_to_others
-from mrcore.storage.workdir import LOCK, WorkDir
+from mrcore.storage.filesystem.files import write_error, writing
+from mrcore.storage.filesystem.locks import lock_file
+from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder, others_may_write, why_not_own
+from mrcore.storage.filesystem.removal import list_names, remove_empty
+from mrcore.storage.intermediate.work_files import DONE, MOVES, OLD, Remedies, check_work, foreign, open_to_others
+from mrcore.storage.intermediate.workdir import LOCK, WorkDir
+from mrcore.storage.outputs.manifest import FORMAT, REPORTS, Part, is_part_name, read_parts, version_of
+from mrcore.storage.outputs.output_guard import check_output, claim_output, is_job_running, job_is_running
+from mrcore.storage.outputs.partfile import PartWriter, copy_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import ResumableSink, Sink
     from mrcore.runtime.sinks.dataset import DatasetSink
     from mrcore.runtime.skipped import Skipped
-    from mrcore.storage.workdir import WorkDir
+    from mrcore.storage.intermediate.workdir import WorkDir
 
 
 def resumable(sink: Sink | None) -> ResumableSink | None:

@@ -13,7 +13,7 @@ from mrcore.formats.registry import COLUMNAR, SUFFIXES
 from mrcore.formats.text_options import TextOptions
 from mrcore.notes import note
 from mrcore.runtime.sinks.spelling import COMMAND
-from mrcore.storage.remote_files import dataset_of
+from mrcore.storage.inputs.remote_files import dataset_of
 from mrcore.tuples import NamedTuple
 from mrcore.urls import checked_url, is_url, refuse_url
 

@@ -12,9 +12,9 @@ import os
 import stat
 
 from mrcore.formats.inputs import OUTPUT_IDENTITY, OUTPUT_MANIFEST, OUTPUT_MARKER, OUTPUT_SKIPPED
-from mrcore.storage.files import publish, sync_directory, writing
-from mrcore.storage.mapped import sample
-from mrcore.storage.work_files import MOVES, OLD, foreign
+from mrcore.storage.filesystem.files import publish, sync_directory, writing
+from mrcore.storage.inputs.mapped import sample
+from mrcore.storage.intermediate.work_files import MOVES, OLD, foreign
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ import os
 import stat
 
 from mrcore.runtime.sinks.single import FileSink
-from mrcore.storage.files import writing
+from mrcore.storage.filesystem.files import writing
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

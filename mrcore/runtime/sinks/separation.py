@@ -11,9 +11,9 @@ import os
 import stat
 
 from mrcore.errors import OutputExistsError, shown
-from mrcore.storage import standard_input
-from mrcore.storage.mapped import STDIN, shown_name
-from mrcore.storage.remote_files import is_remote
+from mrcore.storage.inputs import standard_input
+from mrcore.storage.inputs.mapped import STDIN, shown_name
+from mrcore.storage.inputs.remote_files import is_remote
 from mrcore.urls import canonical_url, is_under_url, is_url
 
 TYPE_CHECKING = False

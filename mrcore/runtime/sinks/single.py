@@ -19,12 +19,12 @@ from mrcore.errors import OutputExistsError, reason, shown
 from mrcore.runtime.sinks.base import Unresumed
 from mrcore.runtime.sinks.separation import regular_file
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
-from mrcore.storage.files import is_file_locked, publish, sync_directory, write_error, writing
-from mrcore.storage.locks import lock_file, try_lock
-from mrcore.storage.ownership import open_own_file
-from mrcore.storage.partfile import pieces_of_part
-from mrcore.storage.work_files import foreign
-from mrcore.storage.workdir import WorkDir, temporary
+from mrcore.storage.filesystem.files import is_file_locked, publish, sync_directory, write_error, writing
+from mrcore.storage.filesystem.locks import lock_file, try_lock
+from mrcore.storage.filesystem.ownership import open_own_file
+from mrcore.storage.intermediate.work_files import foreign
+from mrcore.storage.intermediate.workdir import WorkDir, temporary
+from mrcore.storage.outputs.partfile import pieces_of_part
 from mrcore.terminal import ControlEscaper, escape_pieces, needs_escapes
 
 TYPE_CHECKING = False
@@ -69,7 +69,7 @@ class FileSink(Unresumed):
 
     def create(self) -> None:
         """Makes a hidden file beside the target, and locks it. A writer that is no job needs only this."""
-        from mrcore.storage.output_guard import claim_output
+        from mrcore.storage.outputs.output_guard import claim_output
 
         self._check_target()
         with writing(self.path):
@@ -91,7 +91,7 @@ class FileSink(Unresumed):
         return regular_file(self.path)
 
     def _check_target(self) -> None:
-        from mrcore.storage.output_guard import check_output
+        from mrcore.storage.outputs.output_guard import check_output
 
         words = self.spelling
         check_output(self.path)
@@ -135,7 +135,7 @@ class FileSink(Unresumed):
             os.close(left)
 
     def _taken(self) -> OutputExistsError:
-        from mrcore.storage.output_guard import job_is_running
+        from mrcore.storage.outputs.output_guard import job_is_running
 
         return job_is_running(self.path, self.spelling.output, self.spelling.overwrite)
 

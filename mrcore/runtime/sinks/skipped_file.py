@@ -6,7 +6,7 @@ from mrcore.formats.compression import compressed
 from mrcore.runtime.sinks.names import compression_of, single_sink
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.runtime.skipped import Skipped
-from mrcore.storage.workdir import choose_tmp
+from mrcore.storage.intermediate.workdir import choose_tmp
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

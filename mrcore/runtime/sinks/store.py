@@ -29,21 +29,21 @@ from mrcore.formats.inputs import OUTPUT_SIGNS
 from mrcore.notes import note
 from mrcore.runtime.sinks.directory import BESIDE, check_flags, files_beside
 from mrcore.runtime.sinks.part_names import with_names
-from mrcore.storage.files import writing
-from mrcore.storage.locks import lock_file
-from mrcore.storage.manifest import BYTES_MAX, REPORTS, is_part_name, parse_parts
-from mrcore.storage.output_guard import guard_url, job_is_running
-from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write
-from mrcore.storage.part_list import FolderPart
-from mrcore.storage.partfile import PartWriter
-from mrcore.storage.small_files import read_beginning
+from mrcore.storage.filesystem.files import writing
+from mrcore.storage.filesystem.locks import lock_file
+from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder, others_may_write
+from mrcore.storage.filesystem.small_files import read_beginning
+from mrcore.storage.intermediate.work_files import foreign
+from mrcore.storage.intermediate.workdir import LOCK, WorkDir
+from mrcore.storage.outputs.manifest import BYTES_MAX, REPORTS, is_part_name, parse_parts
+from mrcore.storage.outputs.output_guard import guard_url, job_is_running
+from mrcore.storage.outputs.part_list import FolderPart
+from mrcore.storage.outputs.partfile import PartWriter
 from mrcore.storage.stores import access
 from mrcore.storage.stores.lease import NAME as LEASE
 from mrcore.storage.stores.lease import Lease
 from mrcore.storage.stores.object_reader import open_file
 from mrcore.storage.stores.request_threads import THREADS_MAX, Request, in_parallel
-from mrcore.storage.work_files import foreign
-from mrcore.storage.workdir import LOCK, WorkDir
 from mrcore.urls import StoredObject, split_url
 
 TYPE_CHECKING = False
@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import FileId
     from mrcore.runtime.sinks.spelling import Spelling
     from mrcore.runtime.skipped import Skipped
-    from mrcore.storage.manifest import Part
+    from mrcore.storage.outputs.manifest import Part
 
 SUCCESS, MANIFEST, WORK = "_SUCCESS", "_manifest.json", "_work/"
 MARKER, COMING = "job.tmp", "manifest.tmp"

@@ -7,10 +7,10 @@ import os
 from mrcore.engine.interruption import interruptible
 from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.runtime.sinks.single import FileSink
-from mrcore.storage.files import writing
-from mrcore.storage.output_guard import guard_url
+from mrcore.storage.filesystem.files import writing
+from mrcore.storage.intermediate.workdir import default_tmp, temporary
+from mrcore.storage.outputs.output_guard import guard_url
 from mrcore.storage.stores import access
-from mrcore.storage.workdir import default_tmp, temporary
 from mrcore.urls import split_url
 
 TYPE_CHECKING = False
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import FileId
     from mrcore.runtime.sinks.spelling import Spelling
     from mrcore.runtime.skipped import Skipped
-    from mrcore.storage.workdir import WorkDir
+    from mrcore.storage.intermediate.workdir import WorkDir
 
 NEW_BYTES = 8 << 20  # a create-only request has the whole object in memory
 

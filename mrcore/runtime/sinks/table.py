@@ -17,9 +17,9 @@ from mrcore.plan.rewrite.output_types import with_output_types
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
 from mrcore.runtime.sinks.base import Unresumed
 from mrcore.runtime.sinks.spelling import PYTHON
-from mrcore.storage.owned_folder import OwnedFolder
-from mrcore.storage.partfile import copy_part
-from mrcore.storage.workdir import WorkDir, temporary
+from mrcore.storage.intermediate.owned_folder import OwnedFolder
+from mrcore.storage.intermediate.workdir import WorkDir, temporary
+from mrcore.storage.outputs.partfile import copy_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

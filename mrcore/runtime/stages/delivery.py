@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.stages.single_file import SingleFile
     from mrcore.runtime.stages.stage_steps import StageSteps
-    from mrcore.storage.part_list import FolderPart
+    from mrcore.storage.outputs.part_list import FolderPart
 
 LINES_A_BLOCK = 10_000  # of text that this process makes itself
 
@@ -202,7 +202,7 @@ class Delivery:
 
 def listed_parts(result: TaskResult) -> list[tuple[bytes, FolderPart]]:
     """Returns the files that a task has listed, each with its path or URL."""
-    from mrcore.storage.part_list import beside, read_list
+    from mrcore.storage.outputs.part_list import beside, read_list
 
     if result.uploaded is None:
         return [(beside(result.output, part), part) for part in read_list(result.output)]

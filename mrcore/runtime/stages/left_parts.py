@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.stages.pipelines import Pipeline
     from mrcore.runtime.stages.table_steps import Table
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
 
 
 class LeftPart(NamedTuple):
@@ -32,7 +32,8 @@ class LeftPart(NamedTuple):
         partitions: how many a run file has.
         key_type: type of the keys in it, as in :mod:`mrcore.kernels.python.codec`, if they are shuffled pairs.
         pairs: how many of these it has.
-        raw_bytes: of the pairs before they were compressed, or as :class:`mrcore.storage.column_file.ColumnWriter` has.
+        raw_bytes: of the pairs before they were compressed, or as
+            :class:`mrcore.storage.intermediate.column_file.ColumnWriter` has.
         is_cached: the file is that of a cached dataset, and not in the job's folder.
         samples: of the keys in a run file, if it has indexes.
         rows: of a column file.

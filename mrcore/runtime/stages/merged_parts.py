@@ -19,7 +19,7 @@ from mrcore.executors.base import Step
 from mrcore.kernels.python.output import elements_of, first_elements, lines_of, put_typed
 from mrcore.runtime.stages.left_parts import LeftPart, remove_file
 from mrcore.runtime.stages.reduce_ranges import ALL_COLUMNS, choose_ranges, samples_for
-from mrcore.storage.runfile import RunReader, RunWriter
+from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -91,7 +91,7 @@ class PlanFiles:
 
     def _write_items(self, index: int, number: int, read: Objects) -> None:
         from mrcore.kernels.shuffle.merge import encode_bytes_record
-        from mrcore.storage.runfile import RunWriter
+        from mrcore.storage.intermediate.runfile import RunWriter
 
         items = read.items
         dumps = self._pickler_of(read)
@@ -131,7 +131,7 @@ def has_user_objects(graph: StageGraph) -> bool:
 def _encoded(items: tuple[Any, ...], dumps: Callable[[Any], bytes]) -> Iterator[bytes]:
     """Yields the encoded items, in pieces of about a block. ``dumps`` pickles what has no native encoding."""
     from mrcore.kernels.python.codec import encode_values
-    from mrcore.storage.runfile import BLOCK_SIZE
+    from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 
     pending: list[bytes] = []
     size = 0

@@ -238,14 +238,14 @@ class _Ranges:
             samples = [sample for some in files for sample in some or ()]
             self._chosen = choose_ranges(samples, *self._scheme)
             if self._steps.execution.is_resumable:
-                from mrcore.storage.sealed import write_sealed
+                from mrcore.storage.filesystem.sealed import write_sealed
 
                 write_sealed(self._path, msgspec.msgpack.encode(_StoredRanges(self._scheme, self._chosen)))
         return self._chosen
 
     def _stored(self) -> tuple[KeyRange, ...] | None:
         """Returns the ranges that the interrupted run has chosen, if it has."""
-        from mrcore.storage.sealed import read_sealed
+        from mrcore.storage.filesystem.sealed import read_sealed
 
         data = read_sealed(self._path)
         stored = None if data is None else msgspec.msgpack.decode(data, type=_StoredRanges)

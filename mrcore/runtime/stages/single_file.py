@@ -26,8 +26,8 @@ from mrcore.formats.registry import FORMATS
 from mrcore.formats.text_options import TextOptions
 from mrcore.runtime.stages.joined_parts import compressed_range_bytes, compression_specs, spans_of_pieces
 from mrcore.runtime.stages.left_parts import ranges_of, remove_file
-from mrcore.storage.files import reading
-from mrcore.storage.mapped import open_input
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

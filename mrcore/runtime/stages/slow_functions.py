@@ -14,7 +14,7 @@ from mrcore import config
 from mrcore.errors import BudgetError, InputError
 from mrcore.formats.inputs import STREAM
 from mrcore.formats.row_form import Columnar
-from mrcore.storage.mapped import sample
+from mrcore.storage.inputs.mapped import sample
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,14 +13,14 @@ from __future__ import annotations
 import contextlib
 import os
 
-from mrcore.storage.files import writing
-from mrcore.storage.ownership import own_opener
+from mrcore.storage.filesystem.files import writing
+from mrcore.storage.filesystem.ownership import own_opener
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
-    from mrcore.storage.workdir import WorkDir
+    from mrcore.storage.intermediate.workdir import WorkDir
 
 _NOT_RESUMED = 100  # from this value of k on, no run reuses a step
 _DIGITS_MAX = 6

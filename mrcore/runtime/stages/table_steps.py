@@ -12,7 +12,7 @@ from mrcore.executors.base import Step
 from mrcore.formats.row_form import TableFile
 from mrcore.runtime.stages.left_parts import left_part, span_of
 from mrcore.runtime.stages.pipelines import stored_rows
-from mrcore.storage.small_files import read_own_file, replace_file
+from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

@@ -28,7 +28,7 @@ from mrcore.runtime.stages.left_parts import run_parts
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import text_sources
-from mrcore.storage.mapped import shown_name
+from mrcore.storage.inputs.mapped import shown_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -160,7 +160,7 @@ class TextTasks(StageTasks):
 
     def _write_documents(self) -> bytes:
         """Writes the names of the input files, which an index needs, into a file; returns its name."""
-        from mrcore.storage.documents import write_documents
+        from mrcore.storage.outputs.documents import write_documents
 
         path = self.steps.fresh_file("documents")
         write_documents(path, (shown_name(source.path) for source in self.splits.inputs))

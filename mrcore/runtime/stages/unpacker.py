@@ -19,10 +19,10 @@ from mrcore.errors import BudgetError, InputError
 from mrcore.formats.compressed import HEAD_BYTES, packing_of
 from mrcore.formats.decompression import planned_text, text_reader
 from mrcore.formats.inputs import STREAM
-from mrcore.storage import streams
-from mrcore.storage.files import open_apart, write_atomically, writing
-from mrcore.storage.locks import lock_file
-from mrcore.storage.mapped import open_input
+from mrcore.storage.filesystem.files import open_apart, write_atomically, writing
+from mrcore.storage.filesystem.locks import lock_file
+from mrcore.storage.inputs import streams
+from mrcore.storage.inputs.mapped import open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Span, TaskSpec
     from mrcore.formats.decompression import Reading
-    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.intermediate.budget import DiskBudget
 
 PATIENCE_S = 1.0
 """Seconds without a finished task after which one piece more is written if a task waits for it."""

@@ -17,9 +17,9 @@ from mrcore.service.ranges import RANGE_HEADERS, Served, file_of, file_response
 from mrcore.service.refusal import Refusal, bad_request
 from mrcore.service.routes.tasks import record_of, table_of
 from mrcore.service.task_messages import AttemptFilter
-from mrcore.storage.history_files import LOGS, log_name
-from mrcore.storage.history_reader import StoredJob
-from mrcore.storage.history_served import RESULT
+from mrcore.storage.job_history.history_files import LOGS, log_name
+from mrcore.storage.job_history.history_reader import StoredJob
+from mrcore.storage.job_history.history_served import RESULT
 from mrcore.urls import is_url
 
 MANIFEST, MANIFEST_BYTES_MAX = "_manifest.json", 64 << 20

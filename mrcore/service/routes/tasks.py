@@ -22,9 +22,9 @@ from mrcore.service.task_messages import (
     Window,
     Workers,
 )
-from mrcore.storage.history_reader import StoredJob
-from mrcore.storage.history_served import DRIVER
-from mrcore.storage.history_timeline import count_in
+from mrcore.storage.job_history.history_reader import StoredJob
+from mrcore.storage.job_history.history_served import DRIVER
+from mrcore.storage.job_history.history_timeline import count_in
 
 STAGES_MAX, WORKERS_MAX = 200, 1000
 

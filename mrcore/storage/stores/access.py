@@ -13,7 +13,7 @@ from typing import TypeVar
 from mrcore.errors import InputError, MrcoreError, OutputExistsError, UsageError, reason, shown
 from mrcore.extras import install_advice
 from mrcore.notes import note
-from mrcore.storage.attachments import STORES_VARIABLE
+from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.storage.stores.base import UNVERSIONED, Store
 from mrcore.storage.stores.request_threads import Request, call
 from mrcore.storage.stores.settings import (

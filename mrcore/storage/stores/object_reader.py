@@ -8,7 +8,7 @@ import os
 import threading
 
 from mrcore.errors import InputError, shown
-from mrcore.storage.files import writing
+from mrcore.storage.filesystem.files import writing
 from mrcore.storage.stores.access import head, read_range
 from mrcore.storage.stores.read_ahead import BLOCK_MAX, BLOCK_MIN, BLOCKS, SAMPLES_BYTES, announced, expecting
 
@@ -31,7 +31,7 @@ _cached_bytes = 0
 
 
 class ObjectReader:
-    """A :class:`mrcore.storage.remote_files.RemoteReader`, for one thread.
+    """A :class:`mrcore.storage.inputs.remote_files.RemoteReader`, for one thread.
 
     Bytes that nobody has announced are fetched in blocks that double as long as the reads are sequential.
     """
@@ -41,7 +41,7 @@ class ObjectReader:
         self._start, self._data = 0, memoryview(b"")  # the last of these blocks
 
     def read(self, view: memoryview, offset: int) -> int:
-        """See :meth:`mrcore.storage.remote_files.RemoteReader.read`."""
+        """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.read`."""
         if offset >= self.file.size or not view:
             return 0
         start, data = self.block_at(offset, len(view))
@@ -71,7 +71,7 @@ class ObjectReader:
         return found
 
     def count(self, byte: int, start: int, stop: int) -> int:
-        """See :meth:`mrcore.storage.remote_files.RemoteReader.count`. It downloads the range."""
+        """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.count`. It downloads the range."""
         buffer, count = bytearray(1 << 20), 0
         while start < stop and (size := self.read(memoryview(buffer)[: stop - start], start)):
             count, start = count + buffer.count(byte, 0, size), start + size
@@ -152,7 +152,7 @@ def download(url: str, *, must_exist: bool) -> Iterator[bytes]:
     Args:
         must_exist: else the path of an absent object names no file.
     """
-    from mrcore.storage.workdir import default_tmp, temporary
+    from mrcore.storage.intermediate.workdir import default_tmp, temporary
 
     if (one := head(url)) is None and must_exist:
         raise InputError(f"cannot read: {shown(url)}: no such object: run the job again")

@@ -15,7 +15,7 @@ import threading
 from typing import Any
 
 from mrcore.errors import UsageError, did_you_mean, shown
-from mrcore.storage.attachments import STORES_VARIABLE
+from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.storage.stores.base import StoreSettings, is_secret_option
 from mrcore.urls import checked_url, is_http, is_url, split_url, without_secrets
 

@@ -14,7 +14,7 @@ import obstore
 from obstore.store import HTTPStore
 
 from mrcore.errors import InputError, UsageError, shown
-from mrcore.storage.files import write_fully
+from mrcore.storage.filesystem.files import write_fully
 from mrcore.storage.stores.base import UNVERSIONED, ObjectInfo
 from mrcore.storage.stores.obstore_client import NoRangesError, ObstoreClient, version_of
 from mrcore.storage.stores.settings import QUERY

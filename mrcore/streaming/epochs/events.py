@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from mrcore.errors import MrcoreError
 from mrcore.findings import Finding
-from mrcore.storage.epoch_records import Epoch, Layout, Output, PartitionCut, Snapshot, StateRun
+from mrcore.storage.epochs.epoch_records import Epoch, Layout, Output, PartitionCut, Snapshot, StateRun
 from mrcore.windowing.times import TIME_MIN
 
 # ---- events ------------------------------------------------------------------------------------
@@ -28,7 +28,7 @@ class Progress(NamedTuple):
 
     Attributes:
         watermark: no row up to this time is expected in it any more.
-        state, filtered: see :class:`mrcore.storage.epoch_records.PartitionCut`.
+        state, filtered: see :class:`mrcore.storage.epochs.epoch_records.PartitionCut`.
     """
 
     partition: str

@@ -25,7 +25,7 @@ import msgspec
 
 from mrcore.errors import CorruptionError, WorkerLostError
 from mrcore.states import Machine
-from mrcore.storage.epoch_records import Epoch, Layout, PartitionCut, Record, Snapshot
+from mrcore.storage.epochs.epoch_records import Epoch, Layout, PartitionCut, Record, Snapshot
 from mrcore.streaming.epochs.epoch import (
     CUT,
     DUE,
@@ -74,7 +74,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from mrcore.storage.epoch_records import FutureRows
+    from mrcore.storage.epochs.epoch_records import FutureRows
     from mrcore.streaming.epochs.options import Options
 
 HASTE_US = 100_000

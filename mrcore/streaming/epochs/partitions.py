@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.storage.epoch_records import PartitionCut
+from mrcore.storage.epochs.epoch_records import PartitionCut
 from mrcore.streaming.epochs.events import Assign
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 from mrcore.windowing.watermarks import Watermarks
@@ -13,7 +13,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from mrcore.storage.epoch_records import Epoch, Snapshot
+    from mrcore.storage.epochs.epoch_records import Epoch, Snapshot
     from mrcore.streaming.epochs.events import Progress
 
 FUTURE_MAX = 1000

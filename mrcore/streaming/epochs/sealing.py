@@ -10,7 +10,7 @@ import msgspec
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.storage.epoch_records import Snapshot
+    from mrcore.storage.epochs.epoch_records import Snapshot
     from mrcore.streaming.epochs.events import Sealed
 
 

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.kernels.streaming.windows import Clock
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.streaming.operators.passed_rows import PassedText
     from mrcore.windowing.watermarks import PartitionClock
 
@@ -30,14 +30,14 @@ class Operator(Protocol):
     keeps_keys: bool = False
     """Whether the worker that makes the rows of a key also keeps what it has of it. Otherwise state may be anywhere.
 
-    A worker with several parts (:class:`mrcore.storage.epoch_records.Layout`) then has an operator for each.
+    A worker with several parts (:class:`mrcore.storage.epochs.epoch_records.Layout`) then has an operator for each.
     """
 
     key_columns: int = -1
     """How many columns of a record's key decide which worker makes its rows; -1: all bytes of the key."""
 
     record_kind: str = "states"
-    """Of the records, as :mod:`mrcore.storage.runfile` names kinds."""
+    """Of the records, as :mod:`mrcore.storage.intermediate.runfile` names kinds."""
     passed: PassedText | None = None
     """Takes rows that no window takes; None: there are none. Each epoch has files with them, whatever it closes."""
 

@@ -12,8 +12,8 @@ from mrcore.errors import CorruptionError
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.rows import RowSink
 from mrcore.kernels.values.columns import Columns
-from mrcore.storage.epoch_records import StateRun
-from mrcore.storage.runfile import RunReader
+from mrcore.storage.epochs.epoch_records import StateRun
+from mrcore.storage.intermediate.runfile import RunReader
 from mrcore.streaming.operators import python_snapshots
 from mrcore.streaming.operators.base import Wrapper
 from mrcore.streaming.operators.element_input import ElementInput, Reading

@@ -14,7 +14,7 @@ from typing import Any
 
 from mrcore.kernels.python.groups import read_groups
 from mrcore.kernels.shuffle.merge import Merge
-from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 from mrcore.streaming.operators.python_windows import PythonWindows, RowFunctions
 from mrcore.streaming.operators.row_windows import Due, LateForSessions
 from mrcore.streaming.state.changes import Changes
@@ -28,7 +28,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.windowing.sessions import Queued
 
 WAITING = b"-waiting.run"

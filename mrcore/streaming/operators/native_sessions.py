@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.kernels.values.columns import Columns
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.streaming.operators.group_functions import FunctionsBehind
     from mrcore.streaming.program import SessionProgram
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.row_spec import Windows
     from mrcore.kernels.values.columns import Columns
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.streaming.operators.group_functions import FunctionsBehind
     from mrcore.streaming.program import NativeProgram
 

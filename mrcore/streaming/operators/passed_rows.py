@@ -14,8 +14,8 @@ from mrcore.engine.row_spec import Explode, Select, Where, columns_after
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import MrcoreError
 from mrcore.kernels.values.columns import LineWriter
-from mrcore.storage.epoch_records import Output
-from mrcore.storage.files import writing
+from mrcore.storage.epochs.epoch_records import Output
+from mrcore.storage.filesystem.files import writing
 from mrcore.streaming.operators.base import ByEventTime, Timeless, Wrapper
 from mrcore.streaming.operators.row_text import ResultSteps
 from mrcore.streaming.worker.staged_rows import stage_rows

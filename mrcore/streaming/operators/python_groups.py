@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from mrcore.engine.aggregates import Several
     from mrcore.engine.spec import RowSource
     from mrcore.kernels.streaming.windows import Clock
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
 
 
 class GroupFunctions(NamedTuple):

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.streaming.operators.row_windows import Due
 
 _EPOCH = datetime(1970, 1, 1)

@@ -12,8 +12,8 @@ import os
 from typing import Any, NamedTuple
 
 from mrcore.kernels.streaming.seen import BLOCK
-from mrcore.storage.epoch_records import StateRun
-from mrcore.storage.mapped_out import map_out
+from mrcore.storage.epochs.epoch_records import StateRun
+from mrcore.storage.filesystem.mapped_out import map_out
 from mrcore.streaming.operators.base import Wrapper
 from mrcore.streaming.state.state_file import read_state, write_state
 from mrcore.windowing.times import TIME_MIN

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.engine.spec import KeyExtraction
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
 
 
 class RunningCounts(Timeless):

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from mrcore.kernels.streaming.windows import Clock
     from mrcore.kernels.values.columns import Columns
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.streaming.program import GroupProgram
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.kernels.shuffle.merge import Merge
-from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunReader, RunWriter
 from mrcore.streaming.operators.group_functions import text_of
 from mrcore.streaming.operators.native_windows import WindowedRows
 from mrcore.streaming.state.kept_groups import KeptGroups
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.kernels.values.columns import Columns
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.streaming.operators.group_functions import FunctionsBehind
     from mrcore.streaming.program import NativeProgram
 

@@ -26,7 +26,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.connectors.files.cut import Cut
     from mrcore.engine.row_spec import Clock
-    from mrcore.storage.epoch_records import FutureRows
+    from mrcore.storage.epochs.epoch_records import FutureRows
 
 
 def up_to_cut(plan: Node, cut: Cut) -> Node:

@@ -35,7 +35,7 @@ from mrcore.engine.udf.interpreter_settings import with_decimal_context
 from mrcore.errors import MrcoreError, ProtocolError, UsageError, plain_text, shown
 from mrcore.net.unix_socket import SOCKET, connect, is_ours, listen
 from mrcore.runtime.handle import outcome_of
-from mrcore.storage.stream_records import begin_record, end_record, is_stream_running
+from mrcore.storage.job_history.stream_records import begin_record, end_record, is_stream_running
 from mrcore.streaming.runner.publisher import Publisher
 from mrcore.streaming.runner.status import StreamStatus, status_of_loop
 from mrcore.streaming.view.view import ViewAnswer, ViewRequest, view_of
@@ -88,7 +88,7 @@ class Given(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Ended(msgspec.Struct, frozen=True):
-    """How a stream has ended; see :class:`mrcore.storage.stream_records.StreamRecord`."""
+    """How a stream has ended; see :class:`mrcore.storage.job_history.stream_records.StreamRecord`."""
 
     outcome: str
     error: str = ""

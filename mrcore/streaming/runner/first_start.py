@@ -6,8 +6,8 @@ import contextlib
 import os
 
 from mrcore.errors import MrcoreError
-from mrcore.storage.removal import list_names, remove_empty, remove_tree
-from mrcore.storage.stream_marker import remove_marker
+from mrcore.storage.epochs.stream_marker import remove_marker
+from mrcore.storage.filesystem.removal import list_names, remove_empty, remove_tree
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

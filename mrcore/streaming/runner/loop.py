@@ -51,8 +51,8 @@ if TYPE_CHECKING:
 
     from mrcore.connectors.base import Growing, Source
     from mrcore.errors import MrcoreError
-    from mrcore.storage.dead_letters import DeadLetters
-    from mrcore.storage.epoch_records import PartitionCut
+    from mrcore.storage.epochs.dead_letters import DeadLetters
+    from mrcore.storage.epochs.epoch_records import PartitionCut
     from mrcore.streaming.epochs.events import Action, Event
     from mrcore.streaming.epochs.options import Options
     from mrcore.streaming.runner.meter import Meter

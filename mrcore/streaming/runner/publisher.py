@@ -11,7 +11,7 @@ import time
 
 import msgspec
 
-from mrcore.storage.stream_records import write_status
+from mrcore.storage.job_history.stream_records import write_status
 from mrcore.streaming.runner.status import published_checkpoint, status_of_loop
 
 TYPE_CHECKING = False

@@ -17,7 +17,7 @@ from mrcore.streaming.worker.worker import Settings
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.storage.epoch_records import Output, Record
+    from mrcore.storage.epochs.epoch_records import Output, Record
     from mrcore.streaming.runner.stored import StoredStream
 
 

@@ -16,8 +16,8 @@ from mrcore.connectors.listen.source import ListeningSource
 from mrcore.errors import OutputExistsError, plain_text, shown
 from mrcore.formats.paths import followed_paths
 from mrcore.notes import note
-from mrcore.storage.dead_letters import DeadLetters
-from mrcore.storage.output_guard import Kind, check_output, claim_output
+from mrcore.storage.epochs.dead_letters import DeadLetters
+from mrcore.storage.outputs.output_guard import Kind, check_output, claim_output
 from mrcore.streaming.epochs.options import Options
 from mrcore.streaming.operators.operator_choice import is_shared
 from mrcore.streaming.planner.stream_options import StreamSettings, spelled
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from mrcore.connectors.base import Source
-    from mrcore.storage.epoch_records import Record
+    from mrcore.storage.epochs.epoch_records import Record
     from mrcore.streaming.planner.kept_schema import KeptSchema
     from mrcore.streaming.program import StreamProgram
     from mrcore.streaming.runner.loop import Workers

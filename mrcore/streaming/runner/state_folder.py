@@ -2,7 +2,7 @@
 
 ::
 
-    STATE/journal          see mrcore/storage/epoch_records.py; one process holds it at a time
+    STATE/journal          see mrcore/storage/epochs/epoch_records.py; one process holds it at a time
     STATE/program.json     what the stream computes, so that no other program goes on with it
     STATE/functions        see mrcore/streaming/runner/stored_functions.py
     STATE/first-look       see mrcore/connectors/files/unseen_logs.py
@@ -26,13 +26,13 @@ from msgspec.structs import replace
 from mrcore.connectors.files.unseen_logs import first_look
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, UsageError, shown
 from mrcore.net.thread_pool import ThreadPool
-from mrcore.storage.disk import RealDisk
-from mrcore.storage.epoch_records import Epoch, Record, Snapshot, decode, encode
-from mrcore.storage.files import sync_file, writing
-from mrcore.storage.journal import open_journal
-from mrcore.storage.ownership import open_own_folder, others_may_write
-from mrcore.storage.removal import list_names
-from mrcore.storage.small_files import read_own_file, replace_file
+from mrcore.storage.epochs.epoch_records import Epoch, Record, Snapshot, decode, encode
+from mrcore.storage.filesystem.files import sync_file, writing
+from mrcore.storage.filesystem.ownership import open_own_folder, others_may_write
+from mrcore.storage.filesystem.removal import list_names
+from mrcore.storage.filesystem.small_files import read_own_file, replace_file
+from mrcore.storage.journals.disk import RealDisk
+from mrcore.storage.journals.journal import open_journal
 from mrcore.streaming.planner.kept_schema import KeptSchema
 from mrcore.streaming.program import StreamProgram
 from mrcore.streaming.runner.stream_inputs import Input, inputs_of
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from concurrent.futures import Future
     from types import TracebackType
 
-    from mrcore.storage.journal_file import Position
+    from mrcore.storage.journals.journal_file import Position
 
 VERSION, READABLE = 5, (1, 2, 3, 4, 5)
 """Of ``program.json`` and the journal's records. Earlier versions lack fields, whose defaults mean what they did. In

@@ -11,7 +11,7 @@ import msgspec
 
 from mrcore.connectors.files.identity import Position, status_of
 from mrcore.errors import InputError, plain_text
-from mrcore.storage.stream_records import RUNNING, read_status
+from mrcore.storage.job_history.stream_records import RUNNING, read_status
 from mrcore.streaming.runner.meter import OperatorLoad, ProcessLoad, Sample, operators_of
 from mrcore.streaming.runner.state_folder import Checkpoint
 from mrcore.streaming.runner.stored import StoredStream, sizes_in
@@ -19,7 +19,7 @@ from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.storage.epoch_records import PartitionCut
+    from mrcore.storage.epochs.epoch_records import PartitionCut
     from mrcore.streaming.runner.loop import StreamLoop, StreamProgress
 
 PARTITIONS_MAX = 100
@@ -31,7 +31,7 @@ class PartitionStatus(msgspec.Struct, frozen=True):
     """How far a partition was read.
 
     Attributes:
-        name, state: see :class:`mrcore.storage.epoch_records.PartitionCut`.
+        name, state: see :class:`mrcore.storage.epochs.epoch_records.PartitionCut`.
         rows: how many rows or lines were read.
         watermark: as text; see :func:`show_time`.
         path: of the file at work, which has another name than the partition if it was rotated.
@@ -52,7 +52,7 @@ class StreamStatus(msgspec.Struct, frozen=True):
     """How far a stream was at its last epoch.
 
     Attributes:
-        state: ``running``, or how it has ended; see :class:`mrcore.storage.stream_records.StreamRecord`.
+        state: ``running``, or how it has ended; see :class:`mrcore.storage.job_history.stream_records.StreamRecord`.
         epoch: number of that epoch; 0: there was none.
         watermark: windows that end up to this time have closed.
         counters: totals since the state began.

@@ -8,22 +8,22 @@ import stat
 
 from mrcore.errors import CorruptionError, OutputExistsError, UsageError, shown
 from mrcore.net.unix_socket import SOCKET
-from mrcore.storage.disk import LOCK, RealFile
-from mrcore.storage.epoch_records import Epoch, Snapshot
-from mrcore.storage.files import reading
-from mrcore.storage.journal_generation import NAME, NEW
-from mrcore.storage.journal_replay import Replay
-from mrcore.storage.ownership import open_own_file
-from mrcore.storage.removal import list_names
-from mrcore.storage.small_files import read_own_file
-from mrcore.storage.stream_records import find_record, is_stream_running
+from mrcore.storage.epochs.epoch_records import Epoch, Snapshot
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.filesystem.ownership import open_own_file
+from mrcore.storage.filesystem.removal import list_names
+from mrcore.storage.filesystem.small_files import read_own_file
+from mrcore.storage.job_history.stream_records import find_record, is_stream_running
+from mrcore.storage.journals.disk import LOCK, RealFile
+from mrcore.storage.journals.journal_generation import NAME, NEW
+from mrcore.storage.journals.journal_replay import Replay
 from mrcore.streaming.runner.loop import StreamProgress
 from mrcore.streaming.runner.state_folder import decode_identity, decode_records
 from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.storage.epoch_records import PartitionCut, Record
+    from mrcore.storage.epochs.epoch_records import PartitionCut, Record
 
 PROGRAM, RUNS = "program.json", "runs"
 _OURS = (PROGRAM, f"{PROGRAM}.new", RUNS, LOCK, NAME, NEW, os.fsdecode(SOCKET))
@@ -89,7 +89,7 @@ class StoredStream:
 
     @property
     def status(self) -> str:
-        """How the stream is, as :attr:`mrcore.storage.stream_records.StreamRecord.status` says."""
+        """How the stream is, as :attr:`mrcore.storage.job_history.stream_records.StreamRecord.status` says."""
         record = find_record(self.path)
         if record is not None:
             return record.status

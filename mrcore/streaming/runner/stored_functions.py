@@ -15,7 +15,7 @@ from typing import Any
 
 from mrcore.distributed.builds import own_build
 from mrcore.engine.udf.installed import LibraryModules
-from mrcore.storage.small_files import read_beginning, read_own_file, replace_file
+from mrcore.storage.filesystem.small_files import read_beginning, read_own_file, replace_file
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

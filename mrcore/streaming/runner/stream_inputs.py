@@ -9,7 +9,7 @@ import msgspec
 
 from mrcore.connectors.files.changed_inputs import includes
 from mrcore.errors import plain_text
-from mrcore.storage.mapped import STDIN
+from mrcore.storage.inputs.mapped import STDIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

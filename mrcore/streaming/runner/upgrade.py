@@ -21,7 +21,7 @@ from mrcore.connectors.files.lost_epochs import lost_partitions, without_lost
 from mrcore.errors import CorruptionError, UsageError, UserCodeError, plain_text, shown
 from mrcore.formats.row_form import Csv
 from mrcore.notes import note
-from mrcore.storage.epoch_records import Epoch, Snapshot
+from mrcore.storage.epochs.epoch_records import Epoch, Snapshot
 from mrcore.streaming.operators.fed_rows import SURPLUS
 from mrcore.streaming.planner.state_shape import calls_of, difference, obstacles, show_columns
 from mrcore.streaming.planner.stream_options import as_flags
@@ -37,7 +37,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.storage.epoch_records import Record
+    from mrcore.storage.epochs.epoch_records import Record
     from mrcore.streaming.program import StreamProgram
     from mrcore.streaming.runner.run import StreamPlan
     from mrcore.streaming.runner.state_folder import Identity

@@ -10,9 +10,9 @@ import os
 from typing import NamedTuple, Protocol
 
 from mrcore.errors import UsageError, shown
-from mrcore.storage.epoch_records import Epoch
-from mrcore.storage.files import writing
-from mrcore.storage.removal import remove_tree
+from mrcore.storage.epochs.epoch_records import Epoch
+from mrcore.storage.filesystem.files import writing
+from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.streaming.sinks.output_folder import OutputFolder
 from mrcore.streaming.sinks.served_end import ServedSink
 from mrcore.streaming.sinks.staged_folder import remove_epoch
@@ -21,7 +21,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.storage.epoch_records import Output
+    from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.program import Output as Files
     from mrcore.streaming.program import StreamProgram
     from mrcore.streaming.runner.state_folder import StateFolder

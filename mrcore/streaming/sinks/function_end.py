@@ -13,7 +13,7 @@ import msgspec
 from mrcore.engine.python.user_code import UserErrors
 from mrcore.engine.scan.row_reader import read_rows
 from mrcore.formats.typed_text import parse_line
-from mrcore.storage.partfile import lines_of_part
+from mrcore.storage.outputs.partfile import lines_of_part
 from mrcore.streaming.program import TYPED
 from mrcore.streaming.sinks.noted_epoch import NotedSink
 

@@ -15,10 +15,10 @@ import msgspec
 
 from mrcore.distributed.builds import own_build
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, UsageError, shown
-from mrcore.storage.files import sync_file, writing
-from mrcore.storage.folder_lock import lock_folder, taking_turn
-from mrcore.storage.key_file import records_of_part
-from mrcore.storage.small_files import replace_file
+from mrcore.storage.filesystem.files import sync_file, writing
+from mrcore.storage.filesystem.folder_lock import lock_folder, taking_turn
+from mrcore.storage.filesystem.small_files import replace_file
+from mrcore.storage.outputs.key_file import records_of_part
 from mrcore.streaming.planner.view_forms import added_form, newest_form, refusal_of, steps_of
 from mrcore.streaming.program import ADDED
 from mrcore.streaming.state.state_file import read_state, write_state

@@ -30,11 +30,11 @@ from mrcore.formats.inputs import OUTPUT_MERGED
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.text_encoder import TextEncoder
 from mrcore.net.thread_pool import ThreadPool
-from mrcore.storage.files import sync_file, writing
-from mrcore.storage.partfile import pieces_of_part
-from mrcore.storage.removal import list_names, remove_empty, remove_tree
-from mrcore.storage.replaced import CURRENT, REPLACED
-from mrcore.storage.small_files import replace_file
+from mrcore.storage.epochs.replaced import CURRENT, REPLACED
+from mrcore.storage.filesystem.files import sync_file, writing
+from mrcore.storage.filesystem.removal import list_names, remove_empty, remove_tree
+from mrcore.storage.filesystem.small_files import replace_file
+from mrcore.storage.outputs.partfile import pieces_of_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,15 +13,15 @@ from __future__ import annotations
 import os
 
 from mrcore.errors import CorruptionError, shown
-from mrcore.storage.removal import remove_tree
-from mrcore.storage.small_files import read_own_file, replace_file
+from mrcore.storage.filesystem.removal import remove_tree
+from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 from mrcore.streaming.sinks.staged_folder import make_staged, remove_epoch
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.storage.epoch_records import Output
+    from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.sinks.epoch_sinks import SinkPlace
 
 DONE = b"done-"

@@ -24,19 +24,19 @@ from typing import NamedTuple
 from mrcore.errors import UsageError, shown
 from mrcore.formats.epoch_folders import epochs_of
 from mrcore.formats.inputs import OUTPUT_MARKER, OUTPUT_STAGED
-from mrcore.storage.files import sync_file, writing
-from mrcore.storage.partfile import file_check, write_back
-from mrcore.storage.remote_files import dataset_of
-from mrcore.storage.removal import list_names, remove_empty, remove_tree
-from mrcore.storage.small_files import replace_file
-from mrcore.storage.stream_marker import StreamMarker
+from mrcore.storage.epochs.stream_marker import StreamMarker
+from mrcore.storage.filesystem.files import sync_file, writing
+from mrcore.storage.filesystem.removal import list_names, remove_empty, remove_tree
+from mrcore.storage.filesystem.small_files import replace_file
+from mrcore.storage.inputs.remote_files import dataset_of
+from mrcore.storage.outputs.partfile import file_check, write_back
 from mrcore.streaming.sinks.merged_epochs import EpochMerger, check_retract, mend
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from mrcore.storage.epoch_records import Output
+    from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.sinks.epoch_sinks import SinkPlace
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from mrcore.runtime.sinks.single import print_file
-from mrcore.storage.files import write_error
+from mrcore.storage.filesystem.files import write_error
 from mrcore.streaming.sinks.noted_epoch import NotedSink
 
 TYPE_CHECKING = False

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.plan.nodes import Node
-    from mrcore.storage.epoch_records import Output
+    from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.sinks.epoch_sinks import SinkPlace
     from mrcore.streaming.sinks.live_part import LivePart
     from mrcore.streaming.view.view import ViewEnd

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import os
 
-from mrcore.storage.files import writing
-from mrcore.storage.removal import remove_tree
+from mrcore.storage.filesystem.files import writing
+from mrcore.storage.filesystem.removal import remove_tree
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.storage.epoch_records import Output
+    from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.sinks.epoch_sinks import SinkPlace
 
 STAGED = b"staged-"

@@ -6,7 +6,7 @@ import itertools
 import os
 
 from mrcore.kernels.shuffle.merge import Merge
-from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 from mrcore.streaming.state.sorted_runs import RunsInMemory, SortedRun, run_in_memory, spill_path, write_run
 
 TYPE_CHECKING = False
@@ -28,7 +28,7 @@ class Changes(RunsInMemory):
         memory: bytes that they may hold.
         folder: takes what does not fit, in files that have no name once they are written.
         states: what their values consist of; None: they are no states.
-        kind: of the records, as :mod:`mrcore.storage.runfile` names kinds.
+        kind: of the records, as :mod:`mrcore.storage.intermediate.runfile` names kinds.
     """
 
     def __init__(self, memory: int, folder: bytes, states: States | None = None, *, kind: str = "") -> None:

@@ -13,8 +13,8 @@ from bisect import bisect_right
 from typing import NamedTuple
 
 from mrcore.kernels.shuffle.merge import Merge, find_key, first_key
-from mrcore.storage.run_footer import Segment
-from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
+from mrcore.storage.intermediate.run_footer import Segment
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
 from mrcore.streaming.state.sorted_runs import RunFile
 
 TYPE_CHECKING = False

@@ -15,8 +15,8 @@ from __future__ import annotations
 from typing import NamedTuple, TypeVar
 
 from mrcore.kernels.shuffle.merge import Merge
-from mrcore.storage.epoch_records import StateRun
-from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
+from mrcore.storage.epochs.epoch_records import StateRun
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
 from mrcore.streaming.state.sorted_runs import RunFile
 
 TYPE_CHECKING = False

@@ -16,7 +16,7 @@ from mrcore.kernels.shuffle.merge import Merge, put_before
 from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
 from mrcore.kernels.streaming.dense import DenseTable, NearPanes, dense_bytes
 from mrcore.kernels.values.columns import encode_key
-from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 from mrcore.streaming.state.key_ranges import KeyRange, KeyRanges
 from mrcore.streaming.state.pane_parts import PanePart, PaneRun, PaneWriting, at_once, choose_parts, sort_table
 from mrcore.windowing.times import EVENT_MAX, EVENT_MIN
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.groupby.grouping import States
     from mrcore.kernels.streaming.windows import Clock
     from mrcore.kernels.values.columns import Columns
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.windowing.lattice import Lattice
 
 TABLES = 8

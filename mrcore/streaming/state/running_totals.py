@@ -22,8 +22,8 @@ from typing import Generic, Protocol, TypeVar
 from mrcore.errors import BudgetError
 from mrcore.kernels.shuffle.merge import Merge
 from mrcore.kernels.streaming.totals import SORTED, Totals, leave_out, match
-from mrcore.storage.epoch_records import StateRun
-from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
+from mrcore.storage.epochs.epoch_records import StateRun
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
 from mrcore.streaming.state.sorted_runs import spill_path
 from mrcore.streaming.state.stored_totals import StoredTotals
 
@@ -65,7 +65,7 @@ class TableAndRuns(ABC, Generic[T]):
     """A table in front of sorted runs: its spills and its snapshots.
 
     Args:
-        kind: of the records, as :mod:`mrcore.storage.runfile` names kinds.
+        kind: of the records, as :mod:`mrcore.storage.intermediate.runfile` names kinds.
         folder: takes what does not fit, in files that have no name once they are written.
     """
 

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 from mrcore.kernels.python.codec import encode_values
 from mrcore.kernels.python.groups import read_groups
 from mrcore.kernels.shuffle.merge import Merge, encode_bytes_record
-from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 from mrcore.streaming.state.running_totals import TableAndRuns
 
 TYPE_CHECKING = False
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
 
 Stored = bytes | tuple[bytes, ...]
 """The value of a key. Most keys have bytes alone, which Python's garbage collector need not look at."""

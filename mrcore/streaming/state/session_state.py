@@ -20,7 +20,7 @@ from mrcore.kernels.groupby.grouping import States
 from mrcore.kernels.shuffle.merge import Merge
 from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
 from mrcore.kernels.streaming.sessions import PANES, KeptSessions
-from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.sorted_runs import RunsWithin, write_run
 from mrcore.windowing.times import DURATION_MAX, TIME_MAX, TIME_MIN

@@ -13,8 +13,8 @@ import os
 import weakref
 
 from mrcore.kernels.shuffle.merge import Merge, find_key
-from mrcore.storage.epoch_records import StateRun
-from mrcore.storage.runfile import RunReader, RunWriter
+from mrcore.storage.epochs.epoch_records import StateRun
+from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -108,7 +108,7 @@ class SortedRun:
 
 
 class RunsInMemory:
-    """Takes the runs of a sort buffer in the place of a :class:`mrcore.storage.runfile.RunWriter`."""
+    """Takes the runs of a sort buffer in the place of a :class:`mrcore.storage.intermediate.runfile.RunWriter`."""
 
     def __init__(self) -> None:
         self.runs: list[SortedRun] = []

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from mrcore.errors import CorruptionError, shown
-from mrcore.storage.sealed import read_sealed, seal
-from mrcore.storage.small_files import replace_file
+from mrcore.storage.filesystem.sealed import read_sealed, seal
+from mrcore.storage.filesystem.small_files import replace_file
 
 
 def write_state(path: bytes, data: bytes) -> None:

@@ -7,13 +7,13 @@ import os
 from bisect import bisect_right
 
 from mrcore.kernels.streaming.totals import first_key, match, seek
-from mrcore.storage.runfile import RunReader
+from mrcore.storage.intermediate.runfile import RunReader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.storage.run_footer import Segment
+    from mrcore.storage.intermediate.run_footer import Segment
 
 INDEX_BYTES = 1 << 20
 """Most bytes of the keys by which the blocks of a run are found."""

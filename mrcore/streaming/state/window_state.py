@@ -14,7 +14,7 @@ from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.kernels.groupby.gather import GroupReader
 from mrcore.kernels.groupby.grouping import States
 from mrcore.kernels.shuffle.merge import Merge
-from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 from mrcore.streaming.state.pane_parts import PaneRun
 from mrcore.streaming.state.pane_tables import PaneTables, window_bounds, window_key
 from mrcore.streaming.state.sorted_runs import (
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.row_spec import Grouping, Windows
     from mrcore.kernels.values.columns import Columns
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.windowing.lattice import Layout
 
 UNCOUNTED = ("float", "string", "json", "binary")

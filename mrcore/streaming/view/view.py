@@ -15,8 +15,8 @@ from typing import NamedTuple, TypeVar
 import msgspec
 
 from mrcore.errors import MrcoreError, UsageError
-from mrcore.storage.epoch_records import Output
-from mrcore.storage.partfile import pieces_of_part
+from mrcore.storage.epochs.epoch_records import Output
+from mrcore.storage.outputs.partfile import pieces_of_part
 from mrcore.streaming.sinks.staged_folder import make_staged, remove_epoch
 from mrcore.streaming.state.state_file import read_state, write_state
 from mrcore.streaming.view.view_blocks import Block

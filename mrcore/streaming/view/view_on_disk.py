@@ -10,7 +10,7 @@ import os
 import tempfile
 from array import array
 
-from mrcore.storage.files import reading, writing
+from mrcore.storage.filesystem.files import reading, writing
 from mrcore.streaming.view.view_blocks import Block
 
 TYPE_CHECKING = False

@@ -11,7 +11,7 @@ from mrcore.errors import UsageError
 from mrcore.formats.csv_header import encode_row
 from mrcore.formats.typed_text import parse_line
 from mrcore.kernels.values.value import counted
-from mrcore.storage.partfile import lines_of_part, pieces_of_part
+from mrcore.storage.outputs.partfile import lines_of_part, pieces_of_part
 from mrcore.streaming.program import TYPED
 from mrcore.streaming.view.view_rows import REPLACES
 from mrcore.views.keys import PairKeys, RowKeys, WordKeys

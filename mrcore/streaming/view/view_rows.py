@@ -17,7 +17,7 @@ from mrcore.formats.row_form import Column
 from mrcore.formats.typed_text import parse_line
 from mrcore.kernels.values.columns import encode_key
 from mrcore.kernels.values.value import DECIMALS, counted
-from mrcore.storage.partfile import lines_of_part, pieces_of_part
+from mrcore.storage.outputs.partfile import lines_of_part, pieces_of_part
 from mrcore.streaming.program import TYPED
 from mrcore.streaming.view.view_blocks import BlockReader
 from mrcore.windowing.times import TIME_MIN

@@ -10,7 +10,7 @@ and reads the same rows again with care.
 
 A rate applies to the last 50,000 to 100,000 rows of a partition, and so depends on nothing but these rows. It counts
 1,000 good rows more, because the share in the first rows says little. A replay decides nothing: it skips what the
-journal says (:class:`mrcore.storage.epoch_records.Skips`).
+journal says (:class:`mrcore.storage.epochs.epoch_records.Skips`).
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from mrcore.engine.python.user_code import shown_value
 from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.errors import MrcoreError, UserCodeError, plain_text, shown
 from mrcore.skip_limit import ROWS_MIN, SKIPS_MAX, SkipLimit
-from mrcore.storage.dead_letters import LetterSpool
+from mrcore.storage.epochs.dead_letters import LetterSpool
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.storage.epoch_records import Skips
+    from mrcore.storage.epochs.epoch_records import Skips
     from mrcore.streaming.worker.followed_file import FollowedFile
 
 BLOCK_ROWS = 50_000
@@ -70,7 +70,7 @@ class History:
     """The bad rows of a partition.
 
     Attributes:
-        failed: as of :class:`mrcore.storage.epoch_records.Skips`, since the last cut.
+        failed: as of :class:`mrcore.storage.epochs.epoch_records.Skips`, since the last cut.
         replayed: what the epoch that is read again has skipped.
         known: its rows that functions failed on.
     """

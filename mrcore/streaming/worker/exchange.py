@@ -13,7 +13,7 @@ import tempfile
 from typing import NamedTuple
 
 from mrcore.kernels.shuffle.merge import divide
-from mrcore.storage.files import write_error, writing
+from mrcore.storage.filesystem.files import write_error, writing
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

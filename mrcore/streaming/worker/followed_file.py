@@ -57,7 +57,7 @@ class FollowedFile(Generic[B]):
     Attributes:
         records: number of records so far.
         lines: number of lines so far, if records are bytes of text; else None.
-        unreadable, jumps: as of :class:`mrcore.storage.epoch_records.Skips`.
+        unreadable, jumps: as of :class:`mrcore.storage.epochs.epoch_records.Skips`.
         is_finished: whether nothing will come any more.
         is_at_end: whether the last read is known to have taken all that was there.
         complete: returns a batch with what the file itself does not have; None: it has all.

@@ -8,13 +8,13 @@ from __future__ import annotations
 import os
 
 from mrcore.kernels.shuffle.merge import Merge, divide
-from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunReader, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
 
 
 def move_keys(

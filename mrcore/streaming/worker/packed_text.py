@@ -12,8 +12,8 @@ import os
 from mrcore.engine.scan.pieces import PieceCutter, borders_of
 from mrcore.engine.spec import Span
 from mrcore.formats.decompression import Decompressor, reader_of
-from mrcore.storage.files import reading
-from mrcore.storage.streams import memory_file
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.streams import memory_file
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

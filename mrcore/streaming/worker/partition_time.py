@@ -14,14 +14,14 @@ from typing import Any, NamedTuple
 
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.findings import Findings
-from mrcore.storage.epoch_records import FutureRows
+from mrcore.storage.epochs.epoch_records import FutureRows
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.row_spec import RowStep
     from mrcore.formats.row_form import Column
-    from mrcore.storage.epoch_records import PartitionCut, Times
+    from mrcore.storage.epochs.epoch_records import PartitionCut, Times
     from mrcore.streaming.operators.base import Operator
     from mrcore.streaming.worker.followed_file import FollowedFile
 
@@ -68,7 +68,7 @@ class PartitionTime:
     """How far event time has come in one partition.
 
     Attributes:
-        times, watermark, filtered: as of :class:`mrcore.storage.epoch_records.PartitionCut`.
+        times, watermark, filtered: as of :class:`mrcore.storage.epochs.epoch_records.PartitionCut`.
     """
 
     def __init__(self, shared_time: SharedTime, cut: PartitionCut, file: FollowedFile[Any]) -> None:

@@ -13,7 +13,7 @@ from mrcore.engine.parts import Part, RowPart, open_part
 from mrcore.engine.spec import PartWrite
 from mrcore.formats.arrow_types import is_spelled
 from mrcore.formats.csv_header import head_of
-from mrcore.storage.epoch_records import Output
+from mrcore.storage.epochs.epoch_records import Output
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,9 +13,9 @@ import os
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.kernels.groupby.grouping import States
 from mrcore.kernels.shuffle.merge import Merge
-from mrcore.storage.epoch_records import Output
-from mrcore.storage.partfile import PartWriter
-from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.storage.epochs.epoch_records import Output
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE
+from mrcore.storage.outputs.partfile import PartWriter
 from mrcore.streaming.program import ADDED, GroupProgram
 
 TYPE_CHECKING = False

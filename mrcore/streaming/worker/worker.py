@@ -25,7 +25,7 @@ from mrcore.engine.expr.failing_rows import FailingRows
 from mrcore.errors import MrcoreError
 from mrcore.findings import Findings
 from mrcore.kernels.base.memory import TASK_MEMORY
-from mrcore.storage.epoch_records import Output, PartitionCut, Skips
+from mrcore.storage.epochs.epoch_records import Output, PartitionCut, Skips
 from mrcore.streaming.epochs.events import (
     Assign,
     Close,
@@ -58,7 +58,7 @@ if TYPE_CHECKING:
 
     from mrcore.connectors.base import Growing
     from mrcore.findings import Finding
-    from mrcore.storage.epoch_records import StateRun
+    from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.streaming.operators.operator_choice import Functions
     from mrcore.streaming.program import StreamProgram
     from mrcore.streaming.worker.exchange import Exchange

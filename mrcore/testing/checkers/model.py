@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler.records import Record
     from mrcore.scheduler.scheduler import Scheduler
     from mrcore.scheduler.spec import JobOptions, StageSpec
-    from mrcore.storage.journal import Recovery
+    from mrcore.storage.journals.journal import Recovery
 
     Task = tuple[str, int, int]
 

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler.events import Event
     from mrcore.scheduler.records import Record
     from mrcore.scheduler.scheduler import Scheduler
-    from mrcore.storage.journal import Recovery
+    from mrcore.storage.journals.journal import Recovery
     from mrcore.testing.stories.context import ClusterContext
     from mrcore.testing.stories.scenario import Scenario
     from mrcore.testing.world.connection import End

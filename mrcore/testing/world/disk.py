@@ -1,7 +1,7 @@
 """Disks of simulated machines: files that lose what was not synced, and fail in all the ways of real ones.
 
 A :class:`SimulatedDisk` belongs to a machine. A process opens a directory of it, a
-:class:`SimulatedDirectory`, which is a ``Disk`` as ``mrcore.storage.disk`` says, so the real journal
+:class:`SimulatedDirectory`, which is a ``Disk`` as ``mrcore.storage.journals.disk`` says, so the real journal
 runs on it. The promises are those of that module and no more. When a process dies, its directories
 are closed and nothing is lost. When power fails, :meth:`SimulatedDisk.crash` draws what is left; what
 was open is dead, and the machine goes on by opening its directories again.

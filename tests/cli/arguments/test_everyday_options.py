@@ -7,8 +7,8 @@ import pytest
 from terminal_screen import typed
 
 import mrcore as mr
-from mrcore.storage.files import write_error
-from mrcore.storage.history import JobRecord
+from mrcore.storage.filesystem.files import write_error
+from mrcore.storage.job_history.history import JobRecord
 
 SALES = b'country,year,amount,"a,b"\nDE,2025,40,x\nFR,2025,7.25,y\nDE,2026,12.5,x\nDE,2026,8,y\nUK,2026,,y\n'
 

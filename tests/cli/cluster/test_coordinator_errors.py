@@ -8,7 +8,7 @@ from mrcore.cli.cluster import coordinator
 from mrcore.cli.main import main
 from mrcore.distributed.coordinator import server
 from mrcore.net.tokens import make_file
-from mrcore.storage.files import write_error
+from mrcore.storage.filesystem.files import write_error
 
 
 @pytest.mark.parametrize("moment", ["at the start", "later"])

@@ -11,7 +11,7 @@ import pytest
 
 from mrcore.cli.jobs import trace
 from mrcore.cli.jobs.jobs import run_list, run_logs, run_show
-from mrcore.storage.history import JobRecord
+from mrcore.storage.job_history.history import JobRecord
 
 ODD = [
     None, True, -1, 0, 10**19, 10**30, 10**400, -(10**400), 1.5, 1e308, "", "x", "\x1b[2J\n", "9" * 400, "p0.0.0.0", [],

@@ -10,9 +10,9 @@ import pytest
 
 from mrcore.cli.jobs.jobs_logs import sections
 from mrcore.cli.printing.tables import clock, table
-from mrcore.storage.history import JobRecord
-from mrcore.storage.history_reader import Event
-from mrcore.storage.history_replay import Replay
+from mrcore.storage.job_history.history import JobRecord
+from mrcore.storage.job_history.history_reader import Event
+from mrcore.storage.job_history.history_replay import Replay
 
 
 @pytest.fixture(autouse=True)

@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from mrcore.storage.history import JobRecord
+from mrcore.storage.job_history.history import JobRecord
 from tests.telemetry.made_records import check_tree, parse_request, spans_in
 from tests.telemetry.test_tracks import check_chrome as check
 from tests.telemetry.test_tracks import slices_of

@@ -9,7 +9,7 @@ import reference
 import xxhash
 
 from mrcore.kernels.shuffle.merge import encode_bytes_record
-from mrcore.storage.runfile import RunWriter
+from mrcore.storage.intermediate.runfile import RunWriter
 
 CORPUS = Path(__file__).parents[2] / "fuzz" / "corpus" / "runfile"
 KNOWN = "inspect reads run files, journals, output directories and their _manifest.json"

@@ -21,8 +21,8 @@ from mrcore.scheduler.ledger import Ledger, encode_ledger
 from mrcore.scheduler.records import encode_record
 from mrcore.scheduler.scheduler import Scheduler
 from mrcore.scheduler.spec import StageSpec
-from mrcore.storage.journal_file import encode_batch, encode_head, first_position
-from mrcore.storage.runfile import RunWriter
+from mrcore.storage.intermediate.runfile import RunWriter
+from mrcore.storage.journals.journal_file import encode_batch, encode_head, first_position
 
 ODD = [
     None,

@@ -9,8 +9,8 @@ from mrcore.scheduler.ledger_image import read_ledger
 from mrcore.scheduler.records import encode_record
 from mrcore.scheduler.scheduler import Scheduler
 from mrcore.scheduler.spec import StageSpec
-from mrcore.storage.disk import RealDisk
-from mrcore.storage.journal import open_journal
+from mrcore.storage.journals.disk import RealDisk
+from mrcore.storage.journals.journal import open_journal
 
 
 class Written:

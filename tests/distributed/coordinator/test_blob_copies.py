@@ -8,7 +8,7 @@ import pytest
 from mrcore.distributed.coordinator import blob_copies
 from mrcore.distributed.coordinator.blob_copies import BlobCopies
 from mrcore.distributed.driver.submissions import TaskBlob
-from mrcore.storage.blobs import BlobStore, name_of_bytes
+from mrcore.storage.inputs.blobs import BlobStore, name_of_bytes
 
 DATA = os.urandom(3 << 20)
 BLOB = TaskBlob(name_of_bytes(DATA), len(DATA))

@@ -16,7 +16,7 @@ from mrcore.errors import ProtocolError
 from mrcore.executors.local.pool import worker_pool
 from mrcore.ids import AttemptId
 from mrcore.scheduler.spec import JobOptions, StageSpec
-from mrcore.storage.blobs import BlobStore, name_of_bytes
+from mrcore.storage.inputs.blobs import BlobStore, name_of_bytes
 from mrcore.wire import driver_messages as wire
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.greetings import Role

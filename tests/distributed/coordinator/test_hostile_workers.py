@@ -15,7 +15,7 @@ from mrcore.ids import AttemptId, FailureClass
 from mrcore.net.greeting import Known
 from mrcore.net.process_clock import ProcessClock
 from mrcore.scheduler.events import WorkerDrained
-from mrcore.storage.blobs import name_of_bytes
+from mrcore.storage.inputs.blobs import name_of_bytes
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire import driver_messages as told
 from mrcore.wire.blob_messages import PIECE_BYTES, AskPiece, BlobPiece

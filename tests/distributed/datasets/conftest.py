@@ -11,7 +11,7 @@ from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
 from mrcore.distributed.driver.input_finder import look_where_told
 from mrcore.executors.local.pool import worker_pool
 from mrcore.net.addresses import parse_addresses
-from mrcore.storage import remote_files
+from mrcore.storage.inputs import remote_files
 from tests.distributed.small_cluster import SmallCluster, wait_for
 
 

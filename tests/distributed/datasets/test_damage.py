@@ -7,7 +7,7 @@ import pytest
 
 from mrcore.distributed.datasets import dataset_finder, part_sender, part_upkeep
 from mrcore.errors import MrcoreError
-from mrcore.storage.checked_parts import SUMS
+from mrcore.storage.outputs.checked_parts import SUMS
 from mrcore.wire.dataset_messages import Holder
 from tests.distributed.small_cluster import wait_for
 

@@ -14,7 +14,7 @@ from mrcore.distributed.datasets.dataset_writer import DatasetWriter, PartSource
 from mrcore.distributed.driver.cluster_place import cluster_at
 from mrcore.errors import DiskFullError
 from mrcore.plan.options import ClusterPlace
-from mrcore.storage.checked_parts import SUMS
+from mrcore.storage.outputs.checked_parts import SUMS
 from tests.distributed.small_cluster import wait_for
 
 CONTENTS = {"a.txt": b"one two\n" * 100_000, "sub/b.txt": b"", "sub/c.bin": os.urandom(300_000)}

@@ -13,8 +13,8 @@ from mrcore.distributed.datasets.part_port import PartPort
 from mrcore.distributed.datasets.part_sender import send_part
 from mrcore.distributed.datasets.part_store import PartStore
 from mrcore.errors import DiskFullError, InputError, MrcoreError
-from mrcore.storage.budget import DiskBudget
-from mrcore.storage.remote_files import RemoteFile, find_remote
+from mrcore.storage.inputs.remote_files import RemoteFile, find_remote
+from mrcore.storage.intermediate.budget import DiskBudget
 from mrcore.transfer import part_reader
 from mrcore.transfer.part_reader import PartReader
 from mrcore.transfer.remote_reader import CUT, DataConnection

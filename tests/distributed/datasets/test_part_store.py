@@ -8,8 +8,8 @@ from xxhash import xxh3_64
 
 from mrcore.distributed.datasets.part_store import PartStore
 from mrcore.errors import DiskFullError
-from mrcore.storage import checked_parts
-from mrcore.storage.budget import DiskBudget
+from mrcore.storage.intermediate.budget import DiskBudget
+from mrcore.storage.outputs import checked_parts
 from mrcore.wire.dataset_messages import HeldPart, owner_mark
 
 ID, KEY, DATA = "0a" * 16, bytes(range(32)), os.urandom(1_000_000)

@@ -10,7 +10,7 @@ from mrcore.cluster import Membership
 from mrcore.distributed.driver import task_packer
 from mrcore.distributed.driver.input_finder import look_where_told
 from mrcore.distributed.members import own_entries, ring_membership
-from mrcore.storage import remote_files
+from mrcore.storage.inputs import remote_files
 from tests.distributed.small_cluster import SmallCluster, wait_for
 
 FILES = 8

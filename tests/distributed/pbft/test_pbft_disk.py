@@ -8,8 +8,8 @@ from mrcore.cluster.pbft.actions import Write
 from mrcore.distributed.pbft import pbft_disk
 from mrcore.distributed.pbft.pbft_disk import PbftDisk
 from mrcore.errors import CorruptionError
-from mrcore.storage.journal import open_journal
-from mrcore.storage.memory_disk import MemoryDisk
+from mrcore.storage.journals.journal import open_journal
+from mrcore.storage.journals.memory_disk import MemoryDisk
 
 WRITES = [
     Write(1, (("slot/1", b"voted"), ("batch/1/aa", b"requests")), ()),

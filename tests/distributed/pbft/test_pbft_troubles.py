@@ -14,7 +14,7 @@ from mrcore.cluster.pbft.slots import SlotRecord
 from mrcore.distributed.pbft.pbft_disk import PbftDisk
 from mrcore.distributed.pbft.quorum_files import QuorumFiles
 from mrcore.net.reconnecting import ReplicaConnection
-from mrcore.storage.disk import RealDisk, RealFile
+from mrcore.storage.journals.disk import RealDisk, RealFile
 from tests.distributed.pbft.small_pbft import SmallPbft
 from tests.distributed.pbft.test_pbft_group import states
 from tests.distributed.raft.test_group import run_job

@@ -18,7 +18,7 @@ from mrcore.errors import CorruptionError, InputError, MrcoreError, UsageError
 from mrcore.net.addresses import Address
 from mrcore.net.signatures import SigningKey
 from mrcore.net.tokens import GROUP, SIGN, TokenSource, make_file
-from mrcore.storage.output_digests import file_digest
+from mrcore.storage.outputs.output_digests import file_digest
 from mrcore.wire.greetings import Role
 
 ADDRESSES = tuple([Address("10.0.0.1", number) for number in range(1, 5)])

@@ -20,7 +20,7 @@ from mrcore.errors import UsageError
 from mrcore.executors.base import Watcher
 from mrcore.executors.job_events import AttemptBegan
 from mrcore.net.addresses import Address
-from mrcore.storage.disk import RealFile
+from mrcore.storage.journals.disk import RealFile
 from mrcore.testing.executor_work import Notes, Work, lines_of
 from tests.distributed.raft.small_group import SmallGroup, free_addresses
 from tests.distributed.small_cluster import wait_for

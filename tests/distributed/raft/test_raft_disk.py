@@ -9,8 +9,8 @@ from mrcore.cluster.raft.entries import Entry, Group, Kind
 from mrcore.cluster.raft.log import Snapshot
 from mrcore.distributed.raft.raft_disk import RaftDisk
 from mrcore.errors import CorruptionError
-from mrcore.storage.journal import open_journal
-from mrcore.storage.memory_disk import MemoryDisk
+from mrcore.storage.journals.journal import open_journal
+from mrcore.storage.journals.memory_disk import MemoryDisk
 
 FIRST = Snapshot(0, 0, Group(("1", "2", "3")), b"")
 

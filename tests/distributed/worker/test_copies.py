@@ -9,7 +9,7 @@ from xxhash import xxh3_64_digest
 
 from mrcore.distributed.worker.copies import OutputCopies
 from mrcore.distributed.worker.place import Place
-from mrcore.storage.budget import DiskBudget
+from mrcore.storage.intermediate.budget import DiskBudget
 from mrcore.wire import cluster_fields as fields
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.fetch_messages import WHOLE

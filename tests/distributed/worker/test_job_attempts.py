@@ -19,7 +19,7 @@ from mrcore.executors.local.worker_slot import JobRecorder, WorkerSettings
 from mrcore.executors.worker_process import environment
 from mrcore.ids import AttemptId, CancelReason, FailureClass
 from mrcore.net.unix_socket import listen
-from mrcore.storage.partfile import file_check
+from mrcore.storage.outputs.partfile import file_check
 from mrcore.wire import cluster_messages as wire
 
 PATIENCE_S = 20

@@ -13,7 +13,7 @@ from mrcore.distributed.worker.place import Place
 from mrcore.distributed.worker.step_contexts import StepContextCache
 from mrcore.engine.spec import CountKeys, PartWrite, RunSource, Span, TaskSpec, encode_spec
 from mrcore.ids import AttemptId, FailureClass
-from mrcore.storage.blobs import BlobStore, name_of_bytes
+from mrcore.storage.inputs.blobs import BlobStore, name_of_bytes
 from mrcore.testing.executor_work import MEMORY, counting
 from mrcore.transfer.fetcher import Fetched
 from mrcore.wire import cluster_messages as wire

@@ -4,7 +4,7 @@ import os
 import queue
 
 from mrcore.distributed.worker.removal import Removal
-from mrcore.storage.budget import DiskBudget
+from mrcore.storage.intermediate.budget import DiskBudget
 
 
 class Loop:

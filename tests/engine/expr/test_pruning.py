@@ -22,7 +22,7 @@ from mrcore.engine.row_spec import Select, Where
 from mrcore.formats.column_ranges import Range
 from mrcore.formats.parquet_footer import Footer
 from mrcore.formats.row_form import Column
-from mrcore.storage.byte_ranges import FileRanges
+from mrcore.storage.inputs.byte_ranges import FileRanges
 
 TYPES = {"i": "int", "f": "float", "s": "string", "b": "bool", "d": "date", "t": "timestamp", "m": "decimal(2)"}
 SCHEMA = pa.schema([

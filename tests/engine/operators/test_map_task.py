@@ -14,8 +14,8 @@ from mrcore.engine.python.program import Program, Shuffle
 from mrcore.engine.python.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.engine.spec import Elements, KeyExtraction, Span
 from mrcore.errors import BadRecordError, UserCodeError
-from mrcore.storage.budget import DiskBudget
-from mrcore.storage.partfile import file_check
+from mrcore.storage.intermediate.budget import DiskBudget
+from mrcore.storage.outputs.partfile import file_check
 
 MIB = 1 << 20
 LINES = [b"%d" % number for number in range(100)]

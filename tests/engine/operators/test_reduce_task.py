@@ -14,7 +14,7 @@ from mrcore.engine.python.program import Program, Shuffle
 from mrcore.engine.python.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.engine.spec import Span
 from mrcore.errors import UserCodeError
-from mrcore.storage.partfile import file_check
+from mrcore.storage.outputs.partfile import file_check
 
 MIB = 1 << 20
 LONG = b"k" * 5000

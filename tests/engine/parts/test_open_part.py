@@ -13,9 +13,9 @@ from mrcore.errors import BadRecordError
 from mrcore.formats.row_form import Column, TableForm
 from mrcore.formats.text_options import TextOptions
 from mrcore.kernels.values.columns import Columns
-from mrcore.storage.column_file import read_batches
-from mrcore.storage.part_list import beside, read_list
-from mrcore.storage.partfile import file_check
+from mrcore.storage.intermediate.column_file import read_batches
+from mrcore.storage.outputs.part_list import beside, read_list
+from mrcore.storage.outputs.partfile import file_check
 
 COLUMNS = (Column("n", "int"),)
 

@@ -19,7 +19,7 @@ from mrcore.engine.spec import PartWrite
 from mrcore.errors import CorruptionError, SerializationError
 from mrcore.formats.typed_text import find_named, parse_line, read_typed
 from mrcore.kernels.python.chain import Chain
-from mrcore.storage.partfile import file_check
+from mrcore.storage.outputs.partfile import file_check
 
 LITERALS = [None, True, 5, -1.5, "a\tb", b"\0", (1, "x"), [1, [2]], {"k": (None, b"v")}, ()]
 PICKLED = [{1}, 1 + 2j, float("inf"), [float("nan")], 1 << 20_000, frozenset(), range(2), bytearray(b"x")]

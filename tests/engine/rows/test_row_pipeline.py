@@ -11,7 +11,7 @@ from mrcore.engine.scan.text_rows import RowReader
 from mrcore.engine.spec import PartWrite, RowSource, Span
 from mrcore.errors import BudgetError, CorruptionError
 from mrcore.formats.row_form import Column, ColumnFiles, Csv
-from mrcore.storage.table_file import map_table, write_table
+from mrcore.storage.intermediate.table_file import map_table, write_table
 
 SALES = (Column("country", "string"), Column("n", "int"))
 NAMES = (Column("code", "string"), Column("name", "string"), Column("tax", "float"))

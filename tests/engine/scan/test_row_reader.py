@@ -12,7 +12,7 @@ from mrcore.engine.scan.text_rows import RowReader
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import BadRecordError, BudgetError, InputError
 from mrcore.formats.row_form import Column, Csv
-from mrcore.storage.mapped import state_of
+from mrcore.storage.inputs.mapped import state_of
 
 COLUMNS = (Column("n", "int", True), Column("text", "string", True))
 TEXTS = ["a", "two\nlines", "", 'a "quote"', "x,y", "\n\n", "end\r\n", "z" * 40]

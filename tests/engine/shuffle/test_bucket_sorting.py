@@ -22,7 +22,7 @@ from mrcore.engine.spec import (
 )
 from mrcore.errors import BudgetError
 from mrcore.formats.sort_options import line_order
-from mrcore.storage.budget import DiskBudget
+from mrcore.storage.intermediate.budget import DiskBudget
 
 MIB = 1 << 20
 GOOD = tuple([b"%02x" % at for at in range(4, 256, 4)])

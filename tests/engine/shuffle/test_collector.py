@@ -18,7 +18,7 @@ from mrcore.errors import UserCodeError
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.codec import decode_key
 from mrcore.kernels.python.groups import read_groups
-from mrcore.storage.runfile import RunReader, RunWriter
+from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
 LEAST = 4 << 20
 

@@ -15,9 +15,9 @@ from mrcore.errors import BudgetError, CorruptionError, InputError
 from mrcore.kernels.shuffle.merge import decode
 from mrcore.kernels.text.postings import decode as decode_postings
 from mrcore.kernels.text.postings import encode as encode_postings
-from mrcore.storage.budget import DiskBudget
-from mrcore.storage.run_footer import Segment
-from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
+from mrcore.storage.intermediate.budget import DiskBudget
+from mrcore.storage.intermediate.run_footer import Segment
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunReader, RunWriter
 
 MIB = 1 << 20
 FILE_BYTES = 16 + 24 + 56 + 40  # of a run file of one block, beside its records

@@ -17,8 +17,8 @@ from mrcore.errors import BudgetError
 from mrcore.kernels.shuffle.bucket_sort import BucketSorter
 from mrcore.kernels.shuffle.merge import decode
 from mrcore.kernels.shuffle.radix import SortBuffer
-from mrcore.storage.budget import DiskBudget
-from mrcore.storage.runfile import RunReader, RunWriter
+from mrcore.storage.intermediate.budget import DiskBudget
+from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
 MIB = 1 << 20
 SPLITTERS = (b"3", b"a\0", b"c", b"y" * 300)

@@ -19,9 +19,9 @@ from mrcore.engine.text import combiner, map_task, text_feed
 from mrcore.engine.text.combiner import GIANT_SHARE, Combiner
 from mrcore.errors import BudgetError, InputError, MrcoreError
 from mrcore.kernels.shuffle.merge import decode
-from mrcore.storage.budget import DiskBudget
-from mrcore.storage.partfile import file_check
-from mrcore.storage.runfile import RunReader
+from mrcore.storage.intermediate.budget import DiskBudget
+from mrcore.storage.intermediate.runfile import RunReader
+from mrcore.storage.outputs.partfile import file_check
 
 MIB = 1 << 20
 SPLITTERS = (b"3", b"a\0", b"c", b"y" * 300)

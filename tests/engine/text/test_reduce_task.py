@@ -17,8 +17,8 @@ from mrcore.engine.spec import Span
 from mrcore.engine.text import reduce_task
 from mrcore.errors import BudgetError, CorruptionError, DiskFullError, InputError, MrcoreError, OutputExistsError
 from mrcore.kernels.shuffle.merge import decode
-from mrcore.storage.budget import DiskBudget
-from mrcore.storage.runfile import RunReader, RunWriter
+from mrcore.storage.intermediate.budget import DiskBudget
+from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
 MIB = 1 << 20
 LEAST = MERGE_LEAST

@@ -11,7 +11,7 @@ from mrcore.net.process_clock import ProcessClock
 from mrcore.scheduler import actions
 from mrcore.scheduler.records import AttemptCommitted, JobAdmitted, JobEnded
 from mrcore.scheduler.spec import JobOptions, StageSpec
-from mrcore.storage.journal import open_journal
+from mrcore.storage.journals.journal import open_journal
 from mrcore.testing.world.disk import SimulatedFile
 from mrcore.wire import cluster_fields as fields
 from mrcore.wire import cluster_messages as wire

@@ -1,7 +1,7 @@
 """A coordinator whose books are larger than what the journal takes at once goes on, and so does the next one."""
 
 from mrcore.scheduler.spec import JobOptions, StageSpec
-from mrcore.storage import journal
+from mrcore.storage.journals import journal
 
 
 def test_records_that_are_too_many_for_one_batch_are_written_in_several(room, monkeypatch):

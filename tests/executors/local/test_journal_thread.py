@@ -6,7 +6,7 @@ import threading
 from mrcore.executors.base import Step
 from mrcore.executors.local.executor import JobFiles, LocalExecutor
 from mrcore.plan.options import RetryPolicy
-from mrcore.storage.disk import RealFile
+from mrcore.storage.journals.disk import RealFile
 from mrcore.testing.executor_work import Work
 
 

@@ -27,9 +27,9 @@ from mrcore.net.unix_socket import connect
 from mrcore.plan.options import RetryPolicy
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.progress.history_writer import HistoryWriter
-from mrcore.storage.history import JobRecord
-from mrcore.storage.history_reader import find_job
-from mrcore.storage.history_replay import Replay
+from mrcore.storage.job_history.history import JobRecord
+from mrcore.storage.job_history.history_reader import find_job
+from mrcore.storage.job_history.history_replay import Replay
 from mrcore.testing.executor_work import MEMORY, PARTITIONS, Work, lines_of, read
 
 ONCE = RetryPolicy(attempts_max=2)

@@ -12,7 +12,7 @@ from mrcore.errors import CorruptionError
 from mrcore.kernels.python.pairs import RecordTooLarge
 from mrcore.kernels.shuffle.buckets import BucketReader, BucketWriter
 from mrcore.kernels.shuffle.merge import encode_bytes_record
-from mrcore.storage.runfile import RunReader, RunWriter
+from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
 KEYS = {
     "random": lambda rng, at: rng.randbytes(rng.randrange(12)),

@@ -8,8 +8,8 @@ import pytest
 from mrcore.errors import CorruptionError
 from mrcore.kernels.shuffle.merge import decode, encode_record
 from mrcore.kernels.streaming.key_index import decode_bytes, encode_bytes, find_bytes, find_sum, first_of_keys
-from mrcore.storage import partfile
-from mrcore.storage.key_file import KeyFile, records_of_part, write_key_file
+from mrcore.storage.outputs import partfile
+from mrcore.storage.outputs.key_file import KeyFile, records_of_part, write_key_file
 
 
 def made(path, records, *, is_sum=False):

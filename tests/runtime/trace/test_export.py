@@ -21,7 +21,7 @@ from mrcore.errors import UsageError, UserCodeError
 from mrcore.runtime.trace import export
 from mrcore.runtime.trace.collector import Collector
 from mrcore.runtime.trace.context import is_sampled, parse_traceparent
-from mrcore.storage.history_reader import find_job, list_jobs
+from mrcore.storage.job_history.history_reader import find_job, list_jobs
 from mrcore.telemetry.trace_files import trace_file
 from tests.runtime.trace.small_collector import SmallCollector, await_exports
 from tests.telemetry.made_records import attempt, attributes_of, check_tree, named, parse_request, spans_in

@@ -7,8 +7,8 @@ import zipfile
 
 import pytest
 
-from mrcore.storage.history_files import log_name, new_id
-from mrcore.storage.history_served import ServedRecord
+from mrcore.storage.job_history.history_files import log_name, new_id
+from mrcore.storage.job_history.history_served import ServedRecord
 from tests.service.browser.checks import check_looks, download, has_state, open_tab, press, see
 from tests.service.browser.chromium import go, sign_in
 from tests.service.running_service import COUNTS, HELD, wait_for

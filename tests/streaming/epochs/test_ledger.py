@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from mrcore.errors import CorruptionError, WorkerLostError
-from mrcore.storage.epoch_records import Epoch, FutureRows, Output, PartitionCut, Snapshot
+from mrcore.storage.epochs.epoch_records import Epoch, FutureRows, Output, PartitionCut, Snapshot
 from mrcore.streaming.epochs.events import (
     Cut,
     CutDone,

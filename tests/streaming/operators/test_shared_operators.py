@@ -9,7 +9,7 @@ import msgspec
 import pytest
 from each import thinned
 
-from mrcore.storage.epoch_records import Layout
+from mrcore.storage.epochs.epoch_records import Layout
 from mrcore.streaming.epochs.events import Close, Restore, Seal
 from mrcore.streaming.worker.exchange import Exchange, merges_of, open_files
 from mrcore.streaming.worker.worker import Settings, StreamWorker

@@ -14,7 +14,7 @@ from killed_streams import GrowingInputs, clicks, die_in, ended, make_inputs, st
 import mrcore as mr
 from mrcore.formats.epoch_folders import Current, read_current
 from mrcore.formats.inputs import check_unchanged, find_inputs
-from mrcore.storage.mapped import open_bytes
+from mrcore.storage.inputs.mapped import open_bytes
 from mrcore.streaming.program import Output
 from mrcore.streaming.sinks import merged_epochs
 from mrcore.streaming.sinks.merged_epochs import EpochMerger, choose

@@ -2,8 +2,8 @@
 
 import os
 
-from mrcore.storage.epoch_records import Output
-from mrcore.storage.partfile import file_check
+from mrcore.storage.epochs.epoch_records import Output
+from mrcore.storage.outputs.partfile import file_check
 from mrcore.streaming.sinks import output_folder
 from mrcore.streaming.sinks.output_folder import OutputFolder
 

@@ -8,7 +8,7 @@ from each import some
 from mrcore.formats.csv_header import encode_row
 from mrcore.formats.row_form import Column
 from mrcore.kernels.values.columns import encode_key
-from mrcore.storage.epoch_records import Output
+from mrcore.storage.epochs.epoch_records import Output
 from mrcore.streaming.program import Output as Files
 from mrcore.streaming.sinks.epoch_sinks import SinkPlace
 from mrcore.streaming.view import view_blocks, view_on_disk, view_packing

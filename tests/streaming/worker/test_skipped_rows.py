@@ -13,7 +13,7 @@ import pytest
 from killed_streams import ended
 
 import mrcore as mr
-from mrcore.storage.dead_letters import DeadLetters
+from mrcore.storage.epochs.dead_letters import DeadLetters
 from mrcore.streaming.runner.loop import StreamLoop
 
 HUGE = 1 << 62

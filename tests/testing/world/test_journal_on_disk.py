@@ -12,7 +12,7 @@ from mrcore.testing.world.coverage import Coverage
 from mrcore.testing.world.disk import KINDS, PowerCutError, SimulatedDisk
 from mrcore.testing.world.faults import DiskFaults
 
-journal = pytest.importorskip("mrcore.storage.journal")
+journal = pytest.importorskip("mrcore.storage.journals.journal")
 FAULTS = DiskFaults(full=0.02, sync_fails=0.05)
 
 

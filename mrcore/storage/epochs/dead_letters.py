@@ -1,0 +1,164 @@
+"""The dead-letter file of a stream, which has a line of JSON for each row that was skipped.
+
+::
+
+    STATE/skipped.jsonl    the file, unless the user names another one
+    STATE/skipped.path     the path of that other one
+    STATE/skipped-N.tmp    the letters of worker N in the epoch at work
+    STATE/skipped.count    its size is the number of rows that were skipped: workers share a limit through it
+
+The letters of an epoch are appended before the journal gets the epoch, and each begins with the ids of stream and
+epoch. So a start finds at the end of the file those that the journal does not have, and removes them: their rows are
+read again. Nothing depends on the size of the file, so the user may rotate, empty or delete it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from typing import BinaryIO
+
+from mrcore.errors import OutputExistsError, shown
+from mrcore.storage.filesystem.files import sync_directory, sync_file, writing
+from mrcore.storage.filesystem.small_files import read_own_file, replace_file
+
+NAME = b"skipped.jsonl"
+LETTER_BYTES = 1 << 20
+"""No line is longer."""
+_COUNT, _PATH = b"skipped.count", b"skipped.path"
+
+
+def path_of_letters(state: bytes) -> bytes:
+    """Returns the dead-letter file that a stream had when it was started last."""
+    return read_own_file(os.path.join(state, _PATH)) or os.path.join(state, NAME)
+
+
+def _spool_path(state: bytes, worker: int) -> bytes:
+    return os.path.join(state, b"skipped-%d.tmp" % worker)
+
+
+class LetterSpool:
+    """Where a worker keeps letters until the end of the epoch. It opens no file before the first one."""
+
+    def __init__(self, state: bytes, worker: int) -> None:
+        self._path, self._counter = _spool_path(state, worker), os.path.join(state, _COUNT)
+        self._file: BinaryIO | None = None
+
+    def next_number(self) -> int:
+        """Counts a row for the whole stream, and returns its number, from 1 on. An append is atomic."""
+        with writing(self._counter), open(self._counter, "ab", buffering=0) as file:
+            file.write(b"\0")
+            return file.tell()
+
+    def add(self, letter: bytes) -> None:
+        """Takes an object of JSON."""
+        with writing(self._path):
+            self._file = self._file or open(self._path, "ab")  # noqa: SIM115 - see close()
+            self._file.write(letter + b"\n")
+
+    def close(self) -> None:
+        """Leaves the letters to :meth:`DeadLetters.append`."""
+        if self._file is not None:
+            file, self._file = self._file, None
+            with writing(self._path):
+                file.close()
+
+
+class DeadLetters:
+    """The file, as the coordinator writes it.
+
+    Args:
+        path: None: the default.
+        stream: id of the stream.
+        epoch, count: the last epoch of the journal, and how many rows were skipped up to there.
+        syncs: whether letters are durable at once.
+
+    Raises:
+        OutputExistsError: the file cannot be written.
+    """
+
+    def __init__(
+        self, path: bytes | None, state: bytes, stream: str, epoch: int, count: int, *, syncs: bool = False
+    ) -> None:  # fmt: skip
+        self.path, self.count = path or os.path.join(state, NAME), count
+        self._state, self._start = state, b'{"stream":"%b","epoch":' % stream.encode()
+        self._syncs, self._is_synced, self._workers = syncs, True, 0
+        if path is not None:  # so that a wrong path fails at the start, and not at the first bad row
+            if os.path.exists(path) and not os.path.isfile(path):
+                raise OutputExistsError(f"not a regular file: {shown(path)}: choose a regular file for skipped rows")
+            with writing(path):
+                os.makedirs(os.path.dirname(path), exist_ok=True)
+                open(path, "ab").close()
+        if os.path.isfile(before := path_of_letters(state)):
+            with writing(before), open(before, "r+b") as file:
+                self._remove_behind(file, epoch)
+        if before != self.path:
+            replace_file(os.path.join(state, _PATH), path or b"")
+
+    def _remove_behind(self, file: BinaryIO, epoch: int) -> None:
+        """Removes the letters of later epochs, the last of which may be incomplete."""
+        ours = re.compile(re.escape(self._start) + rb"([0-9]+),")
+        size = end = file.seek(0, os.SEEK_END)
+        while end:
+            start = file.seek(max(0, end - LETTER_BYTES))
+            lines = file.read(end - start).splitlines(keepends=True)
+            for line in reversed(lines[1:] if start and len(lines) > 1 else lines):
+                is_torn = not line.endswith(b"\n") and self._start.startswith(line[: len(self._start)])
+                if not is_torn and not ((found := ours.match(line)) and int(found[1]) > epoch):
+                    break
+                end -= len(line)
+            else:
+                continue
+            break
+        if end < size:
+            file.truncate(end)
+
+    def begin(self, workers: int, *, is_counted: bool) -> None:
+        """Prepares for new workers, and drops what earlier ones have left.
+
+        Args:
+            is_counted: whether they will call :meth:`LetterSpool.next_number`.
+        """
+        self.clear()
+        self._workers = workers
+        if is_counted:
+            path = os.path.join(self._state, _COUNT)
+            with writing(path), open(path, "wb") as file:
+                file.truncate(self.count)
+
+    def clear(self) -> None:
+        """Removes the files of workers."""
+        with writing(self._state):
+            for name in os.listdir(self._state):
+                if re.fullmatch(rb"skipped(-[0-9]+\.tmp|\.count)", name):
+                    os.unlink(os.path.join(self._state, name))
+
+    def append(self, epoch: int, count: int) -> None:
+        """Appends the letters that the workers have of an epoch.
+
+        Args:
+            count: how many rows were skipped up to its end.
+        """
+        if count == self.count:
+            return
+        start = b"%b%d," % (self._start, epoch)
+        with writing(self.path), open(self.path, "a+b") as file:
+            if file.tell() and os.pread(file.fileno(), 1, file.tell() - 1) != b"\n":
+                file.write(b"\n")
+            for path in [_spool_path(self._state, worker) for worker in range(self._workers)]:
+                with contextlib.suppress(FileNotFoundError):
+                    with open(path, "rb") as spool:
+                        file.writelines(start + letter[1:] for letter in spool)
+                    os.unlink(path)
+        self.count, self._is_synced = count, False
+        if self._syncs:
+            self.sync()
+
+    def sync(self) -> None:
+        """Makes the letters durable. Any thread may call this."""
+        if not self._is_synced:
+            self._is_synced = True
+            with writing(self.path), contextlib.suppress(FileNotFoundError):  # the user may have moved it
+                sync_file(self.path)
+                sync_directory(os.path.dirname(self.path))

@@ -1,0 +1,307 @@
+"""Opens, writes and publishes files, and turns the system's errors into those of mrcore.
+
+A file on which others will rely is written under another name, synced, and renamed into place, so that a reader sees
+all of it or nothing.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import stat
+import threading
+import time
+
+from mrcore.errors import BudgetError, DiskFullError, InputError, MrcoreError, OutputExistsError, reason, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+WRITEBACK_BYTES = 8 << 20
+"""Writers start to send bytes to the disk in pieces of this size, so that the sync at the end has little left to do."""
+
+NEW = b".new"
+"""What the name of a file ends with while :func:`write_atomically` writes it."""
+PRIVATE = 0o600
+
+ELSEWHERE = "choose another location with --tmp or -o"  # what a job can do about a full disk
+NO_SPACE = "no space left"
+"""Begins the text of errors of a full disk."""
+TOO_MANY = (errno.EMFILE, errno.ENFILE)
+_FULL = (errno.ENOSPC, errno.EDQUOT)
+_NO_DIRECTORY_SYNC = (errno.EINVAL, errno.EBADF, errno.ENOSYS, errno.EOPNOTSUPP)
+_NO_LINKS = (errno.EPERM, errno.EACCES, errno.ENOSYS, errno.EOPNOTSUPP, errno.EMLINK, errno.EXDEV)
+
+
+class _Syncs(threading.local):
+    """The syncs of a thread's task. Writers lie too deep in tasks to be given a clock."""
+
+    times: tuple[int, int] | None = None  # when it began its first sync and ended its last one
+    due_s = 0.0  # by the monotonic clock; outputs that are complete earlier are not synced
+
+
+_syncs = _Syncs()
+
+
+def skip_syncs_for(seconds: float) -> None:
+    """Leaves the outputs unsynced that this thread completes within ``seconds`` from now."""
+    _syncs.due_s = time.monotonic() + seconds
+
+
+def is_sync_due() -> bool:
+    """Whether an output that this thread completes now is synced; see :func:`skip_syncs_for`."""
+    return time.monotonic() >= _syncs.due_s
+
+
+def sync_output(fd: int) -> None:
+    """Waits until the output of a task is on the disk, if that is due, and notes how long that took. Raises OSError."""
+    if not is_sync_due():
+        return
+    began_ns = _syncs.times[0] if _syncs.times else time.monotonic_ns()
+    os.fsync(fd)
+    _syncs.times = began_ns, time.monotonic_ns()
+
+
+def take_sync_times() -> tuple[int, int] | None:
+    """Returns from when to when this thread synced outputs since its last call, by the monotonic clock; None: never."""
+    times, _syncs.times = _syncs.times, None
+    return times
+
+
+@contextlib.contextmanager
+def reading(path: bytes) -> Iterator[None]:
+    """Turns an OSError of the body into an InputError that names ``path``."""
+    try:
+        yield
+    except OSError as error:
+        raise read_error(path, error) from error
+
+
+def read_error(path: bytes, error: OSError) -> MrcoreError:
+    """Returns the error for a read of ``path`` that the system refused."""
+    if error.errno in TOO_MANY:
+        return _too_many(path)
+    if error.errno == errno.ENOMEM:  # no addresses are left for a mapping
+        return BudgetError(f"out of memory: cannot read {shown(path)}: lower -j, or raise the limit (ulimit -v)")
+    return InputError(f"cannot read: {shown(path)}: {reason(error)}")
+
+
+@contextlib.contextmanager
+def writing(path: bytes) -> Iterator[None]:
+    """Turns an OSError of the body into a DiskFullError or an OutputExistsError that names ``path``."""
+    try:
+        yield
+    except OSError as error:
+        raise write_error(path, error) from error
+
+
+def write_error(path: bytes, error: OSError) -> MrcoreError:
+    """Returns the error for a write to ``path`` that the system refused."""
+    if error.errno in TOO_MANY:
+        return _too_many(path)
+    if error.errno == errno.EFBIG:
+        remedy = "raise the limit on the size of files (ulimit -f), or use a file system that allows larger ones"
+        return DiskFullError(f"file too large: {shown(path)}: {remedy}")
+    if error.errno in _FULL:
+        return DiskFullError(f"{NO_SPACE}: {shown(path)}: free some space, or {ELSEWHERE}")
+    return OutputExistsError(f"cannot write: {shown(path)}: {reason(error)}")
+
+
+def _too_many(path: bytes) -> MrcoreError:
+    return MrcoreError(f"too many open files: {shown(path)}: raise the limit (ulimit -n), or lower -j")
+
+
+@contextlib.contextmanager
+def closing_fd(fd: int) -> Iterator[int]:
+    """Closes a descriptor at the end of a block, as :func:`contextlib.closing` does with an object."""
+    try:
+        yield fd
+    finally:
+        os.close(fd)
+
+
+def read_fully(fd: int, size: int, offset: int) -> bytes:
+    """Does what ``os.pread`` does, but returns fewer bytes only at the end of the file.
+
+    One system call reads 2 GiB at most, and on some file systems less.
+    """
+    content = os.pread(fd, size, offset)
+    while len(content) < size and (more := os.pread(fd, size - len(content), offset + len(content))):
+        content += more
+    return content
+
+
+def write_fully(fd: int, content: bytes | bytearray | memoryview, offset: int | None = None) -> None:
+    """Writes all bytes, at an offset or else at the descriptor's position. One system call may write only some."""
+    with memoryview(content) as view:
+        written = 0
+        while written < len(view):
+            if offset is None:
+                written += os.write(fd, view[written:])
+            else:
+                written += os.pwrite(fd, view[written:], offset + written)
+
+
+def sync_directory(path: bytes) -> None:
+    """Makes renames inside the directory durable."""
+    sync_file(path)
+
+
+def sync_file(path: str | bytes) -> None:
+    """Makes the bytes of a file durable, or the names in a directory."""
+    with closing_fd(os.open(path, os.O_RDONLY | os.O_CLOEXEC)) as fd:
+        sync_descriptor(fd)
+
+
+def sync_descriptor(fd: int) -> bool:
+    """Syncs an open file or directory. Returns False for a directory that its file system cannot sync.
+
+    SMB and some others cannot. Their names are as durable as the server makes them.
+    """
+    try:
+        os.fsync(fd)
+    except OSError as error:
+        if error.errno not in _NO_DIRECTORY_SYNC or not stat.S_ISDIR(os.fstat(fd).st_mode):
+            raise
+        return False
+    return True
+
+
+def link_or_copy(source: str | bytes, target: str | bytes) -> None:
+    """Gives a file that never changes a second name, or copies it if the file system has no hard links.
+
+    Raises:
+        FileExistsError: the name is taken.
+        OSError: as of ``os.link``.
+    """
+    try:
+        os.link(source, target)
+        return
+    except OSError as error:
+        if error.errno not in _NO_LINKS:
+            raise
+    if os.path.lexists(target):
+        raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), target)
+    import shutil
+
+    new = b"%s.%s.new" % (os.fsencode(target), os.urandom(4).hex().encode())
+    try:
+        with open(source, "rb") as old, open(new, "xb", opener=_open_private) as copy:
+            shutil.copyfileobj(old, copy)
+        os.rename(new, target)
+    except BaseException:
+        with contextlib.suppress(OSError):
+            os.unlink(new)
+        raise
+
+
+def _open_private(path: str, flags: int) -> int:
+    return os.open(path, flags, PRIVATE)
+
+
+def publish(source: bytes, target: bytes) -> None:
+    """Renames a finished file into place, replacing what is there."""
+    with writing(target):
+        os.rename(source, target)
+
+
+def write_atomically(
+    path: bytes, content: bytes, *, sync: bool = True, mode: int = 0o666, concurrent: bool = False
+) -> None:
+    """Writes a file as ``PATH.new`` and renames it, so that a reader finds the old content or the new one, whole.
+
+    A crash may leave ``PATH.new``, which the next call replaces. An error leaves nothing.
+
+    Args:
+        sync: make the file and its name survive a power failure.
+        mode: the permissions, before the umask; ``PRIVATE`` for the owner alone.
+        concurrent: other threads or processes may write this path at the same time. The temporary name then has the
+            id of the thread too.
+
+    Raises:
+        OSError: :func:`writing` turns it into an error for users.
+    """
+    temporary = path + (b".%d" % threading.get_native_id() if concurrent else b"") + NEW
+    # A leftover is not opened again: it may have wider permissions, or be a link to another file.
+    with contextlib.suppress(FileNotFoundError):
+        os.unlink(temporary)
+    try:
+        with open(open_apart(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
+            file.write(content)
+            if sync:
+                file.flush()
+                os.fsync(file.fileno())
+        os.rename(temporary, path)
+    except BaseException:
+        with contextlib.suppress(OSError):
+            os.unlink(temporary)
+        raise
+    if sync:
+        sync_directory(os.path.dirname(path) or b".")
+
+
+def open_apart(path: bytes | str, flags: int, mode: int = 0o666) -> int:
+    """Opens a file with a descriptor above 2, even if a user's function has closed the standard ones.
+
+    Otherwise printed text would go into the file, or a program would read it as its input. This function can be the
+    ``opener`` of ``open``.
+    """
+    fd = os.open(path, flags | os.O_CLOEXEC, mode)
+    return fd if fd > 2 else _moved(fd)
+
+
+def is_file_locked(path: bytes) -> bool:
+    """Whether a process holds the lock of a file. It does not if the file cannot be opened.
+
+    Raises:
+        OSError: this process has no descriptor left, which says nothing of the file.
+    """
+    from mrcore.storage.filesystem.locks import is_held
+
+    try:
+        fd = open_apart(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+    except OSError as error:
+        if error.errno in TOO_MANY:
+            raise
+        return False
+    with closing_fd(fd):
+        return is_held(fd)
+
+
+def open_standard() -> None:
+    """Opens /dev/null as each of the three standard descriptors that is closed. Cost: three system calls."""
+    for fd in (0, 1, 2):
+        try:
+            os.fstat(fd)
+        except OSError:
+            os.set_inheritable(os.open(os.devnull, os.O_RDWR), True)  # open() takes the lowest descriptor that is free
+
+
+def _moved(fd: int) -> int:
+    import fcntl
+
+    moved = fcntl.fcntl(fd, fcntl.F_DUPFD_CLOEXEC, 3)
+    os.close(fd)
+    open_standard()
+    return moved
+
+
+def open_directory() -> int:
+    """Returns a descriptor of the current directory, for :func:`return_to`."""
+    return os.open(".", os.O_PATH | os.O_CLOEXEC)
+
+
+def return_to(directory: int) -> None:
+    """Makes a directory the current one again, and closes its descriptor."""
+    with closing_fd(directory):
+        os.fchdir(directory)
+
+
+def absolute_place(place: str) -> str:
+    """Returns the absolute path of an entry of ``sys.path``; the entry itself if the current directory is gone."""
+    try:
+        return os.path.abspath(place)
+    except FileNotFoundError:
+        return place

@@ -1,0 +1,53 @@
+"""Small files that are written as a whole and replaced as a whole."""
+
+from __future__ import annotations
+
+import os
+
+from mrcore.errors import InputError
+from mrcore.storage.filesystem.files import closing_fd, read_error, reading, write_atomically, writing
+from mrcore.storage.filesystem.ownership import open_plain_file, own_opener
+
+
+def replace_file(path: bytes, data: bytes, *, sync: bool = True) -> None:
+    """Calls :func:`~mrcore.storage.filesystem.files.write_atomically`, and raises errors for users.
+
+    Args:
+        sync: whether it must survive a power failure.
+
+    Raises:
+        OutputExistsError: the place cannot be written.
+        DiskFullError: no space is left.
+    """
+    with writing(path):
+        write_atomically(path, data, sync=sync)
+
+
+def read_own_file(path: bytes) -> bytes | None:
+    """Returns the content of a small file of ours; None if there is no file.
+
+    Raises:
+        InputError: it cannot be read, or belongs to somebody else.
+    """
+    try:
+        with reading(path), open(path, "rb", opener=own_opener) as file:
+            return file.read()
+    except InputError as error:
+        if isinstance(error.__cause__, FileNotFoundError):
+            return None
+        raise
+
+
+def read_beginning(path: bytes, size: int) -> bytes | None:
+    """Returns up to so many first bytes of a file of any owner; None if there is no file.
+
+    Raises:
+        InputError: it cannot be read, or is no regular file.
+    """
+    try:
+        with closing_fd(open_plain_file(path)) as fd:
+            return os.pread(fd, min(size, os.fstat(fd).st_size), 0)
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    except OSError as error:
+        raise read_error(path, error) from error

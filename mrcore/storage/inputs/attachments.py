@@ -1,0 +1,255 @@
+"""Environment variables and data files that are sent with a job.
+
+Worker processes are started with the variables, so they count from the first import on, and such a process is never
+used for a job with other variables. The files are copied into the job's folder on each machine, and one more variable
+tells :func:`data_file` where they are.
+
+Values of variables may be secrets. On one machine they are written nowhere. To other machines they travel in one
+private blob (:data:`mrcore.storage.inputs.blobs.PRIVATE`), together with the files::
+
+    blob   := PRIVATE salt:16 length:u32 header file*      the salt keeps the blob's name from giving a value away
+    header := msgpack of [{name: value}, [[name, size], ...]], `length` bytes; names and values are bytes
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import re
+import stat
+import threading
+from collections.abc import Mapping
+from typing import BinaryIO
+
+from mrcore.errors import CorruptionError, InputError, UsageError, did_you_mean, shown
+from mrcore.storage.filesystem.files import reading, writing
+from mrcore.storage.filesystem.ownership import own_opener
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+FILES_MAX, FILES_BYTES_MAX = 100, 50 << 20  # leaves room for code in a bundle of the service
+VARIABLES_BYTES_MAX = 100 << 10  # Linux starts no process with a variable of 128 KiB
+FILES_VARIABLE = "MRCORE_FILES"
+"""Has the path of each data file by its name, as JSON."""
+STORES_VARIABLE = "MRCORE_STORES"
+"""Has the settings of stores (:mod:`mrcore.storage.stores.settings`)."""
+_NAME_BYTES_MAX, _SALT_BYTES, _PIECE_BYTES = 200, 16, 1 << 20
+_environment_lock = threading.RLock()
+
+
+class Attachments(NamedTuple):
+    """What is sent with a job.
+
+    Attributes:
+        env: values of variables by name.
+        files: absolute paths by name, which is the last part of the path as it was given.
+    """
+
+    env: Mapping[str, str]
+    files: Mapping[str, str]
+
+    def __repr__(self) -> str:
+        return f"Attachments({list(self.env)}, {list(self.files)})"  # without values
+
+    def checksums(self) -> dict[str, str]:
+        """Returns the XXH3-128 of each file by its name."""
+        from xxhash import xxh3_128
+
+        found = {}
+        for name, path in sorted(self.files.items()):
+            checksum = xxh3_128()
+            for piece in _read(path, _size_of(path)):
+                checksum.update(piece)
+            found[name] = checksum.hexdigest()
+        return found
+
+    def digest(self) -> bytes:
+        """Returns a digest of the values and of the files' contents. It stays in memory, as values may be secrets."""
+        from xxhash import xxh3_128_digest
+
+        return xxh3_128_digest(json.dumps([dict(self.env), self.checksums()], sort_keys=True).encode())
+
+    def place(self, folder: bytes) -> dict[str, str]:
+        """Copies the files into the folder of a job; returns the variables of its workers."""
+        copies = {name: _write(folder, name, _read(path, _size_of(path))) for name, path in self.files.items()}
+        return Attachments(self.env, copies).variables()
+
+    def variables(self) -> dict[str, str]:
+        """Returns the variables of a process that reads the files where they are."""
+        return {**self.env, **({FILES_VARIABLE: json.dumps(self.files)} if self.files else {})}
+
+    def pack(self, folder: bytes) -> bytes:
+        """Writes the blob into the folder of a job, and returns its path."""
+        import msgspec
+
+        from mrcore.storage.inputs.blobs import PRIVATE
+
+        sizes = {name: _size_of(path) for name, path in self.files.items()}
+        env = {os.fsencode(name): os.fsencode(value) for name, value in self.env.items()}
+        header = msgspec.msgpack.encode((env, [(os.fsencode(name), size) for name, size in sizes.items()]))
+        path = os.path.join(folder, b"sent-" + os.urandom(_SALT_BYTES).hex().encode())
+        with writing(path), open(path, "xb", opener=lambda path, flags: os.open(path, flags, 0o600)) as blob:
+            blob.write(PRIVATE + os.urandom(_SALT_BYTES) + len(header).to_bytes(4, "little") + header)
+            for name, size in sizes.items():
+                blob.writelines(_read(self.files[name], size))
+        return path
+
+
+def unpack(blob: bytes, folder: bytes) -> dict[str, str]:
+    """Writes the files of a blob into the folder of a job; returns the variables of its workers.
+
+    Raises:
+        CorruptionError, UsageError: the blob is not one that :meth:`Attachments.pack` writes.
+    """
+    import msgspec
+
+    from mrcore.storage.inputs.blobs import PRIVATE
+
+    with reading(blob), open(blob, "rb", opener=own_opener) as file:
+        length = int.from_bytes(file.read(len(PRIVATE) + _SALT_BYTES + 4)[-4:], "little")
+        try:
+            header = file.read(min(length, 2 * VARIABLES_BYTES_MAX))
+            env, sizes = msgspec.msgpack.decode(header, type=tuple[dict[bytes, bytes], list[tuple[bytes, int]]])
+        except msgspec.DecodeError:  # whose text may quote a value
+            raise CorruptionError(f"corrupt file: {shown(blob)}: cannot decode the job's variables and files") from None
+        given = {os.fsdecode(name): os.fsdecode(value) for name, value in env.items()}
+        stores = {STORES_VARIABLE: given.pop(STORES_VARIABLE)} if STORES_VARIABLE in given else {}
+        variables = variables_of(given) | stores
+        names = {_checked_name(os.fsdecode(name)): size for name, size in sizes[:FILES_MAX]}
+        copies = {name: _write(folder, name, _pieces(file, size, name)) for name, size in names.items()}
+    return Attachments(variables, copies).variables()
+
+
+def attachments_of(env: object, files: object) -> Attachments | None:
+    """Returns what a user's ``env`` and ``files`` stand for; None if that is nothing.
+
+    Raises:
+        UsageError: a name or a value is invalid, a variable is not set, or there is too much.
+        InputError: a file cannot be read.
+    """
+    found = Attachments(variables_of(env), files_of(files))
+    return found if found.env or found.files else None
+
+
+def variables_of(env: object) -> dict[str, str]:
+    """Returns variables from a mapping, or from names whose values are in this process. No error shows a value."""
+    env = () if env is None else [env] if isinstance(env, str) else env
+    if not isinstance(env, Mapping | list | tuple):
+        raise UsageError(f"env needs a dict or a list of names, got {type(env).__name__}")
+    found = {}
+    for name in env:
+        if isinstance(name, str) and "=" in name:
+            name = shown(name.partition("=")[0])
+            raise UsageError(f"{name}= has a value, which other users could see: export {name}, and pass only its name")
+        if not isinstance(name, str) or not re.fullmatch(r"(?!MRCORE_)[A-Za-z_][A-Za-z0-9_]*", name):
+            raise UsageError(f"invalid variable name: {name!r}: use letters, digits and _, and no MRCORE_ prefix")
+        value = env[name] if isinstance(env, Mapping) else os.environ.get(name)
+        if value is None:
+            raise UsageError(f"the environment variable {name} is not set: export it, or leave it out")
+        if not isinstance(value, str) or "\0" in value:
+            raise UsageError(f"the value of the variable {name} must be a str without NUL")
+        found[name] = value
+    if sum(len(os.fsencode(name + value)) for name, value in found.items()) > VARIABLES_BYTES_MAX:
+        raise UsageError(f"more than {VARIABLES_BYTES_MAX >> 10} KiB of variables: send large values as files")
+    return found
+
+
+def files_of(files: object) -> dict[str, str]:
+    """Returns the absolute paths of files by their names. Errors are those of :func:`attachments_of`."""
+    files = () if files is None else [files] if isinstance(files, str | bytes | os.PathLike) else files
+    if not isinstance(files, list | tuple) or not all(isinstance(one, str | bytes | os.PathLike) for one in files):
+        raise UsageError(f"files needs a list of paths, got {files!r}")
+    found: dict[str, str] = {}
+    size = 0
+    for path in [os.path.abspath(os.fsdecode(one)) for one in files]:
+        name = _checked_name(os.path.basename(path))
+        if name not in found:
+            size += _size_of(path)
+        if found.setdefault(name, path) != path:
+            raise UsageError(f"two data files named {name}: {shown(found[name])} and {shown(path)}: rename one")
+        if size > FILES_BYTES_MAX or len(found) > FILES_MAX:
+            most = f"{FILES_MAX} data files, or {FILES_BYTES_MAX >> 20} MiB of them"
+            raise UsageError(f"more than {most}: {shown(path)}: put it where all workers can read it")
+    return found
+
+
+def data_file(name: str) -> str:
+    """Returns the path of a file that was sent with the running job, by ``files=`` of its executor or by ``--file``.
+
+    Call it where the file is opened, such as in ``setup``, because the path differs between machines.
+
+    Args:
+        name: the file name, without its directory.
+
+    Raises:
+        UsageError: no file of this name was sent.
+    """
+    files: dict[str, str] = json.loads(os.environ.get(FILES_VARIABLE, "{}"))
+    if name not in files:
+        remedy = did_you_mean(str(name), files) or ": send it with --file PATH, or with files=[PATH] of the executor"
+        raise UsageError(f"no data file {name!r} in this job{remedy}")
+    return files[name]
+
+
+def read_data_file(path: str) -> bytes:
+    """Returns the bytes of a file that :func:`files_of` has accepted."""
+    return b"".join(_read(path, _size_of(path)))
+
+
+@contextlib.contextmanager
+def variables_set(variables: Mapping[str, str]) -> Iterator[None]:
+    """Sets variables of this process while the body runs. Other threads that want to do so wait."""
+    if not variables:
+        yield
+        return
+    with _environment_lock:
+        before = {name: os.environ.get(name) for name in variables}
+        try:
+            os.environ.update(variables)
+            yield
+        finally:
+            for name, value in before.items():
+                os.environ.pop(name, None)
+                os.environ.update({} if value is None else {name: value})
+
+
+def _checked_name(name: str) -> str:
+    if not name.isprintable() or "/" in name or not 0 < len(name.encode()) <= _NAME_BYTES_MAX:
+        raise UsageError(f"invalid data file name: {shown(name)}: use up to {_NAME_BYTES_MAX} bytes of text")
+    return name
+
+
+def _size_of(path: str) -> int:
+    with reading(os.fsencode(path)):
+        status = os.stat(path)
+    if not stat.S_ISREG(status.st_mode):
+        raise InputError(f"data file is not a regular file: {shown(path)}: list each file, or send an archive")
+    return status.st_size
+
+
+def _read(path: str, size: int) -> Iterator[bytes]:
+    with reading(os.fsencode(path)), open(path, "rb") as file:
+        yield from _pieces(file, size, path)
+
+
+def _pieces(file: BinaryIO, size: int, name: str) -> Iterator[bytes]:
+    while size > 0:
+        if not (piece := file.read(min(size, _PIECE_BYTES))):
+            raise InputError(f"a data file changed while it was read: {shown(name)}: run the job again")
+        size -= len(piece)
+        yield piece
+
+
+def _write(folder: bytes, name: str, pieces: Iterable[bytes]) -> str:
+    """Writes a data file that nobody may change, and returns its absolute path."""
+    path = os.path.abspath(os.path.join(folder, b"data-" + name.encode()))
+    with writing(path):
+        with contextlib.suppress(FileNotFoundError):  # left by the run that this one resumes
+            os.unlink(path)
+        with open(path, "xb", opener=lambda path, flags: os.open(path, flags, 0o400)) as file:
+            file.writelines(pieces)
+    return os.fsdecode(path)

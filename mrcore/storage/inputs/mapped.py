@@ -1,0 +1,235 @@
+"""Opens input: large files are mapped, and small ones are read into a buffer.
+
+The kernels read a mapped file in windows, directly from the page cache. If another process truncates the file
+meanwhile, a touch of the lost pages raises SIGBUS, which the kernels turn into
+:class:`~mrcore.kernels.shuffle.table.TruncatedError`. So no Python code here or above may index a map. Small files are
+read whole, because a map costs more than it saves.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import mmap
+import os
+import stat
+
+from xxhash import xxh3_64
+
+from mrcore.errors import InputError, shown
+from mrcore.storage.epochs.replaced import replaced_path, where_it_is
+from mrcore.storage.filesystem.files import open_apart, read_error, read_fully, reading
+from mrcore.storage.filesystem.mapping import NoMappingError, map_read_only
+from mrcore.storage.inputs import standard_input
+from mrcore.storage.inputs.remote_files import close_remote, find_object, find_remote, is_remote, open_remote, read_at
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+MAP_MIN = 1 << 20
+"""Files of fewer bytes are read, not mapped."""
+
+HEAD_BYTES = 512
+"""How many first bytes of a file are given to the function that checks its format."""
+
+STDIN = b"-"
+
+SAMPLED_BYTES = 64 << 10
+"""The limit of a :func:`prefix_checksum` that other machines compute again and again."""
+_HASHED_BYTES, _SAMPLES = 256 << 10, 16
+
+
+def shown_name(path: bytes) -> bytes:
+    """Returns the name of an input in a result: a redirected standard input is still ``-``."""
+    return STDIN if path == standard_input.name_for_all() else path
+
+
+def show_input(path: bytes) -> str:
+    """Returns what a message calls an input."""
+    return "standard input" if shown_name(path) == STDIN else shown(path)
+
+
+GROWS = -1
+"""The time of the last write in the state of a file to which others may add: only its first bytes are read."""
+
+
+class FileState(NamedTuple):
+    """Identifies a file while a job reads it. A file that replaced it, or that was written to, has another state.
+
+    It misses a write that keeps the size and comes within one tick of the file system's clock (some milliseconds).
+    """
+
+    device: int
+    inode: int
+    size: int
+    mtime_ns: int  # or GROWS
+
+    def is_kept(self, status: os.stat_result) -> bool:
+        """Whether a file is still in this state, or has become longer.
+
+        Only a checksum tells whether a longer file begins as before: see :mod:`mrcore.formats.growing`.
+        """
+        if (status.st_dev, status.st_ino) != self[:2] or status.st_size < self.size:
+            return False
+        return status.st_size > self.size or self.mtime_ns in (GROWS, status.st_mtime_ns)
+
+
+def state_of(status: os.stat_result) -> FileState:
+    """Returns the state of a file, from what the system says of it."""
+    return FileState(status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns)
+
+
+def prefix_checksum(fd: int, size: int, limit: int) -> int:
+    """Returns the XXH3-64 of a file's first ``size`` bytes, or of ``limit`` bytes in blocks from end to end of them."""
+    if size <= limit:
+        blocks = [(start, min(_HASHED_BYTES, size - start)) for start in range(0, size, _HASHED_BYTES)]
+    else:
+        length = limit // _SAMPLES
+        starts = [(size - length) * number // (_SAMPLES - 1) for number in range(_SAMPLES)]
+        blocks = [(start, length) for start in starts]
+    checksum = xxh3_64()
+    for start, length in blocks:
+        checksum.update(os.pread(fd, length, start))
+    return checksum.intdigest()
+
+
+def changed(path: bytes, state: FileState | None = None) -> InputError:
+    """Returns the error for an input that has changed since the job was planned, when it had this state."""
+    if state is not None and state.mtime_ns == GROWS:
+        return InputError(f"moved or truncated while it was read: {shown(path)}: run the job again to locate it")
+    return InputError(f"input changed while it was read: {shown(path)}: run the job again when nothing writes to it")
+
+
+def _open(path: bytes, state: FileState | None) -> int:
+    fd = -1
+    try:
+        here = _name_now(path, state) if state is not None and state.mtime_ns == GROWS else path
+        fd = os.dup(standard_input.descriptor()) if path == STDIN else where_it_is(here, _open_to_read)
+        status = os.fstat(fd)
+        if stat.S_ISDIR(status.st_mode):
+            raise IsADirectoryError(21, "is a directory")
+        if state is not None and not state.is_kept(status):
+            raise changed(path, state)
+    except BaseException as error:  # an attempt may be interrupted anywhere
+        if fd >= 0:
+            os.close(fd)
+        if isinstance(error, FileNotFoundError) and state is not None and state.mtime_ns == GROWS:
+            raise changed(path, state) from None
+        if isinstance(error, FileNotFoundError) and state is not None and replaced_path(path) is not None:
+            raise InputError(f"merged into a larger file by its stream: {shown(path)}: run the job again") from error
+        if isinstance(error, OSError):
+            raise read_error(path, error) from error
+        raise
+    return fd
+
+
+def _name_now(path: bytes, state: FileState) -> bytes:
+    """Returns the name that a log has beside its path, if somebody has renamed it since the job was planned."""
+    with contextlib.suppress(FileNotFoundError):
+        if os.stat(path).st_ino == state.inode:
+            return path
+    with os.scandir(os.path.dirname(path) or b".") as entries:
+        return next((entry.path for entry in entries if entry.inode() == state.inode), path)
+
+
+def _open_to_read(path: bytes) -> int:
+    return open_apart(path, os.O_RDONLY)
+
+
+@contextlib.contextmanager
+def open_input(path: bytes, state: FileState | None = None) -> Iterator[int]:
+    """Opens ``path`` for reading and yields the descriptor; ``-`` is this process's standard input.
+
+    Input files may be remote, so read from the descriptor with :func:`mrcore.storage.inputs.remote_files.read_at`.
+
+    Args:
+        state: the state that the file must have when it is opened, and still when the body has ended; None: any.
+
+    Raises:
+        InputError: the input is missing, unreadable, a directory, or in another state.
+    """
+    if is_remote(path) and (remote := find_object(path) or find_remote(path)):  # each answer is about what was found
+        fd = open_remote(path, remote)
+        try:
+            yield fd
+        finally:
+            close_remote(fd)
+        return
+    fd = _open(path, state)
+    try:
+        yield fd
+        if state is not None and not state.is_kept(os.fstat(fd)):
+            raise changed(path, state)
+    finally:
+        os.close(fd)
+
+
+@contextlib.contextmanager
+def open_bytes(
+    path: bytes, size: int, check_head: Callable[[bytes, bytes], None] | None = None, state: FileState | None = None
+) -> Iterator[mmap.mmap | bytes]:
+    """Yields the first ``size`` bytes of a file as one buffer. Cost: some 10 µs besides the reading.
+
+    Args:
+        check_head: called with the path and the first bytes, up to :data:`HEAD_BYTES`.
+        state: see :func:`open_input`.
+
+    Raises:
+        InputError: the file cannot be read, is shorter than ``size``, or in another state.
+        NoMappingError: its file system cannot map it, so the caller has to read it.
+    """
+    fd = _open(path, state)
+    data: mmap.mmap | bytes = b""
+    try:
+        try:
+            if state is None and os.fstat(fd).st_size < size:
+                raise changed(path, state)
+            data = read_fully(fd, size, 0) if size < MAP_MIN else map_read_only(fd, size)
+            # Python must not read from a map, because its pages may be gone.
+            head = data[:HEAD_BYTES] if isinstance(data, bytes) else os.pread(fd, HEAD_BYTES, 0)
+        except ValueError:  # the file became shorter just now
+            raise changed(path, state) from None
+        except NoMappingError:
+            raise
+        except OSError as error:
+            raise read_error(path, error) from error
+        if len(data) != size:
+            raise changed(path, state)
+        if check_head is not None:
+            check_head(path, head)
+        yield data
+        status = os.fstat(fd)
+        if status.st_size < size if state is None else not state.is_kept(status):
+            raise changed(path, state)  # the last page of a shorter file reads as zeros after its end, without a fault
+    finally:
+        if isinstance(data, mmap.mmap):
+            with contextlib.suppress(BufferError):  # a traceback may still hold a view of it
+                data.close()
+        os.close(fd)
+
+
+def read_unchanged(path: bytes, size: int, state: FileState | None) -> bytes | None:
+    """Returns the first ``size`` bytes of a file or object with the fewest calls, for jobs with very many files.
+
+    Returns None if anything is unusual, such as an error or another state. :func:`open_input` then says what it is.
+    """
+    if state is None or state.mtime_ns == GROWS:
+        return None
+    if is_remote(path):
+        return None if find_object(path) is None else sample(path, 0, size)
+    try:
+        fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+        try:
+            data = os.pread(fd, size, 0)
+            return data if len(data) == size and state.is_kept(os.fstat(fd)) else None
+        finally:
+            os.close(fd)
+    except OSError:
+        return None
+
+
+def sample(path: bytes, start: int, size: int) -> bytes:
+    """Returns up to ``size`` bytes from ``start`` on, which show what the input is like."""
+    with open_input(path) as fd, reading(path):
+        return read_at(fd, size, start)

@@ -1,0 +1,250 @@
+"""Column files hold the rows that a stage leaves for later stages, as typed batches.
+
+::
+
+    file    = "MRCOLS" version:u16 batch* entry* schema trailer
+    entry   = end:u64 partition:u32 rows:u32            one for each batch, in file order
+    schema  = MessagePack [[name, type], ...]
+    trailer = batches:u64 schema_size:u64 check:u64     XXH3-64 of the entries, the schema and these two numbers
+
+:mod:`mrcore.kernels.formats.chunks` has the layout of a batch. The bytes of a file with one partition depend only on
+its rows, and not on how they were handed to the writer.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import struct
+
+import msgspec
+from xxhash import xxh3_64_intdigest
+
+from mrcore.errors import CorruptionError, shown
+from mrcore.kernels.formats.chunks import BatchDecoder, BatchEncoder
+from mrcore.kernels.values.columns import BATCH
+from mrcore.storage.filesystem.files import read_fully, reading
+from mrcore.storage.filesystem.mapping import NoMappingError, map_read_only
+from mrcore.storage.inputs.mapped import open_input
+from mrcore.storage.outputs.partfile import PartWriter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import mmap
+    from collections.abc import Iterator, Sequence
+    from types import TracebackType
+    from typing import Self
+
+    from mrcore.kernels.values.columns import Columns
+    from mrcore.storage.intermediate.budget import DiskBudget
+
+VERSION = 1
+HEADER = b"MRCOLS" + VERSION.to_bytes(2, "little")
+ENTRY, SIZES, CHECK = struct.Struct("<QII"), struct.Struct("<QQ"), struct.Struct("<Q")
+WRITE_BYTES = 256 << 10
+PARTITIONS = 256  # of a million groups, those of one partition stay in the cache
+CHUNKS_MAX = 1024  # that a writer holds for all columns and partitions, at 9 KiB each
+
+
+class ColumnWriter:
+    """Writes a column file; a context manager with the errors of :class:`mrcore.storage.outputs.partfile.PartWriter`.
+
+    Args:
+        schema: the name and type of each column.
+        partition_by: rows with equal values of these columns, which are no floats, share a partition. All files with
+            one schema have the same partitions.
+
+    Attributes:
+        sizes: the rows of each partition.
+    """
+
+    def __init__(
+        self, path: bytes, schema: Sequence[tuple[str, str]], partition_by: Sequence[str] = (), *, sync: bool,
+        disk: DiskBudget | None,
+    ) -> None:  # fmt: skip
+        self._schema = schema
+        partitions = min(PARTITIONS, max(1, CHUNKS_MAX // len(schema))) if partition_by else 1
+        by = [at for at, (name, _) in enumerate(schema) if name in partition_by]
+        self._encoder = BatchEncoder([kind for _, kind in schema], self._append, partitions, by)
+        self.sizes = [0] * partitions
+        self._buffer, self._index = bytearray(HEADER), bytearray()
+        self._file = PartWriter(path, sync=sync, disk=disk)
+
+    def add(self, columns: Columns) -> None:
+        """Appends a batch of rows."""
+        self._encoder.add(columns)
+
+    def finish(self) -> None:
+        """Writes the remaining rows and the index. No row may follow."""
+        self._encoder.finish()
+        schema = msgspec.msgpack.encode(self._schema)
+        footer = self._index + schema + SIZES.pack(len(self._index) // ENTRY.size, len(schema))
+        self._buffer += footer + CHECK.pack(xxh3_64_intdigest(footer))
+        self._flush()
+
+    @property
+    def rows(self) -> int:
+        """Number of rows."""
+        return self._encoder.rows
+
+    @property
+    def raw_bytes(self) -> int:
+        """8 bytes for each value plus the bytes of the strings, however the rows are divided among files."""
+        return self._encoder.raw_bytes
+
+    @property
+    def size(self) -> int:
+        """Bytes of the file."""
+        return self._file.size
+
+    @property
+    def check(self) -> str:
+        """XXH3-64 of the file, as 16 hexadecimal digits."""
+        return self._file.check
+
+    def _append(self, partition: int, rows: int, batch: memoryview) -> None:
+        self._buffer += batch
+        self.sizes[partition] += rows
+        self._index += ENTRY.pack(self._file.size + len(self._buffer), partition, rows)
+        if len(self._buffer) >= WRITE_BYTES:
+            self._flush()
+
+    def _flush(self) -> None:
+        full, self._buffer = self._buffer, bytearray()
+        self._file.write(memoryview(full))
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+        self._file.__exit__(kind, error, tb)
+
+
+class ColumnFile:
+    """Reads the batches of a column file into ``columns``; a context manager.
+
+    Args:
+        names: of the wanted columns, whose types are those of ``columns``.
+        first_row: if given, ``columns`` has one more column, in which :meth:`read_range` counts the rows from this on.
+
+    Raises:
+        CorruptionError: the file is damaged, or lacks a column.
+        InputError: it cannot be read.
+    """
+
+    def __init__(self, path: bytes, names: Sequence[str], columns: Columns, first_row: int | None = None) -> None:
+        self._path, self._first_row, self.bytes_read = path, first_row, 0
+        self._partitions: dict[int, list[tuple[int, int, int]]] = {}
+        with contextlib.ExitStack() as stack:
+            self._fd = stack.enter_context(open_input(path))
+            with reading(path):
+                self._index, schema, self._end = _read_footer(self._fd, path)
+                self._mapped = _map(self._fd, stack)
+            places = {column: at for at, column in enumerate(schema)}
+            wanted = list(zip(names, columns.types if first_row is None else columns.types[:-1], strict=True))
+            if missing := [column for column in wanted if column not in places]:
+                raise _corrupt(path, self._end, f"no column {missing[0][0]!r} of type {missing[0][1]}")
+            decoder = BatchDecoder(columns, len(schema), [places[column] for column in wanted], first_row is not None)
+            self._decode, self._number = decoder.decode, decoder.number
+            self._open = stack.pop_all()
+
+    def read_range(self, start: int = 0, stop: int | None = None) -> Iterator[tuple[int, int]]:
+        """Reads the batches that begin at these offsets; yields the number of each one's first row, and its bytes."""
+        row = 0
+        for at, end, _, rows in self._entries():
+            if stop is not None and at >= stop:
+                return
+            if at >= start:
+                self._read(at, end, rows)
+                if self._first_row is not None:
+                    self._number(self._first_row + row)
+                yield row, end - at
+            row += rows
+
+    def read_partition(self, partition: int) -> Iterator[int]:
+        """Reads the batches of a partition; yields the number of rows of each."""
+        if not self._partitions:
+            for at, end, number, rows in self._entries():
+                self._partitions.setdefault(number, []).append((at, end, rows))
+        for at, end, rows in self._partitions.get(partition, ()):
+            self._read(at, end, rows)
+            yield rows
+
+    def _entries(self) -> Iterator[tuple[int, int, int, int]]:
+        at = len(HEADER)
+        for end, partition, rows in ENTRY.iter_unpack(self._index):
+            if not at <= end <= self._end or not 0 < rows <= BATCH:
+                raise _corrupt(self._path, at, "the index has an impossible batch")
+            yield at, end, partition, rows
+            at = end
+
+    def _read(self, at: int, end: int, rows: int) -> None:
+        self.bytes_read += end - at
+        if self._mapped is not None:
+            is_sound = self._decode(self._mapped, at, end, rows)
+        else:
+            with reading(self._path):
+                data = _read(self._fd, self._path, at, end - at + 1)  # a batch without columns has no bytes
+            is_sound = self._decode(data, 0, end - at, rows)
+        if not is_sound:
+            raise _corrupt(self._path, at, "a batch is damaged or cut off")
+
+    def __enter__(self) -> ColumnFile:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+        self._open.__exit__(kind, error, tb)
+
+
+def read_batches(
+    path: bytes, names: Sequence[str], columns: Columns, start: int = 0, stop: int | None = None,
+    first_row: int | None = None,
+) -> Iterator[tuple[int, int]]:  # fmt: skip
+    """Opens a file for :meth:`ColumnFile.read_range`. Any offsets divide a file."""
+    with ColumnFile(path, names, columns, first_row) as file:
+        yield from file.read_range(start, stop)
+
+
+def _map(fd: int, stack: contextlib.ExitStack) -> mmap.mmap | None:
+    """Maps a file until the stack closes; None if its batches have to be read. Only the kernel may touch the map."""
+    try:
+        mapped = map_read_only(fd)
+    except (NoMappingError, ValueError):
+        return None
+
+    def close() -> None:
+        with contextlib.suppress(BufferError):  # a traceback may still hold a view of it
+            mapped.close()
+
+    stack.callback(close)
+    return mapped
+
+
+def _read_footer(fd: int, path: bytes) -> tuple[memoryview, list[tuple[str, str]], int]:
+    """Returns the entries, the schema, and the offset behind the last batch."""
+    trailer = os.fstat(fd).st_size - SIZES.size - CHECK.size
+    if trailer < len(HEADER) or _read(fd, path, 0, len(HEADER)) != HEADER:
+        raise _corrupt(path, 0, f"not a column file of version {VERSION}")
+    batches, schema_size = SIZES.unpack(_read(fd, path, trailer, SIZES.size))
+    start = trailer - schema_size - batches * ENTRY.size
+    if start < len(HEADER):
+        raise _corrupt(path, trailer, "no trailer: the file is cut off")
+    footer = memoryview(_read(fd, path, start, trailer + SIZES.size + CHECK.size - start))
+    if CHECK.unpack(footer[-CHECK.size :])[0] != xxh3_64_intdigest(footer[: -CHECK.size]):
+        raise _corrupt(path, start, "the index fails its checksum")
+    try:
+        schema = msgspec.msgpack.decode(footer[batches * ENTRY.size : trailer - start], type=list[tuple[str, str]])
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise _corrupt(path, trailer - schema_size, f"an invalid schema ({error})") from None
+    return footer[: batches * ENTRY.size], schema, start
+
+
+def _read(fd: int, path: bytes, at: int, size: int) -> bytes:
+    data = read_fully(fd, size, at)
+    if len(data) < size:
+        raise _corrupt(path, at + len(data), "the file was truncated while it was read")
+    return data
+
+
+def _corrupt(path: bytes, at: int, what: str) -> CorruptionError:
+    return CorruptionError(f"corrupt column file: {shown(path)}, byte {at}: {what}")

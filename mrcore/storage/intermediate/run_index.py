@@ -1,0 +1,65 @@
+"""Builds the block indexes of a run file's segments, and samples its keys, while the file is written.
+
+The samples let the driver divide a partition into key ranges (:mod:`mrcore.runtime.stages.reduce_ranges`), and the
+indexes let a reduce task read only the blocks of its range. :mod:`mrcore.storage.intermediate.runfile` has the format.
+
+Sampling is systematic: one key for every ``stride`` bytes of records. The stride doubles whenever there are too many
+samples. Because segments are sorted, the samples approximate quantiles more closely than random ones would.
+"""
+
+from __future__ import annotations
+
+from xxhash import xxh3_64_intdigest
+
+from mrcore.kernels.shuffle.merge import encode_record, key_at
+
+KEY_BYTES_MAX = 256  # longer keys are truncated, in indexes and samples alike
+ENTRIES_MAX = 2048  # of an index, which a reader holds: a longer segment has entries for only some of its blocks
+STRIDE_BYTES_MIN = 4 << 10
+
+
+class RunIndexer:
+    """Observes the blocks of one run file of sorted records.
+
+    Args:
+        samples: how many keys to keep at least, if the file is large enough; at most twice as many are kept.
+        seed: chooses the offset of the first sample, so that similar files contribute different quantiles.
+        is_sum: the records are of kind ``sum``.
+    """
+
+    def __init__(self, samples: int, seed: int, *, is_sum: bool) -> None:
+        self._is_sum = is_sum
+        self._samples_max, self._phase = 2 * samples, xxh3_64_intdigest(b"", seed)
+        self._stride, self._seen = STRIDE_BYTES_MIN, 0
+        self._samples: list[tuple[int, int, bytes]] = []  # position among all bytes of records, segment, key
+        self._partitions: list[int] = []  # of each finished segment
+        self._entries: list[bytes] = []
+        self._blocks, self._blocks_per_entry = 0, 1
+
+    def add(self, block: memoryview | bytes, offset: int) -> None:
+        """Takes the next block of a segment, and its offset in the segment."""
+        if self._blocks == ENTRIES_MAX * self._blocks_per_entry:
+            self._entries, self._blocks_per_entry = self._entries[::2], 2 * self._blocks_per_entry
+        if self._blocks % self._blocks_per_entry == 0:
+            self._entries.append(encode_record(key_at(block, 0, KEY_BYTES_MAX, self._is_sum), offset))
+        self._blocks += 1
+        end = self._seen + len(block)
+        while end > self._stride * self._samples_max:
+            self._stride *= 2
+            self._samples = [one for one in self._samples if (one[0] - self._phase) % self._stride == 0]
+        for position in range(self._seen + (self._phase - self._seen) % self._stride, end, self._stride):
+            key = key_at(block, position - self._seen, KEY_BYTES_MAX, self._is_sum)
+            self._samples.append((position, len(self._partitions), key))
+        self._seen = end
+
+    def end(self, partition: int) -> bytes:
+        """Ends a segment, and returns the records of its index."""
+        self._partitions.append(partition)
+        index = b"".join(self._entries)
+        self._entries, self._blocks, self._blocks_per_entry = [], 0, 1
+        return index
+
+    @property
+    def samples(self) -> tuple[tuple[int, bytes, int], ...]:
+        """The partition and key of each sample, and the bytes of records that it represents."""
+        return tuple([(self._partitions[segment], key, self._stride) for _, segment, key in self._samples])

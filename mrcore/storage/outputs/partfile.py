@@ -1,0 +1,166 @@
+"""Part files hold the output lines of a job. They are written once, checked, and on the disk when they are closed."""
+
+from __future__ import annotations
+
+import os
+
+from xxhash import xxh3_64
+
+from mrcore.errors import CorruptionError, shown
+from mrcore.kernels.system.process import finish_writeback, start_writeback
+from mrcore.storage.filesystem.files import (
+    WRITEBACK_BYTES,
+    is_sync_due,
+    open_apart,
+    reading,
+    sync_output,
+    write_error,
+    writing,
+)
+from mrcore.storage.filesystem.ownership import own_opener
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from types import TracebackType
+
+    from mrcore.storage.intermediate.budget import DiskBudget
+
+CHECK_BYTES = 4 << 20  # bytes read at a time to check or copy a file
+
+
+class PartWriter:
+    """Writes a part file; a context manager.
+
+    On a clean exit the file is synced, if ``sync``; on an error it is removed. Its bytes are taken from the budget
+    ``disk``, if there is one.
+
+    Raises:
+        OutputExistsError: the file exists already or cannot be written.
+        DiskFullError: no space is left.
+    """
+
+    def __init__(self, path: bytes, *, sync: bool = True, disk: DiskBudget | None = None) -> None:
+        self.path = path
+        self.size = 0
+        self._check = xxh3_64()
+        self._sync = sync
+        self._disk, self._taken = disk, 0
+        self._sent = 0  # bytes whose writing to the disk was started
+        with writing(path):
+            self._file = open(path, "xb", buffering=0, opener=open_apart)  # noqa: SIM115 - closed in __exit__
+
+    @property
+    def check(self) -> str:
+        """XXH3-64 of all written bytes, as 16 hexadecimal digits."""
+        return self._check.hexdigest()
+
+    def write(self, data: bytes | memoryview) -> None:
+        """Appends all of ``data``."""
+        self._check.update(data)
+        view = memoryview(data)
+        self.size += len(view)
+        if self._disk is not None and self.size > self._taken:
+            self._taken += self._disk.take(self.size - self._taken, self.path)
+        try:
+            while view:
+                view = view[self._file.write(view) :]
+        except OSError as error:
+            raise write_error(self.path, error) from error
+        if self._sync and self.size - self._sent >= WRITEBACK_BYTES and is_sync_due():
+            start_writeback(self._file.fileno(), self._sent, self.size - self._sent)
+            self._sent = self.size
+
+    def __enter__(self) -> PartWriter:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+        try:
+            if kind is None and self._sync:
+                with writing(self.path):
+                    sync_output(self._file.fileno())
+        except BaseException:
+            kind = BaseException
+            raise
+        finally:
+            self._file.close()
+            if kind is not None:
+                os.unlink(self.path)
+            if self._disk is not None:
+                self._disk.give(self._taken - (self.size if kind is None else 0))
+
+
+def copy_part(path: bytes, target: bytes) -> None:
+    """Copies a file to another file system; the copy is synced when this returns. Errors as of :class:`PartWriter`."""
+    with PartWriter(target) as copy, open(path, "rb", buffering=0) as file:
+        while data := file.read(CHECK_BYTES):
+            copy.write(data)
+
+
+def lines_of_part(path: bytes) -> Iterator[bytes]:
+    """Yields the lines of a part file of ours."""
+    with reading(path), open(path, "rb", opener=own_opener) as file:
+        yield from file
+
+
+def pieces_of_part(path: bytes, start: int = 0) -> Iterator[bytes]:
+    """Yields the bytes of a part file of ours behind an offset."""
+    with reading(path), open(path, "rb", buffering=0, opener=own_opener) as file:
+        file.seek(start)
+        while data := file.read(CHECK_BYTES):
+            yield data
+
+
+def write_back(path: bytes, *, wait: bool) -> None:
+    """Has the system write the bytes of a file to the disk, or waits until it has done so. They are not durable yet."""
+    with open(path, "rb", buffering=0) as file:
+        if wait:
+            finish_writeback(file.fileno())
+        else:
+            start_writeback(file.fileno(), 0, os.fstat(file.fileno()).st_size)
+
+
+def file_check(path: bytes) -> tuple[int, str]:
+    """Returns the size of a part file or run file, and its checksum in the form of its writer's ``check``.
+
+    Raises:
+        InputError: the file cannot be read.
+    """
+    size, check = 0, xxh3_64()
+    with (
+        reading(path),
+        open(path, "rb", buffering=0, opener=own_opener) as file,
+        memoryview(bytearray(CHECK_BYTES)) as piece,
+    ):
+        while count := file.readinto(piece):
+            check.update(piece[:count])
+            size += count
+    return size, check.hexdigest()
+
+
+def read_part(path: bytes, size: int, check: str) -> bytes:
+    """Returns all of a small part file. It refuses a file of another user, because the content may be unpickled.
+
+    Raises:
+        CorruptionError: the file does not have ``size`` bytes, or they fail their checksum.
+        InputError: the file cannot be read.
+    """
+    with reading(path), open(path, "rb", opener=own_opener) as file:
+        data = file.read(size + 1)
+    if len(data) != size or xxh3_64(data).hexdigest() != check:
+        raise CorruptionError(f"corrupt part file: {shown(path)}: its {size} bytes did not read back as written")
+    return data
+
+
+def measure_file(path: bytes) -> tuple[int, str, int]:
+    """Returns what :func:`file_check` does, and how many lines end in a file, whoever owns it.
+
+    Raises:
+        InputError: the file cannot be read.
+    """
+    size, check, lines = 0, xxh3_64(), 0
+    with reading(path), open(path, "rb") as file:
+        while piece := file.read(CHECK_BYTES):
+            check.update(piece)
+            size, lines = size + len(piece), lines + piece.count(b"\n")
+    return size, check.hexdigest(), lines

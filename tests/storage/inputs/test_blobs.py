@@ -1,0 +1,109 @@
+"""Blobs appear whole or not at all, and leave when their room is needed."""
+
+import os
+
+import pytest
+
+from mrcore.errors import BudgetError, CorruptionError, DiskFullError
+from mrcore.storage.inputs.blobs import BlobStore, is_blob_name, name_of_bytes, name_of_file
+from mrcore.storage.intermediate.budget import DiskBudget
+
+ONE, TWO, THREE = (letter * 40 for letter in (b"a", b"b", b"c"))
+
+
+@pytest.fixture
+def folder(tmp_path):
+    return os.fsencode(tmp_path)
+
+
+def names(*contents):
+    return [name_of_bytes(data) for data in contents]
+
+
+def test_what_was_put_is_there_and_for_the_next_process_too(folder):
+    store, (name,) = BlobStore(folder, 100), names(ONE)
+    assert name not in store and is_blob_name(name)
+    store.put(name, ONE)
+    for one in (store, BlobStore(folder, 100)):
+        with open(one.path(name), "rb") as file:
+            assert file.read() == ONE
+    assert name_of_file(store.path(name)) == name
+
+
+@pytest.mark.parametrize("data", [ONE[:-1], ONE[:-1] + b"!", ONE + b"a"], ids=["short", "others", "long"])
+def test_other_bytes_than_the_name_says_are_refused(folder, data):
+    store, (name,) = BlobStore(folder, 100), names(ONE)
+    with pytest.raises(CorruptionError, match="does not match blob"), store.begin(name, len(ONE)) as writer:
+        writer.write(data)
+    assert name not in store and os.listdir(folder) == []
+
+
+def test_the_one_that_was_not_used_for_the_longest_time_leaves(folder):
+    store, (one, two, three) = BlobStore(folder, 80), names(ONE, TWO, THREE)
+    store.put(one, ONE)
+    store.put(two, TWO)
+    store.path(one)
+    store.put(three, THREE)
+    assert [name in store for name in (one, two, three)] == [True, False, True]
+    assert sorted(os.listdir(folder)) == sorted(name.encode() for name in (one, three))
+
+
+def test_what_a_job_has_pinned_stays_until_it_is_done(folder):
+    store, (one, two, three) = BlobStore(folder, 80), names(ONE, TWO, THREE)
+    store.pin("job", [one, two])
+    store.put(one, ONE)
+    store.put(two, TWO)
+    with pytest.raises(BudgetError, match="no space for 40 bytes"):
+        store.put(three, THREE)
+    assert one in store and two in store
+    store.unpin("job")
+    store.put(three, THREE)
+    assert three in store
+
+
+def test_a_part_that_a_dead_process_left_is_removed(folder):
+    (name,) = names(ONE)
+    with open(os.path.join(folder, name.encode() + b".part-1"), "wb") as file:
+        file.write(ONE)
+    assert name not in BlobStore(folder, 100) and os.listdir(folder) == []
+
+
+def test_blobs_count_beside_other_files_and_make_room_if_nobody_needs_them(tmp_path):
+    folder, (one, two, three) = os.fsencode(tmp_path / "blobs"), names(ONE, TWO, THREE)
+    os.mkdir(folder)
+    budget = DiskBudget.create(os.fsencode(tmp_path / "disk"), 100, is_machines=True)
+    BlobStore(folder, 1000).put(one, ONE)
+    store = BlobStore(folder, 1000, budget)
+    store.put(two, TWO)
+    assert budget.held == store.held == 80
+    store.put(three, THREE)
+    assert budget.held == store.held == 80 and one not in store
+    store.pin("job", [two, three])
+    with pytest.raises(DiskFullError, match="more than 100 bytes"):
+        store.put(one, ONE)
+    with pytest.raises(CorruptionError), store.begin(two, 10) as writer:
+        writer.write(b"short")
+    assert budget.held == store.held == 40
+
+
+def test_a_full_disk_is_told_once_and_nothing_is_left(folder):
+    store = BlobStore(folder, 100)
+    with pytest.raises(DiskFullError), store.begin(name_of_bytes(b"to be"), 5) as writer:
+        writer._file.close()
+        writer._file = open("/dev/full", "wb")  # noqa: SIM115 - the writer closes it
+        writer.write(b"to be")
+    assert os.listdir(folder) == []
+
+
+def test_blobs_that_come_at_the_same_time_have_room_together(tmp_path):
+    store, data = BlobStore(os.fsencode(tmp_path), 100), [bytes(60), b"x" * 60]
+    first, second = [store.begin(name_of_bytes(one), 60) for one in data]
+    second.write(data[1][:40])
+    first.write(data[0][:60])
+    with pytest.raises(BudgetError):
+        second.write(data[1][40:])
+    second.leave()
+    first.finish()
+    first.leave()
+    store.put(name_of_bytes(b"y" * 40), b"y" * 40)
+    assert store.held == 100
