@@ -57,6 +57,16 @@ SPLIT_PACKAGES = {
         "mrcore.storage.journals",
         "mrcore.storage.outputs",
     ),
+    "mrcore.formats": (
+        "mrcore.formats.arrow",
+        "mrcore.formats.codecs",
+        "mrcore.formats.csv",
+        "mrcore.formats.discovery",
+        "mrcore.formats.json",
+        "mrcore.formats.parquet",
+        "mrcore.formats.schemas",
+        "mrcore.formats.text",
+    ),
 }
 """Packages, and the packages to which their modules have moved under the same names."""
 RENAMED_MODULES: dict[str, str] = {

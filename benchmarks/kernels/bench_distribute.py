@@ -9,7 +9,7 @@ import pytest
 import xxhash
 
 from mrcore.engine.spec import Buckets
-from mrcore.formats.line_order import LineOrder
+from mrcore.formats.text.line_order import LineOrder
 from mrcore.kernels.shuffle.bucket_sort import BucketSorter
 from mrcore.kernels.shuffle.distribute import Distributor
 from mrcore.kernels.shuffle.line_key import LineKeys

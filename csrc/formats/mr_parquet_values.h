@@ -16,7 +16,7 @@ typedef enum {
     MR_PARQUET_FIXED_LEN_BYTE_ARRAY = 7
 } mr_parquet_type;
 
-/* The calendar in which the writer has counted days; mrcore/formats/spark_calendar.py explains it. */
+/* The calendar in which the writer has counted days; mrcore/formats/parquet/spark_calendar.py explains it. */
 typedef enum {
     MR_PARQUET_GREGORIAN = 0,
     MR_PARQUET_JULIAN = 1,      /* before 1582-10-15 */

@@ -20,7 +20,7 @@ typedef enum {
 
 typedef enum { MR_IGNORE_NOTHING, MR_IGNORE_NONDICTIONARY, MR_IGNORE_NONPRINTING } mr_ignore;
 
-/* As SortKey in mrcore/formats/line_order.py. Only text and versions may ignore bytes. */
+/* As SortKey in mrcore/formats/text/line_order.py. Only text and versions may ignore bytes. */
 typedef struct {
     size_t start_field, start_char; /* from 1 */
     size_t end_field, end_char;     /* from 1; 0 is the end of the line, or of the field */

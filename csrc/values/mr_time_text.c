@@ -463,7 +463,8 @@ INLINE int take_places(cursor *in, int places, parts *time)
     return places ? in->at - first == places : in->at != first;
 }
 
-/* Takes the directives that only the formats of str.to_datetime() have; mrcore/formats/polars_formats.py makes them. */
+/* Takes the directives that only the formats of str.to_datetime() have; mrcore/formats/schemas/polars_formats.py makes
+ * them. */
 INLINE int take_own_directive(cursor *in, char letter, parts *time)
 {
     int ignored;

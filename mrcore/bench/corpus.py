@@ -12,8 +12,8 @@ import xxhash
 
 from mrcore.bench.measure import BLOCK_BYTES
 from mrcore.errors import UsageError, shown
-from mrcore.formats.inputs import Input, find_inputs
-from mrcore.formats.paths import Paths, like
+from mrcore.formats.discovery.inputs import Input, find_inputs
+from mrcore.formats.discovery.paths import Paths, like
 from mrcore.formats.registry import SUFFIXES
 from mrcore.storage.filesystem.files import reading, writing
 from mrcore.storage.inputs.remote_files import host_and_place

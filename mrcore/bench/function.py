@@ -15,7 +15,7 @@ from mrcore.bench.corpus import Corpus
 from mrcore.bench.report import Setting
 from mrcore.bench.sweep import checked_options, run_sweep
 from mrcore.errors import SerializationError, shown
-from mrcore.formats.paths import copied_paths
+from mrcore.formats.discovery.paths import copied_paths
 from mrcore.kernels.system.process import memfd_create
 from mrcore.notes import note
 

@@ -23,7 +23,7 @@ from mrcore.bench.report import CorpusFacts, Options, Report, Result, Setting, r
 from mrcore.bench.trial import Job, Trial
 from mrcore.config import parse_size
 from mrcore.errors import OutputExistsError, UsageError, shown
-from mrcore.formats.inputs import check_unchanged
+from mrcore.formats.discovery.inputs import check_unchanged
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.storage.filesystem.small_files import replace_file

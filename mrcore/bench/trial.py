@@ -14,7 +14,7 @@ from mrcore.bench.measure import environment, files_in, measure, tail_of
 from mrcore.bench.peer import peer_command, placeholders
 from mrcore.bench.report import Run, Setting
 from mrcore.errors import MrcoreError
-from mrcore.formats.inputs import OUTPUT_EXTRAS, OUTPUT_WORK
+from mrcore.formats.discovery.inputs import OUTPUT_EXTRAS, OUTPUT_WORK
 
 Job = Callable[[list[str], str, Setting], list[str]]
 """Makes a command of the input paths, the output path and a setting. It prints a job report, as ``--json`` does."""

@@ -207,7 +207,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.cli.jobs.graph_run import perform, refuse_terminal, report, sink_of
     from mrcore.corpus import sources, steps
     from mrcore.corpus.planning import curated, ended
-    from mrcore.formats.arrow_library import NumPy
+    from mrcore.formats.arrow.arrow_library import NumPy
     from mrcore.formats.row_form import Columnar
     from mrcore.plan.physical.lower import graph_of
     from mrcore.runtime.sinks.spelling import COMMAND

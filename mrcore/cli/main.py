@@ -79,7 +79,7 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
 def _skip_reports(arguments: argparse.Namespace) -> None:
     """Removes an output's reports from the paths. Readers do so too, but a verb makes several, and each has a note."""
     if len(getattr(arguments, "paths", ())) > 1 and not getattr(arguments, "all_files", True):
-        from mrcore.formats.paths import text_paths
+        from mrcore.formats.discovery.paths import text_paths
 
         if len(data_paths := text_paths(arguments.paths)) < len(arguments.paths):
             arguments.paths = list(data_paths)

@@ -91,8 +91,8 @@ class ServedJob:
         """Refuses files that a link in a folder or a pattern has brought in from outside the roots."""
         from mrcore.cli.arguments.input_options import input_paths
         from mrcore.errors import InputError
-        from mrcore.formats.inputs import find_inputs
-        from mrcore.formats.paths import like
+        from mrcore.formats.discovery.inputs import find_inputs
+        from mrcore.formats.discovery.paths import like
         from mrcore.service.allowed import Allowed
         from mrcore.service.refusal import Refusal
         from mrcore.storage.inputs.remote_files import dataset_of

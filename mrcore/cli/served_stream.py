@@ -61,8 +61,8 @@ class ServedStream:
         from mrcore.connectors.files.listing import list_files
         from mrcore.connectors.files.open_file import open_file
         from mrcore.errors import InputError
-        from mrcore.formats.paths import followed_paths, text_paths
-        from mrcore.formats.skipping import Skipping
+        from mrcore.formats.discovery.paths import followed_paths, text_paths
+        from mrcore.formats.discovery.skipping import Skipping
         from mrcore.storage.job_history.history_files import jobs_folder
 
         confine_links(self._order.roots, os.path.realpath(os.fsdecode(os.path.dirname(jobs_folder()))))

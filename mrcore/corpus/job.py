@@ -10,8 +10,8 @@ from mrcore.config import GIB, MIB
 from mrcore.corpus.steps import Decontaminate, Dedup, Filter, Shuffle, Stats, Step, Write, share_found
 from mrcore.engine.scan.splits import plan_splits
 from mrcore.errors import UsageError
-from mrcore.formats.compressed import READABLE, kind_of
-from mrcore.formats.compression import ENDINGS, MEMORY
+from mrcore.formats.codecs.compressed import READABLE, kind_of
+from mrcore.formats.codecs.compression import ENDINGS, MEMORY
 from mrcore.formats.row_form import Columnar, RowForm, file_format
 from mrcore.plan.physical.reducers import MultiPass
 from mrcore.storage.inputs.mapped import open_input
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from mrcore.engine.spec import Span
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.physical.input_splits import Splits
     from mrcore.plan.physical.stages import Stage
 
@@ -105,7 +105,7 @@ class CorpusJob(MultiPass, frozen=True):
 
     def split(self, found: Splits, form: RowForm, split: int | None, slots: int) -> Splits:
         """Divides inputs among tasks. Pieces have to be joined, so a file is cut only if workers would be idle."""
-        from mrcore.formats.packed_blocks import find_entries
+        from mrcore.formats.codecs.packed_blocks import find_entries
 
         share = max(SPLIT_LEAST, -(-found.size // (2 * slots if slots > 1 else 1)))
         size = split or max(min(share, SPLIT_MOST), 4 * found.size // TASKS_MAX)
@@ -157,10 +157,10 @@ def _aligned(spans: Sequence[Span], first: int) -> Iterator[Span]:
 
 def _estimate_counts(found: Splits, form: RowForm) -> tuple[int, int]:
     """Returns about how many documents there are, and how many lines their texts have at least."""
-    from mrcore.formats.decompression import open_start
-    from mrcore.formats.inputs import spread
-    from mrcore.formats.json_documents import read_up_to
-    from mrcore.formats.parquet_footer import open_footer
+    from mrcore.formats.codecs.decompression import open_start
+    from mrcore.formats.discovery.inputs import spread
+    from mrcore.formats.json.json_documents import read_up_to
+    from mrcore.formats.parquet.parquet_footer import open_footer
     from mrcore.formats.row_form import Parquet
 
     size = documents = lines = 0

@@ -10,7 +10,7 @@ from mrcore.corpus.warc import WARC_HEAD_BYTES, check_not_warc
 from mrcore.engine.scan.json_rows import line_at
 from mrcore.engine.scan.row_boundaries import next_line
 from mrcore.errors import InputError, did_you_mean, shown
-from mrcore.formats.compression import Compressor
+from mrcore.formats.codecs.compression import Compressor
 from mrcore.formats.row_form import BOM
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import changed

@@ -6,10 +6,10 @@ import os
 import re
 
 from mrcore.errors import OutputExistsError, shown
-from mrcore.formats.compressed import READABLE, has_packed_name, kind_of
-from mrcore.formats.compression import ENDINGS
-from mrcore.formats.inputs import OUTPUT_EXTRAS
-from mrcore.formats.paths import PIPE_COPY
+from mrcore.formats.codecs.compressed import READABLE, has_packed_name, kind_of
+from mrcore.formats.codecs.compression import ENDINGS
+from mrcore.formats.discovery.inputs import OUTPUT_EXTRAS
+from mrcore.formats.discovery.paths import PIPE_COPY
 from mrcore.formats.row_form import TextLines, file_format
 from mrcore.storage.inputs.mapped import STDIN, shown_name
 from mrcore.storage.outputs.manifest import is_relative
@@ -19,7 +19,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.row_form import RowForm
 
 

@@ -15,9 +15,9 @@ from mrcore.corpus.task import REMOVED, SUMMARY
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import PartWrite, TaskResult
 from mrcore.errors import UsageError, shown
-from mrcore.formats.compressed import kind_of
-from mrcore.formats.compression import Compressor
-from mrcore.formats.folders import columns_in
+from mrcore.formats.codecs.compressed import kind_of
+from mrcore.formats.codecs.compression import Compressor
+from mrcore.formats.discovery.folders import columns_in
 from mrcore.formats.row_form import Columnar
 from mrcore.notes import note
 from mrcore.runtime.sinks.directory import DirectorySink

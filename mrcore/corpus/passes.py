@@ -426,7 +426,7 @@ class Passes(StageTasks):
 
     def _measure(self, step: Stats) -> None:
         from mrcore.corpus.stats import Statistics
-        from mrcore.formats.token_counts import definition_of
+        from mrcore.formats.text.token_counts import definition_of
 
         statistics = Statistics(step, self.steps.grant.memory)
         reads = [self._share("tokenizer", definition_of(step.tokens))] if step.tokens else []

@@ -14,7 +14,7 @@ from mrcore.corpus.job import CorpusJob
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.engine.row_spec import Sampling
 from mrcore.errors import UsageError
-from mrcore.formats.paths import INTERMEDIATE, like, options_of, table_paths
+from mrcore.formats.discovery.paths import INTERMEDIATE, like, options_of, table_paths
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Arrow, Column, Columnar, JsonLines, Parquet, TextLines, file_format
 from mrcore.notes import note
@@ -135,7 +135,7 @@ class _Cutter:
             end = nodes.Store(nodes.Apply(elements, "map", line_of), "text", single=True)
             scan = nodes.Table(paths, JsonLines(), ())
         elif has_all_columns(elements) and any(column.type not in _EXACT_IN_JSON for column in schema.columns):
-            from mrcore.formats.arrow_library import import_pyarrow
+            from mrcore.formats.arrow.arrow_library import import_pyarrow
             from mrcore.plan.rewrite import keep_types
 
             import_pyarrow()  # so that its lack is an error before the job starts

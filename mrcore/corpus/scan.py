@@ -21,8 +21,8 @@ from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.skipped_rows import TEXT_BYTES, SkippedRow
 from mrcore.engine.spec import RowSource, ShuffleWrite
 from mrcore.errors import BadRecordError, InputError, UsageError, shown
-from mrcore.formats.compression import MEMORY
-from mrcore.formats.folders import columns_in
+from mrcore.formats.codecs.compression import MEMORY
+from mrcore.formats.discovery.folders import columns_in
 from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.row_form import Columnar, JsonLines, TextLines
 from mrcore.kernels.corpus import contamination, dedup

@@ -8,11 +8,11 @@ import re
 from mrcore.corpus.steps import Write, name_of
 from mrcore.corpus.warc import WARC_HEAD_BYTES, check_not_warc
 from mrcore.errors import UsageError, shown
-from mrcore.formats.decompression import open_start
-from mrcore.formats.inputs import find_inputs
-from mrcore.formats.json_documents import read_up_to
-from mrcore.formats.json_schema import names_documents
-from mrcore.formats.paths import INTERMEDIATE, options_of, table_paths, text_paths
+from mrcore.formats.codecs.decompression import open_start
+from mrcore.formats.discovery.inputs import find_inputs
+from mrcore.formats.discovery.paths import INTERMEDIATE, options_of, table_paths, text_paths
+from mrcore.formats.json.json_documents import read_up_to
+from mrcore.formats.json.json_schema import names_documents
 from mrcore.formats.row_form import JsonLines, columnar_form
 from mrcore.formats.table_formats import format_of
 from mrcore.notes import note
@@ -25,7 +25,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.runtime.sinks.base import Sink
     from mrcore.runtime.sinks.names import Target
     from mrcore.runtime.sinks.spelling import Spelling

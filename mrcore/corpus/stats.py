@@ -11,7 +11,7 @@ import msgspec
 
 from mrcore.corpus.values import order_of, value_of
 from mrcore.errors import BudgetError
-from mrcore.formats.token_counts import counter_of
+from mrcore.formats.text.token_counts import counter_of
 from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
 
 TYPE_CHECKING = False

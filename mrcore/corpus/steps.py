@@ -230,7 +230,7 @@ def field_selections(count: int) -> list[tuple[int, ...]]:
 
 def stats_step(field: str, by: str | None, tokens: object) -> Stats:
     """Returns the step for the arguments of :meth:`mrcore.Dataset.stats`, or raises ``UsageError``."""
-    from mrcore.formats.token_counts import tokenizer_name
+    from mrcore.formats.text.token_counts import tokenizer_name
 
     by = name_of("by", by, is_optional=True)
     return Stats(name_of("field", field), by, "" if tokens is None else tokenizer_name(tokens))

@@ -13,11 +13,11 @@ from mrcore.corpus.lines import NO_TEXT, other_field
 from mrcore.corpus.steps import Decontaminate, Dedup, Quality
 from mrcore.engine.scan.parquet_splits import owned_groups
 from mrcore.errors import InputError, shown
-from mrcore.formats.arrow_ipc import MAGIC, ArrowFile
-from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.arrow_types import without_views
-from mrcore.formats.parquet import ParquetFile, array_at
-from mrcore.formats.parquet_intervals import parquet_writer
+from mrcore.formats.arrow.arrow_ipc import MAGIC, ArrowFile
+from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_types import without_views
+from mrcore.formats.parquet.parquet_intervals import parquet_writer
+from mrcore.formats.parquet.pyarrow_reader import ParquetFile, array_at
 from mrcore.formats.row_form import Arrow, Column, Parquet
 from mrcore.kernels.corpus.documents import BATCH
 from mrcore.storage.inputs.remote_files import read_at

@@ -11,8 +11,8 @@ from typing import Any
 from mrcore.dataflow.executors import options_of
 from mrcore.dataflow.starting import run_now
 from mrcore.errors import UsageError
-from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.arrow_types import output_schema
+from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_types import output_schema
 from mrcore.plan.json_keys import without_others
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.properties import columns_of

@@ -521,7 +521,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         Raises:
             UsageError: a key is invalid, orderings are incompatible, or the dataset is a stream.
         """
-        from mrcore.formats.sort_options import line_order
+        from mrcore.formats.text.sort_options import line_order
 
         if not self._plan.is_bounded:
             raise UsageError("a dataset that follows files is unbounded, so it cannot be sorted: remove follow=True")
@@ -1172,7 +1172,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
                 month is ambiguous. A job fails if no row of its bounded input has a time.
         """
         from mrcore.dataflow.grouped import check_column
-        from mrcore.formats.time_formats import checked_format
+        from mrcore.formats.schemas.time_formats import checked_format
         from mrcore.plan.text_times import detected_format
         from mrcore.windowing.times import parse_duration
 
@@ -1435,8 +1435,8 @@ class Dataset(CorpusMethods, Generic[T_co]):
         Raises:
             UsageError: pyarrow is missing, or the values of a column have no common type.
         """
-        from mrcore.formats.arrow_arrays import table_of
-        from mrcore.formats.arrow_library import import_pyarrow
+        from mrcore.formats.arrow.arrow_arrays import table_of
+        from mrcore.formats.arrow.arrow_library import import_pyarrow
 
         import_pyarrow()  # before the job runs
         if (table := self._rows(needs_types=True)).plan is not self._plan:
@@ -1465,7 +1465,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
     def to_polars(self, executor: Executor | None = None, *, plain_types: bool = False) -> Any:
         """Runs the job and returns its rows as a ``polars.DataFrame``. It needs Polars and pyarrow."""
-        from mrcore.formats.record_batches import import_polars
+        from mrcore.formats.arrow.record_batches import import_polars
 
         polars = import_polars()  # before the job runs
         return polars.from_arrow(self.to_arrow(executor, plain_types=plain_types))

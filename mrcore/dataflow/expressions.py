@@ -306,7 +306,7 @@ class Expr(NumberMethods, Operand):
 
     def date(self, format: str | None = None) -> Expr:  # noqa: A002 - the name that Polars and pandas have
         """The date of a timestamp, or of a string such as ``2026-01-31``; ``format`` is as for :meth:`timestamp`."""
-        from mrcore.formats.time_formats import checked_format
+        from mrcore.formats.schemas.time_formats import checked_format
 
         return call("to_date", self) if format is None else call("parse_date", self, checked_format(format))
 
@@ -317,7 +317,7 @@ class Expr(NumberMethods, Operand):
             format: a ``strptime`` format, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for the order of
                 day and month. None: common formats, with the order inferred from the column's first values.
         """
-        from mrcore.formats.time_formats import checked_format
+        from mrcore.formats.schemas.time_formats import checked_format
 
         return call("to_timestamp", self) if format is None else call("parse_timestamp", self, checked_format(format))
 
@@ -355,7 +355,7 @@ class Expr(NumberMethods, Operand):
         Args:
             tokenizer: a ``tokenizer.json`` or its folder, or the name of a model such as ``openai-community/gpt2``.
         """
-        from mrcore.formats.token_counts import definition_of, digest_of, tokenizer_name
+        from mrcore.formats.text.token_counts import definition_of, digest_of, tokenizer_name
 
         return call("text.token_count", self, name := tokenizer_name(tokenizer), digest_of(definition_of(name)))
 

@@ -15,10 +15,10 @@ from typing import Any
 from mrcore.dataflow.dataset import Dataset
 from mrcore.dataflow.deferred import Deferred
 from mrcore.errors import InputError, UsageError
-from mrcore.formats.inputs import walk_folder
-from mrcore.formats.paths import followed_paths
+from mrcore.formats.discovery.inputs import walk_folder
+from mrcore.formats.discovery.paths import followed_paths
+from mrcore.formats.discovery.skipping import Skipping
 from mrcore.formats.row_form import file_format
-from mrcore.formats.skipping import Skipping
 from mrcore.plan.nodes import FollowedTable, Table
 from mrcore.storage.job_history.stream_records import list_records
 from mrcore.streaming.planner.kept_schema import with_kept_schema
@@ -29,7 +29,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
-    from mrcore.formats.paths import Paths
+    from mrcore.formats.discovery.paths import Paths
     from mrcore.streaming.planner.kept_schema import KeptSchema
 
 _STATE = contextvars.ContextVar[bytes | None]("state", default=None)

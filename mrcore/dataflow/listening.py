@@ -79,8 +79,8 @@ def listen(
 def _node(listener: Listener, form: str, schema: Schema | None) -> Node:
     import msgspec
 
-    from mrcore.formats.csv_dialect import CsvOptions
-    from mrcore.formats.csv_header import encode_row
+    from mrcore.formats.csv.csv_dialect import CsvOptions
+    from mrcore.formats.csv.csv_header import encode_row
     from mrcore.plan.nodes import FollowedScan, FollowedTable
     from mrcore.plan.tables import csv_table, json_table
 

@@ -10,7 +10,7 @@ from mrcore.dataflow.job_pitfalls import pitfalls
 from mrcore.dataflow.uncalled_methods import uncalled_methods, warn_of_uncalled
 from mrcore.engine.aggregates import check_aggregate
 from mrcore.errors import UsageError
-from mrcore.formats.encodings import check_encoding
+from mrcore.formats.text.encodings import check_encoding
 from mrcore.plan.nodes import Apply, Batches, Group, Hooks, Node, Repartition, Scan
 
 TYPE_CHECKING = False

@@ -17,10 +17,10 @@ from mrcore.engine.operators.text import Tokenize
 from mrcore.engine.scan.row_reader import MEMORY, Doubt, reader_of
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import MrcoreError, shown
-from mrcore.formats.decompression import open_head, without_guess
-from mrcore.formats.encodings import decoded_lines
-from mrcore.formats.inputs import find_inputs
+from mrcore.formats.codecs.decompression import open_head, without_guess
+from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.row_form import Columnar, file_format
+from mrcore.formats.text.encodings import decoded_lines
 from mrcore.plan.explain import show_chain
 from mrcore.plan.nodes import Distinct, Items, Limit, SampledTable, Scan, Table, Tokens
 from mrcore.plan.physical.operator_choice import operator_of
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 
     from mrcore.engine.operators import Step
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
 

@@ -177,8 +177,8 @@ def _read_csv(
 
 def _dates_in(table: Any, columns: Sequence[Any]) -> list[str]:
     """Returns ``date`` or ``timestamp`` for each column whose first values are such, in digits; else an empty text."""
-    from mrcore.formats.column_sample import texts_of
-    from mrcore.formats.inputs import find_inputs
+    from mrcore.formats.discovery.inputs import find_inputs
+    from mrcore.formats.schemas.column_sample import texts_of
 
     texts = [column for column in columns if column.type == "string"]
     inputs = find_inputs(table.paths, raw=table.raw, look=True)[: DATE_FILES if texts else 0]

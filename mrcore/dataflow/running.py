@@ -11,8 +11,8 @@ from mrcore.dataflow.mapreduce import MapReduce, object_of, plan_of
 from mrcore.dataflow.sink import Sink
 from mrcore.dataflow.starting import run_now, start
 from mrcore.errors import UsageError, short_tracebacks
-from mrcore.formats.compressed import is_raw
-from mrcore.formats.paths import text_paths
+from mrcore.formats.codecs.compressed import is_raw
+from mrcore.formats.discovery.paths import text_paths
 from mrcore.plan.nodes import Collect, Verify, Write, ends_of
 from mrcore.plan.options import check_reducers, parse_split
 from mrcore.plan.physical.lower import graph_of

@@ -8,7 +8,7 @@ from typing import Any
 from mrcore.dataflow.executors import Inline, options_of
 from mrcore.engine.row_spec import RowAggregate
 from mrcore.errors import BudgetError, JobCancelledError
-from mrcore.formats.inputs import find_inputs
+from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.plan import nodes
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.physical.operator_choice import operator_of

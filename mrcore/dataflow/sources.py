@@ -14,7 +14,7 @@ from mrcore.dataflow.arguments import Path, explains_calls, paths_of, warn
 from mrcore.errors import MrcoreError, UsageError, short_tracebacks
 from mrcore.executors.job_modules import COLUMNAR, ROWS
 from mrcore.executors.local.early import start_for_native, start_for_objects
-from mrcore.formats.paths import Paths, table_paths, text_paths
+from mrcore.formats.discovery.paths import Paths, table_paths, text_paths
 from mrcore.notes import rewritten_notes
 
 TYPE_CHECKING = False
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from mrcore.dataflow.dataset import Dataset
-    from mrcore.formats.paths import Reader
+    from mrcore.formats.discovery.paths import Reader
     from mrcore.plan.nodes import Node, Table
 
 Schema = Path | Mapping[str, str | type]
@@ -99,13 +99,13 @@ def read_text(
     """
     decoding = ""
     if encoding is not None or errors != "strict":
-        from mrcore.formats.encodings import check_encoding, decoding_of, is_signed
+        from mrcore.formats.text.encodings import check_encoding, decoding_of, is_signed
 
         encoding = "utf-8" if encoding is None else encoding
         check_encoding(encoding)
         if (decoding := decoding_of(encoding, errors)) and not is_signed(encoding):
             encoding = "utf-8"  # which tasks make of the text before they find its keys
-    from mrcore.formats.compressed import is_raw
+    from mrcore.formats.codecs.compressed import is_raw
     from mrcore.plan.nodes import Scan
 
     if follow:
@@ -171,8 +171,8 @@ def read_csv(
     """
     found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for_native(found)
-    from mrcore.formats.compressed import is_raw
-    from mrcore.formats.csv_dialect import CsvOptions
+    from mrcore.formats.codecs.compressed import is_raw
+    from mrcore.formats.csv.csv_dialect import CsvOptions
     from mrcore.plan.tables import csv_table
 
     if str(header).isdigit():  # the number of its line, as in pandas
@@ -227,7 +227,7 @@ def read_jsonl(
     """
     found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for_native(found)
-    from mrcore.formats.compressed import is_raw
+    from mrcore.formats.codecs.compressed import is_raw
     from mrcore.plan.tables import json_table
 
     stated, raw, nulls = _types(types), is_raw(compression), (nulls,) if isinstance(nulls, str) else tuple(nulls)
@@ -342,7 +342,7 @@ def _held(source: Any, reader: Reader, *, follow: bool) -> Paths | None:
         return None
     if follow:
         raise UsageError("follow=True needs paths, got an open file: pass its name")
-    from mrcore.formats.held_files import copy_of
+    from mrcore.formats.discovery.held_files import copy_of
 
     return copy_of(source, reader)
 

@@ -18,7 +18,7 @@ from mrcore.engine.column_names import BOUNDS, HIDDEN, PIECE_KEY, PIECES, TIMES
 from mrcore.engine.expr.expressions import Col, Expression, columns_in, is_native, show
 from mrcore.engine.operators import Operator
 from mrcore.errors import UsageError
-from mrcore.formats.paths import HELD, INTERMEDIATE
+from mrcore.formats.discovery.paths import HELD, INTERMEDIATE
 from mrcore.formats.row_form import PLAIN_TYPES, Column
 from mrcore.windowing.times import TIME_MAX, UNITS
 
@@ -557,7 +557,7 @@ def _computed(name: str, expression: Expression, kind: str) -> Column:
     if kind != "json" or not is_native(expression):
         return Column(name, kind.replace("null", "string"))
     from mrcore.engine.expr.list_operations import type_of_elements
-    from mrcore.formats.arrow_types import LIST_OF
+    from mrcore.formats.arrow.arrow_types import LIST_OF
 
     elements = type_of_elements(expression)
     return Column(name, kind, arrow=LIST_OF + elements if elements in PLAIN_TYPES else "")

@@ -17,9 +17,9 @@ from mrcore.engine.expr.expressions import Expression
 from mrcore.engine.row_spec import Grouping, Lookup, RowStep, Sampling
 from mrcore.engine.skipped_rows import SkipReport
 from mrcore.findings import Finding
-from mrcore.formats.line_order import LineOrder
 from mrcore.formats.row_form import Column, RowForm, TableForm
-from mrcore.formats.text_options import TextOptions
+from mrcore.formats.text.line_order import LineOrder
+from mrcore.formats.text.text_options import TextOptions
 from mrcore.storage.inputs.mapped import FileState
 
 REGEX = "regex:"  # before the pattern of a tokenizer
@@ -125,8 +125,8 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
             return None
         if not self.packing:
             return self.stop - self.start
-        from mrcore.formats.decompression import memory_of
-        from mrcore.formats.inputs import EXPANSION
+        from mrcore.formats.codecs.decompression import memory_of
+        from mrcore.formats.discovery.inputs import EXPANSION
 
         return (self.stop - self.start) * (EXPANSION if memory_of(self.packing) else 1)
 

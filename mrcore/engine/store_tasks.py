@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskResult, TaskSpec
-    from mrcore.formats.parquet_footer import Footer, RowGroup
+    from mrcore.formats.parquet.parquet_footer import Footer, RowGroup
     from mrcore.formats.row_form import Column
     from mrcore.storage.stores.read_ahead import Range
     from mrcore.urls import StoredObject
@@ -78,7 +78,7 @@ def _ranges_of(spec: TaskSpec, *, is_columnar: bool) -> list[Range]:
             continue
         start, stop = (0, one.size) if span.packing else (span.start - MARGIN, span.stop + MARGIN)
         if is_columnar:
-            from mrcore.formats.parquet_footer import TAIL_BYTES
+            from mrcore.formats.parquet.parquet_footer import TAIL_BYTES
 
             start, stop = one.size - (WHOLE_BYTES if one.size <= WHOLE_BYTES else TAIL_BYTES), one.size
         if ranges and ranges[-1][0] == one and ranges[-1][1] <= start <= ranges[-1][2]:

@@ -28,7 +28,7 @@ ROWS = (
     "engine.parts.column_part", "engine.aggregates.value_aggregates",
 )  # fmt: skip
 COLUMNAR = (*ROWS, "engine.scan.parquet_rows", "engine.scan.pushdown", "engine.expr.expression_types")
-BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet")
+BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet.pyarrow_reader")
 FUNCTIONS = (
     "engine.operators.map_task", "engine.operators.reduce_task", "engine.shuffle.line_merge",
     "storage.intermediate.run_index",
@@ -51,7 +51,7 @@ def load_protocol() -> None:
 def load_module(name: str) -> None:
     """Imports one of the modules. If a library is missing, the task that needs it will report that."""
     from mrcore.errors import MrcoreError
-    from mrcore.formats.arrow_library import import_pyarrow
+    from mrcore.formats.arrow.arrow_library import import_pyarrow
 
     with contextlib.suppress(MrcoreError, ImportError):
         if name == PYARROW:
@@ -111,7 +111,7 @@ def modules_of(
     if any(isinstance(read.form, Columnar) for read in graph.inputs):
         names += BY_PYARROW if needs_pyarrow else COLUMNAR
     if any(stage.table for stage in graph.stages):
-        names += [PYARROW, "engine.parts.table_part", "formats.parquet"]
+        names += [PYARROW, "engine.parts.table_part", "formats.parquet.pyarrow_reader"]
     if any(stage.line_order is not None for stage in graph.stages):
         names += ["engine.text.sort_map"]
     if not all(stage.is_fused for stage in graph.stages):

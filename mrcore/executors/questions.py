@@ -12,7 +12,7 @@ import functools
 import msgspec
 
 from mrcore import errors
-from mrcore.formats.inputs import Input
+from mrcore.formats.discovery.inputs import Input
 from mrcore.formats.row_form import Column, ColumnarForm, Parquet, open_columnar
 from mrcore.storage.inputs.mapped import FileState
 
@@ -80,7 +80,7 @@ def answer(question: Question) -> bytes:
 
 
 def _find_columns(question: Question) -> tuple[Column, ...]:
-    from mrcore.formats.table_columns import find_table_columns
+    from mrcore.formats.schemas.table_columns import find_table_columns
 
     assert question.form is not None
     inputs = [Input(path, size, state=state) for path, size, state in question.files]

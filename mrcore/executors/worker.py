@@ -38,7 +38,7 @@ from mrcore.executors.user_modules import UserModules
 from mrcore.executors.worker_process import MARK_VARIABLE
 from mrcore.executors.worker_shutdown import depart
 from mrcore.executors.worker_startup import bind_to, take_no_requests
-from mrcore.formats.arrow_library import NumPy
+from mrcore.formats.arrow.arrow_library import NumPy
 from mrcore.ids import FileKind, kind_of_file
 from mrcore.kernels.system.process import clone, die_with_parent, end_children, mark_process
 from mrcore.net.unix_socket import connect, receive_with_descriptors

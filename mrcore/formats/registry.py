@@ -18,9 +18,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.formats.parquet import TableFile
+    from mrcore.formats.arrow.table_writer import TableWriter
+    from mrcore.formats.parquet.pyarrow_reader import TableFile
     from mrcore.formats.row_form import Column, ColumnarForm
-    from mrcore.formats.table_writer import TableWriter
 
 ARROW_MEMORY = 96 << 20  # bytes that pyarrow takes with its buffers, for row groups of the usual size
 SCAN_LEAST = 4 << 20  # bytes that the native Parquet scan may always hold; pages beyond its limit go to a mapped file
@@ -102,10 +102,11 @@ register(FileFormat("jsonl", "JSON lines", (b".jsonl", b".ndjson", b".json"), "j
 register(FileFormat(
     "parquet", "Parquet", (b".parquet", b".pq"), "parquet", is_compressed=True, has_statistics=True,
     magic=(b"PAR1\x15", b"PARE\x15"), trailers=(b"PAR1",),  # byte 15 begins a page header or the footer
-    reader="mrcore.formats.parquet:ParquetFile", writer="mrcore.formats.table_writer:ParquetWriter",
+    reader="mrcore.formats.parquet.pyarrow_reader:ParquetFile",
+    writer="mrcore.formats.arrow.table_writer:ParquetWriter",
 ))  # fmt: skip
 register(FileFormat(
-    "arrow", "Arrow", (b".arrow", b".feather", b".ipc"), "ipc", complete="mrcore.formats.arrow_ipc:is_complete",
+    "arrow", "Arrow", (b".arrow", b".feather", b".ipc"), "ipc", complete="mrcore.formats.arrow.arrow_ipc:is_complete",
     magic=(b"ARROW1\0\0", b"\xff\xff\xff\xff??\0\0?\0\0\0"), trailers=(b"ARROW1", b"\xff\xff\xff\xff\0\0\0\0"),
-    reader="mrcore.formats.arrow_ipc:ArrowFile", writer="mrcore.formats.arrow_ipc:ArrowWriter",
+    reader="mrcore.formats.arrow.arrow_ipc:ArrowFile", writer="mrcore.formats.arrow.arrow_ipc:ArrowWriter",
 ))  # fmt: skip

@@ -12,7 +12,7 @@ from mrcore.kernels.values.value import TYPES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.formats import parquet
+    from mrcore.formats.parquet import pyarrow_reader
 
 BOM = b"\xef\xbb\xbf"
 NUMBERS = ("int", "float")
@@ -44,7 +44,7 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
         guessed: the type was chosen by a look at the first rows, and not by the user.
         unseen: the sample had no value of it, and there may be some behind it.
         path: in files of JSON, the keys that lead to the value; empty if it is the name alone.
-        in_path: its values are the names of the files' folders (:mod:`mrcore.formats.folders`).
+        in_path: its values are the names of the files' folders (:mod:`mrcore.formats.discovery.folders`).
         format: of a date or timestamp in a schema. Readers find it in the ``formats`` of their form.
         arrow: its type in Parquet and Arrow output, if ``type`` does not say all of it; else empty.
         numbers: ``int`` or ``float`` if it is text whose values are such numbers, or one of the ``markers``.
@@ -102,7 +102,8 @@ class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag=
             column that was guessed to have numbers.
         row_names: the header lacks the name of the first column, which is the empty one.
         detected: the names of the fields that were detected, and differ from what options and file names say.
-        formats: the names of dates and timestamps that have one of :mod:`mrcore.formats.time_formats`, each with it.
+        formats: the names of dates and timestamps that have one of :mod:`mrcore.formats.schemas.time_formats`, each
+            with it.
         keeps_complete_rows: a line that begins with ``comment`` is a row if it has all fields.
         separators: by the names of columns, those of their numbers, as :class:`Column` has them. ``decimal`` and
             ``thousands`` hold for all other columns.
@@ -182,7 +183,7 @@ class TextLines(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
     Attributes:
         pattern: of ``re``, whose named groups are the columns; empty: the only column is the line.
         types: of the groups that are not text, with the formats of times.
-        decoding: of lines that are not UTF-8, as of :func:`mrcore.formats.encodings.decoding_of`; empty: none.
+        decoding: of lines that are not UTF-8, as of :func:`mrcore.formats.text.encodings.decoding_of`; empty: none.
         is_binary: lines may have any bytes.
     """
 
@@ -269,7 +270,7 @@ def columnar_form(
     return Arrow(bool(pandas_index), bool(clip_dates)) if name == "arrow" else NamedColumnar(name)
 
 
-def open_columnar(form: RowForm, fd: int, path: bytes) -> parquet.TableFile:
+def open_columnar(form: RowForm, fd: int, path: bytes) -> pyarrow_reader.TableFile:
     """Returns a reader of an open file, with the options of a form. A damaged file is an ``InputError``."""
     if isinstance(form, Parquet | Arrow):
         return file_format(form).open(fd, path, form)

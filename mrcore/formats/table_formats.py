@@ -6,15 +6,15 @@ import os
 import re
 
 from mrcore.errors import InputError, UsageError, shown
-from mrcore.formats.compressed import has_packed_name
-from mrcore.formats.content import READABLE
-from mrcore.formats.inputs import find_inputs, sampled
-from mrcore.formats.paths import like
+from mrcore.formats.codecs.compressed import has_packed_name
+from mrcore.formats.discovery.content import READABLE
+from mrcore.formats.discovery.inputs import find_inputs, sampled
+from mrcore.formats.discovery.paths import like
 from mrcore.formats.registry import COLUMNAR, FORMATS, SUFFIXES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
 
 _SUFFIXES = {**SUFFIXES, b".txt": "csv"}
 _START_BYTES = 4 << 10
@@ -87,8 +87,8 @@ def _format_of(source: Input) -> str:
         raise InputError(f"{COLUMNAR[known].title} inside compressed data: {shown(source.path)}: decompress it first")
     if known or source.size == 0:
         return known
-    from mrcore.formats.decompression import open_start
-    from mrcore.formats.json_documents import read_up_to
+    from mrcore.formats.codecs.decompression import open_start
+    from mrcore.formats.json.json_documents import read_up_to
 
     with open_start(source, _START_BYTES) as read:
         return "jsonl" if re.match(_JSON, read_up_to(read, _START_BYTES)) else "csv"

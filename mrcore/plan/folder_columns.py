@@ -14,10 +14,10 @@ import msgspec
 from mrcore.engine.expr.expressions import Col, Lit, literal_of
 from mrcore.engine.expr.pruning import UNKNOWN, may_be_true, may_fail, substituted
 from mrcore.errors import InputError, UsageError, shown
-from mrcore.formats.folders import columns_in, value_of
-from mrcore.formats.inputs import OUTPUT_MANIFEST
-from mrcore.formats.paths import options_of
-from mrcore.formats.patterns import find_matches
+from mrcore.formats.discovery.folders import columns_in, value_of
+from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST
+from mrcore.formats.discovery.paths import options_of
+from mrcore.formats.discovery.patterns import find_matches
 from mrcore.formats.row_form import NUMBERS, PLAIN_TYPES, Column, Csv
 from mrcore.storage.inputs.mapped import open_input
 from mrcore.storage.inputs.remote_files import host_and_place, is_beside_output, read_at, size_of
@@ -28,8 +28,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.formats.inputs import Input
-    from mrcore.formats.paths import Paths
+    from mrcore.formats.discovery.inputs import Input
+    from mrcore.formats.discovery.paths import Paths
 
 _OFF = "--hive-partitioning off, in Python hive_partitioning=False"
 _MANIFEST_BYTES = 64 << 20
@@ -173,8 +173,8 @@ def _fit(texts: Iterable[str | None], kind: str) -> bool:
 
 
 def _inferred(name: str, texts: Iterable[str | None], types: Mapping[str, str]) -> Column:
-    from mrcore.formats.csv_header import encode_row
-    from mrcore.formats.csv_sample import Sample
+    from mrcore.formats.csv.csv_header import encode_row
+    from mrcore.formats.csv.csv_sample import Sample
 
     found = Sample((name,), Csv(), types)
     found.read(b"".join([encode_row([text]) for text in texts]), (name,), 0, is_whole=True)

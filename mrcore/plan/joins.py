@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.errors import UsageError
-from mrcore.formats.arrow_types import narrow_type
+from mrcore.formats.arrow.arrow_types import narrow_type
 from mrcore.formats.row_form import NUMBERS, WIDE_TYPES
 
 TYPE_CHECKING = False

@@ -106,7 +106,7 @@ def part_of(
         lineage = lineage.part(key)
     is_of_arrow = lineage.first.column.arrow.startswith(("ipc:", "duration"))  # only such origins can have one inside
     if logical == PLAIN and kind in ("json", "timestamp") and is_of_arrow:
-        from mrcore.formats.arrow_types import name_of
+        from mrcore.formats.arrow.arrow_types import name_of
         from mrcore.plan.nested_types import arrow_type_of
 
         arrow_name = name_of(arrow_type_of(Lineage(lineage.first), {}), kind)
@@ -133,7 +133,7 @@ def logical_type_of_column(column: Column) -> LogicalType:
         return LogicalType(unit=TIMEDELTA)
     if column.type != "timestamp" or not column.arrow:
         return PLAIN
-    from mrcore.formats.parquet_schema import zone_in
+    from mrcore.formats.parquet.parquet_schema import zone_in
 
     zone = zone_in(column.arrow)
     return LogicalType(zone=zone, is_zone_ignored=True) if zone and zone.lower() not in _UTC_NAMES else PLAIN

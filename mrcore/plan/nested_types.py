@@ -16,8 +16,8 @@ import msgspec
 
 from mrcore.engine.expr.expressions import INT_MAX
 from mrcore.errors import MrcoreError
-from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.arrow_types import LIST_OF, changed, common_type, has_own_type, output_type, type_of_array
+from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_types import LIST_OF, changed, common_type, has_own_type, output_type, type_of_array
 from mrcore.formats.row_form import PLAIN_TYPES, JsonLines
 from mrcore.plan import nodes
 from mrcore.plan.schemas import ELEMENTS
@@ -152,10 +152,10 @@ def _of_arrow(found: Any) -> Shape:
 @nodes.cached_in_nodes(lambda node: ())
 def _of_json_files(table: Node) -> Shape:
     """Returns the shape of the first rows. Whoever reads the files reports what is wrong with them."""
-    from mrcore.formats.csv_schema import FILES_MAX
-    from mrcore.formats.inputs import find_inputs, sampled
-    from mrcore.formats.json_schema import first_lines
-    from mrcore.formats.json_text import json_decoder
+    from mrcore.formats.csv.csv_schema import FILES_MAX
+    from mrcore.formats.discovery.inputs import find_inputs, sampled
+    from mrcore.formats.json.json_schema import first_lines
+    from mrcore.formats.json.json_text import json_decoder
 
     assert isinstance(table, nodes.Table) and isinstance(table.form, JsonLines)
     decode, rows = json_decoder(table.form.nulls), list[Any]()

@@ -38,9 +38,9 @@ if TYPE_CHECKING:
     from mrcore.engine.operators import Operator
     from mrcore.engine.python.program import BatchFunction
     from mrcore.engine.row_spec import Clock, RowAggregate, RowStep, Sampling, TooLate, Windows
-    from mrcore.formats.line_order import LineOrder
     from mrcore.formats.row_form import Column, RowForm
-    from mrcore.formats.text_options import TextOptions
+    from mrcore.formats.text.line_order import LineOrder
+    from mrcore.formats.text.text_options import TextOptions
     from mrcore.plan.physical.subplans import Subplans
 
 T = TypeVar("T")
@@ -500,7 +500,7 @@ class EventTime(Step, frozen=True, eq=False):
 
     Attributes:
         is_text: the column has text, such as ``2026-01-31T12:30:00Z``.
-        format: of that text; see :mod:`mrcore.formats.time_formats`.
+        format: of that text; see :mod:`mrcore.formats.schemas.time_formats`.
         counts: the text is a number in the clock's unit.
     """
 

@@ -8,10 +8,10 @@ from msgspec.structs import replace
 
 from mrcore.engine.python.program import BatchFunction
 from mrcore.engine.udf.trial_state import state_restored
-from mrcore.formats import arrow_types, record_batches
-from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.inputs import find_inputs
-from mrcore.formats.kept_columns import KeptColumn, kept_names, marked_batch
+from mrcore.formats.arrow import arrow_types, record_batches
+from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.kept_columns import KeptColumn, kept_names, marked_batch
+from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.row_form import Columnar, file_format
 from mrcore.plan.json_keys import without_others
 from mrcore.plan.nested_types import arrow_type_of

@@ -8,10 +8,10 @@ import os
 import msgspec
 
 from mrcore.errors import InputError, UsageError, shown
-from mrcore.formats.content import check_rows_are_text
-from mrcore.formats.growing import without_incomplete_lines
-from mrcore.formats.inputs import EXPANSION, find_inputs, sampled
-from mrcore.formats.paths import options_of
+from mrcore.formats.discovery.content import check_rows_are_text
+from mrcore.formats.discovery.growing import without_incomplete_lines
+from mrcore.formats.discovery.inputs import EXPANSION, find_inputs, sampled
+from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, Parquet, file_format, open_columnar
 from mrcore.notes import note
 from mrcore.plan.nodes import Table
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
     from typing import TypeAlias
 
-    from mrcore.formats.csv_dialect import CsvOptions
-    from mrcore.formats.inputs import Input
-    from mrcore.formats.schema import Given
+    from mrcore.formats.csv.csv_dialect import CsvOptions
+    from mrcore.formats.discovery.inputs import Input
+    from mrcore.formats.schemas.schema import Given
 
     FindColumns: TypeAlias = Callable[[Sequence[Input], ColumnarForm, tuple[Column, ...]], tuple[Column, ...]]
 
@@ -46,9 +46,9 @@ def csv_table(
     Raises:
         UsageError, InputError: see :func:`mrcore.read_csv`.
     """
-    from mrcore.formats.csv_dialect import stated_form
-    from mrcore.formats.csv_schema import find_columns, find_dialect
-    from mrcore.formats.time_formats import split_types
+    from mrcore.formats.csv.csv_dialect import stated_form
+    from mrcore.formats.csv.csv_schema import find_columns, find_dialect
+    from mrcore.formats.schemas.time_formats import split_types
 
     types, formats = split_types(types)
     stated = _without_paths(given := _stated(schema, types))
@@ -81,15 +81,15 @@ def csv_table(
 
 def _have_checked(paths: tuple[str | bytes, ...], schemas: Iterable[Iterable[str]]) -> None:
     """Has tasks check that each object has the column names of one in the sample."""
-    from mrcore.formats.schema_check import digest_of_names
+    from mrcore.formats.schemas.schema_check import digest_of_names
 
     options_of(paths).schemas = tuple(dict.fromkeys(map(digest_of_names, schemas)))
 
 
 def _names_in(inputs: Sequence[Input], form: ColumnarForm) -> Iterator[Iterable[str]]:
     """Yields the column names of each columnar file."""
-    from mrcore.formats.parquet_footer import expect_footers, open_footer
-    from mrcore.formats.schema_check import arrow_names, parquet_names
+    from mrcore.formats.parquet.parquet_footer import expect_footers, open_footer
+    from mrcore.formats.schemas.schema_check import arrow_names, parquet_names
 
     with expect_footers(inputs):
         for source in inputs:
@@ -101,7 +101,7 @@ def _names_in(inputs: Sequence[Input], form: ColumnarForm) -> Iterator[Iterable[
 
 
 def _with_formats(table: Table, formats: Mapping[str, str], stated: Sequence[Column] = ()) -> Table:
-    from mrcore.formats.time_formats import TIMES
+    from mrcore.formats.schemas.time_formats import TIMES
 
     if not any(column.type in TIMES for column in (*table.columns, *table.inner)):
         return table
@@ -156,7 +156,7 @@ def _stated(
     """Returns the columns of a schema; none if there is no schema."""
     if schema is None:
         return ()
-    from mrcore.formats.schema import read_schema
+    from mrcore.formats.schemas.schema import read_schema
 
     if types:
         raise UsageError(f"types cannot be combined with a schema: state them in the schema: {', '.join(types)}")
@@ -172,8 +172,8 @@ def json_table(
     may_grow: bool = False, duplicates: str = "error", nulls: Sequence[str] = (),
 ) -> Table:  # fmt: skip
     """Returns the rows of JSON; see :func:`mrcore.read_jsonl`."""
-    from mrcore.formats.json_schema import find_json_columns, names_documents, stated_json_columns
-    from mrcore.formats.time_formats import split_types
+    from mrcore.formats.json.json_schema import find_json_columns, names_documents, stated_json_columns
+    from mrcore.formats.schemas.time_formats import split_types
 
     if duplicates not in DUPLICATES:
         raise UsageError(f"duplicates={duplicates!r}: write {' or '.join(DUPLICATES)}")
@@ -201,14 +201,14 @@ def columnar_table(
     """Returns the rows of columnar files; see :func:`mrcore.read_parquet`.
 
     Args:
-        find: returns the columns of files, as :func:`mrcore.formats.table_columns.find_table_columns` does.
+        find: returns the columns of files, as :func:`mrcore.formats.schemas.table_columns.find_table_columns` does.
         may_grow: somebody writes files. Those that are not complete say nothing yet.
         types: of partition columns, as the user states them.
     """
     kind = file_format(form)
     if there := next((path for path in map(os.fsencode, paths) if host_and_place(path)), None):
         raise UsageError(f"cannot read {kind.title} from a worker's disk: {shown(there)}: move it to shared storage")
-    from mrcore.formats.table_columns import as_growing, columns_and_inner
+    from mrcore.formats.schemas.table_columns import as_growing, columns_and_inner
 
     if stated := _stated(schema, types or {}, is_json=True, is_wide=True):
         found, is_sample = tuple[Column, ...](), False

@@ -65,7 +65,7 @@ def as_number(rows: Node, column: Column) -> Expression:
         )  # fmt: skip
     value: Expression = Col(column.name)
     if column.separators:
-        from mrcore.formats.csv_sample import replacements
+        from mrcore.formats.csv.csv_sample import replacements
 
         for old, new in replacements(column.separators):
             value = Call("replace", (value, Lit(old), Lit(new)))
@@ -98,7 +98,7 @@ def why_text(column: Column) -> str:
     """Returns the value that makes text of a column that looks like numbers, and what to do; else an empty text."""
     if column.type != "string" or column.numbers or not column.markers:
         return ""
-    from mrcore.formats.csv_separators import number_option
+    from mrcore.formats.csv.csv_separators import number_option
 
     value = column.markers[0]
     if option := number_option(value):

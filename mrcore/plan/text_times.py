@@ -14,10 +14,10 @@ import msgspec
 
 from mrcore.engine.expr.expressions import TIME_PARTS, Call, Col, Lit, compact, fold, literal_of
 from mrcore.errors import InputError, UsageError
-from mrcore.formats.growing import without_incomplete_lines
-from mrcore.formats.inputs import find_inputs, sampled
+from mrcore.formats.discovery.growing import without_incomplete_lines
+from mrcore.formats.discovery.inputs import find_inputs, sampled
 from mrcore.formats.row_form import Csv, JsonLines
-from mrcore.formats.time_formats import ORDERS, TIMES, TimeSample, type_option
+from mrcore.formats.schemas.time_formats import ORDERS, TIMES, TimeSample, type_option
 from mrcore.kernels.formats.csv import is_missing
 from mrcore.kernels.values.value import read_time
 from mrcore.notes import note
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
     from mrcore.plan.schemas import Origin
@@ -281,7 +281,7 @@ def first_texts_of_files(table: Table, column: Column) -> Iterator[str]:
 
 def _files(origins: Sequence[tuple[Table, Column]], sample: _Sample) -> Iterator[Iterator[list[list[str]]]]:
     """Yields the values at the beginning of each file, and then more of each while the order is open."""
-    from mrcore.formats.column_sample import texts_of
+    from mrcore.formats.schemas.column_sample import texts_of
 
     for table, column in origins:
         if column.in_path:
@@ -334,7 +334,7 @@ def first_text_in(table: Table, column: Column) -> str | None:
 @cached_in_nodes(lambda node: ())
 def _first_texts(table: Node) -> dict[str, str]:
     """Returns a first value of each text column, a time if it can. One look rules out most columns, however many."""
-    from mrcore.formats.column_sample import texts_of
+    from mrcore.formats.schemas.column_sample import texts_of
 
     assert isinstance(table, Table)
     columns = [column for column in (*table.columns, *table.inner) if column.type == "string" and not column.in_path]

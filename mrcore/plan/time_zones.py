@@ -11,7 +11,7 @@ import re
 from mrcore.engine.column_names import TIMES
 from mrcore.engine.expr.expressions import TIME_PARTS, Call, show
 from mrcore.errors import UsageError
-from mrcore.formats.polars_formats import has_zone
+from mrcore.formats.schemas.polars_formats import has_zone
 from mrcore.kernels.expr.dt_functions import PARTS
 from mrcore.plan.logical_types import apply, literal_in
 from mrcore.plan.properties import schema_of

@@ -12,7 +12,7 @@ from mrcore.plan.properties import schema_of
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
-    from mrcore.formats.text_options import TextOptions
+    from mrcore.formats.text.text_options import TextOptions
 
 
 def write_of(
@@ -30,7 +30,7 @@ def write_of(
         UsageError: pyarrow is missing, or see :func:`mrcore.plan.folder_writes.write_in_folders`.
     """
     if form in COLUMNAR:
-        from mrcore.formats.arrow_library import import_pyarrow
+        from mrcore.formats.arrow.arrow_library import import_pyarrow
 
         import_pyarrow()
         if plain_types:

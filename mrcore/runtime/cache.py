@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.operators.text import ParseLines
-    from mrcore.formats.inputs import Found
+    from mrcore.formats.discovery.inputs import Found
     from mrcore.formats.row_form import Column
     from mrcore.runtime.stages.left_parts import LeftPart
 

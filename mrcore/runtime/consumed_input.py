@@ -9,7 +9,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
 
 
 def consume_standard_input(inputs: Iterable[Input]) -> None:

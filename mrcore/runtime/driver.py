@@ -17,8 +17,8 @@ import os
 
 from mrcore.errors import BadRecordError, CorruptionError, InputError, JobCancelledError, UserCodeError, shown
 from mrcore.executors.job_events import Planned
-from mrcore.formats.growing import IncompleteLineError, Snapshots
-from mrcore.formats.inputs import Found
+from mrcore.formats.discovery.growing import IncompleteLineError, Snapshots
+from mrcore.formats.discovery.inputs import Found
 from mrcore.gc_pause import PausedGC
 from mrcore.notes import note
 from mrcore.plan.physical.describe import describe, describe_folders, describe_inputs
@@ -38,7 +38,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.options import Options
     from mrcore.plan.physical.sizing import Sizing
     from mrcore.plan.physical.stages import Stage, StageGraph
@@ -147,7 +147,7 @@ def _run_ends(
             ends = len(graph.ends)
             return _known(graph, options, sizing, finished[:ends], sinks[:ends], control, clock)
     if word_inputs := _word_inputs(graph, sizing):
-        from mrcore.formats import json_words
+        from mrcore.formats.json import json_words
 
         json_words.note_json_inputs(word_inputs)
     control.say(Planned(sizing.input_bytes, sum(map(_halves, graph.stages))))
@@ -204,7 +204,7 @@ def _word_inputs(graph: StageGraph, sizing: Sizing) -> list[Input]:
     for (index, number), splits in sizing.splits.items():
         read = graph.stages[index].sources[number].read
         if isinstance(read, Text) and read.form is None and not read.raw:
-            from mrcore.formats.json_words import are_words
+            from mrcore.formats.json.json_words import are_words
 
             if are_words(read.keys.tokenizer):
                 inputs += splits.inputs
@@ -360,7 +360,7 @@ def _located(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRec
             continue
         if not graph.stages[index].is_fused:
             continue
-        from mrcore.formats.encodings import find_undecodable
+        from mrcore.formats.text.encodings import find_undecodable
 
         assert text.encoding is not None
         found = find_undecodable([source for source in splits.inputs if source.state], text.encoding)

@@ -11,7 +11,7 @@ import os
 import msgspec
 
 from mrcore.errors import OutputExistsError, shown
-from mrcore.formats.inputs import OUTPUT_IDENTITY
+from mrcore.formats.discovery.inputs import OUTPUT_IDENTITY
 from mrcore.notes import note
 from mrcore.runtime.sinks.group import resumable
 from mrcore.storage.inputs.remote_files import local_copy

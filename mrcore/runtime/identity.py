@@ -26,7 +26,7 @@ from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.text import ParseLines, Tokenize
 from mrcore.engine.operators.user_functions import PythonFunction
 from mrcore.errors import CorruptionError, InputError, plain_text, shown
-from mrcore.formats.growing import Snapshot
+from mrcore.formats.discovery.growing import Snapshot
 from mrcore.plan.physical.describe import describe
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.partitions import decides_parts
@@ -42,7 +42,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.options import Options
     from mrcore.plan.physical.scans import Scan
     from mrcore.plan.physical.stages import Stage, StageGraph
@@ -94,7 +94,7 @@ def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input], sl
     """Returns the identity of a job with its present code and inputs.
 
     Args:
-        inputs: as :func:`mrcore.formats.inputs.find_inputs` found them.
+        inputs: as :func:`mrcore.formats.discovery.inputs.find_inputs` found them.
         slots: for which its tasks are planned.
     """
     about: dict[str, object] = describe(graph)
@@ -277,8 +277,8 @@ def kept_stages(old: Identity, new: Identity) -> set[int]:
 
 def _is_plain(path: bytes) -> bool:
     """Whether tasks take the bytes of a file as they are. They decide that themselves, so no digest covers it."""
-    from mrcore.formats.compressed import HEAD_BYTES, packing_of
-    from mrcore.formats.content import content_of
+    from mrcore.formats.codecs.compressed import HEAD_BYTES, packing_of
+    from mrcore.formats.discovery.content import content_of
     from mrcore.storage.filesystem.small_files import read_beginning
 
     try:

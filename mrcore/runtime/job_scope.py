@@ -38,8 +38,8 @@ if TYPE_CHECKING:
     from mrcore.distributed.driver.executor import ClusterExecutor
     from mrcore.executors.base import Executor
     from mrcore.executors.local.executor import JobFiles
-    from mrcore.formats.growing import Snapshots
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.growing import Snapshots
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.ids import Trace
     from mrcore.plan.options import Options
     from mrcore.plan.physical.stages import StageGraph

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
     from mrcore.formats.row_form import Column, TableForm
-    from mrcore.formats.text_options import TextOptions
+    from mrcore.formats.text.text_options import TextOptions
     from mrcore.plan.physical.outputs import Lines
     from mrcore.plan.physical.sizing import Sizing
     from mrcore.plan.physical.stages import Stage
@@ -148,9 +148,9 @@ def _read_records(form: RowForm, path: str) -> Iterator[Any]:
     """Yields the rows or lines of a file that a corpus stage has written."""
     import json
 
-    from mrcore.formats.compressed import kind_of
-    from mrcore.formats.inputs import find_inputs
-    from mrcore.formats.text_encoder import plain_copy
+    from mrcore.formats.codecs.compressed import kind_of
+    from mrcore.formats.discovery.inputs import find_inputs
+    from mrcore.formats.text.text_encoder import plain_copy
     from mrcore.storage.inputs.mapped import open_input
 
     if isinstance(form, Columnar):
@@ -172,7 +172,7 @@ def _readers_of_encoded(
     stage: Stage, lines: Lines, text: TextOptions, types: list[tuple[str | None, ...]]
 ) -> tuple[Reader, ...]:
     """Returns readers for files that are compressed, or whose formulas are escaped, also those in the header."""
-    from mrcore.formats.formulas import escape_name
+    from mrcore.formats.csv.formulas import escape_name
 
     replace, columns = msgspec.structs.replace, lines.columns
     if text.formulas:
@@ -184,7 +184,7 @@ def _readers_of_encoded(
 
 
 def _read_compressed(read: Reader, compression: str, path: str) -> Iterator[Any]:
-    from mrcore.formats.text_encoder import plain_copy
+    from mrcore.formats.text.text_encoder import plain_copy
     from mrcore.formats.typed_text import read_typed
 
     with plain_copy(os.fsencode(path), compression) as copy:
@@ -195,7 +195,7 @@ def _read_compressed(read: Reader, compression: str, path: str) -> Iterator[Any]
 
 
 def _read_folder(read: Reader, folders: tuple[Column, ...], path: str) -> Iterator[Any]:
-    from mrcore.formats.folders import columns_in, value_of
+    from mrcore.formats.discovery.folders import columns_in, value_of
 
     found = columns_in(os.fsencode(path).split(b"/")[-1 - len(folders) : -1])
     more = {column.name: value_of(found[column.name], column.type) for column in folders}

@@ -9,7 +9,7 @@ import os
 from typing import Any
 
 from mrcore.engine.skipped_rows import first_rows, numbered
-from mrcore.formats.inputs import OUTPUT_SKIPPED
+from mrcore.formats.discovery.inputs import OUTPUT_SKIPPED
 from mrcore.storage.inputs.mapped import sample
 from mrcore.storage.inputs.remote_files import local_copy
 from mrcore.tuples import NamedTuple

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from mrcore.config import MIB
 from mrcore.errors import MrcoreError, UsageError, shown
-from mrcore.formats.inputs import Input, find_inputs
-from mrcore.formats.paths import HELD, PIPE_COPY, like
-from mrcore.formats.spool import Spool, name_of
+from mrcore.formats.discovery.inputs import Input, find_inputs
+from mrcore.formats.discovery.paths import HELD, PIPE_COPY, like
+from mrcore.formats.discovery.spool import Spool, name_of
 from mrcore.plan.physical.scans import Documents, Files
 from mrcore.plan.physical.stages import Source
 from mrcore.runtime.sinks.spelling import PYTHON
@@ -90,7 +90,7 @@ def _is_pipe(path: str | bytes) -> bool:
 
 @contextlib.contextmanager
 def _with_sort_copies(graph: StageGraph, options: Options) -> Iterator[tuple[StageGraph, Options]]:
-    """The copies may stay in memory; see :mod:`mrcore.formats.spool`.
+    """The copies may stay in memory; see :mod:`mrcore.formats.discovery.spool`.
 
     A pipe is left alone, so that the job is refused, if another stage reads it too or the workers are on a cluster.
     """

@@ -7,9 +7,9 @@ import msgspec
 from mrcore.engine.column_names import BOUNDS
 from mrcore.engine.row_spec import Grouping, Pieces, RowStep, Windows
 from mrcore.engine.spec import KeyExtraction, RowSource
-from mrcore.formats.compression import ENDINGS
+from mrcore.formats.codecs.compression import ENDINGS
 from mrcore.formats.row_form import Column, TableForm
-from mrcore.formats.text_options import TextOptions
+from mrcore.formats.text.text_options import TextOptions
 
 PANES = (Column("pane", "string"), Column("replaces", "json"))
 """Further columns of rows that may change: which kind of row it is, and of sessions whose place it takes."""

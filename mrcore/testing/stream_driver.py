@@ -22,7 +22,7 @@ from mrcore.engine.column_names import BOUNDS, TIMES
 from mrcore.engine.functions.row_functions import KeyOfRow, RowOfGroup
 from mrcore.engine.functions.window_functions import bounds_of, id_of, layout_of, time_of
 from mrcore.errors import UsageError
-from mrcore.formats.record_batches import columns_stated
+from mrcore.formats.arrow.record_batches import columns_stated
 from mrcore.formats.row_form import Csv
 from mrcore.plan.nodes import PLAYED, InSessions, Table
 from mrcore.plan.rewrite.row_columns import state_columns

@@ -15,7 +15,7 @@ from mrcore.bench.report import Setting
 from mrcore.cli.jobs.bench_jobs import jobs_of
 from mrcore.cli.parsing import parse
 from mrcore.errors import UsageError
-from mrcore.formats.paths import copied_paths
+from mrcore.formats.discovery.paths import copied_paths
 
 ODD = ["a b", "$(touch x)", "`touch x`", "'; touch x; '", '"', "*", "{output}", "a\nb", "\udcff"]
 

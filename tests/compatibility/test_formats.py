@@ -18,7 +18,7 @@ from mrcore.bench.report import Report
 from mrcore.connectors.listen import spool_senders
 from mrcore.corpus import report
 from mrcore.distributed.pbft import receipts
-from mrcore.formats import epoch_folders, inputs
+from mrcore.formats.discovery import epoch_folders, inputs
 from mrcore.service import database
 from mrcore.storage.filesystem import sealed
 from mrcore.storage.intermediate import column_file, runfile, table_file

@@ -17,7 +17,7 @@ from list_cases import CALLS, SPLITS, method, rows_with_lists, rows_with_texts
 import mrcore as mr
 from mrcore import col
 from mrcore.dataflow.operands import call
-from mrcore.formats.json_text import json_of
+from mrcore.formats.json.json_text import json_of
 
 HERE = mr.Inline()
 ORDERS = [
@@ -208,7 +208,7 @@ def test_nulls_are_put_back_into_collected_lists(tmp_path: Path) -> None:
 
 def test_text_of_arrow_lists_is_that_of_python() -> None:
     pa = pytest.importorskip("pyarrow")
-    from mrcore.formats.arrow_arrays import json_array
+    from mrcore.formats.arrow.arrow_arrays import json_array
 
     deep = [[{"é": [1.5, math.nan], "d": datetime.date(2026, 1, 1), "b": True}, None, {}], None, []] * 7
     large = pa.array([[(1 << 64) - 1], None], pa.list_(pa.uint64()))

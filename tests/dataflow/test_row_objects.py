@@ -113,7 +113,7 @@ SHUFFLES = {
 @pytest.mark.parametrize("steps", some([*STEPS, *SHUFFLES], 0, 3, 4, 6, 8, rest="slow"))
 def test_a_table_has_the_rows_in_their_order(rows, steps):
     pytest.importorskip("pyarrow")
-    from mrcore.formats.arrow_arrays import table_of
+    from mrcore.formats.arrow.arrow_arrays import table_of
     from mrcore.plan.properties import columns_of
 
     chain = (STEPS | SHUFFLES)[steps](rows)

@@ -3,7 +3,7 @@
 import pytest
 
 import mrcore as mr
-from mrcore.formats.csv_schema import SAMPLE_BYTES
+from mrcore.formats.csv.csv_schema import SAMPLE_BYTES
 
 INLINE = mr.Inline()
 v = mr.col("v")

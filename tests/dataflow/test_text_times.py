@@ -12,7 +12,7 @@ from watched_streams import cut_behind
 
 import mrcore as mr
 from mrcore import col
-from mrcore.formats.schema import read_schema
+from mrcore.formats.schemas.schema import read_schema
 from mrcore.plan import text_times
 
 HERE = mr.Inline()

@@ -4,7 +4,7 @@ import pytest
 
 import mrcore as mr
 from mrcore import col
-from mrcore.formats import column_sample
+from mrcore.formats.schemas import column_sample
 
 HERE = mr.Inline()
 

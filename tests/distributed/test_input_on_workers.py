@@ -13,8 +13,8 @@ import mrcore as mr
 from mrcore.dataflow.executors import options_of
 from mrcore.distributed.worker import job_here
 from mrcore.errors import InputError, UsageError
-from mrcore.formats.inputs import find_inputs
-from mrcore.formats.paths import text_paths
+from mrcore.formats.discovery.inputs import find_inputs
+from mrcore.formats.discovery.paths import text_paths
 from mrcore.runtime.stages import csv_splits
 from mrcore.storage.inputs import remote_files
 

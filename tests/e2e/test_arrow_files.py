@@ -11,7 +11,7 @@ from each import some, thinned
 from pyarrow import feather, ipc
 
 import mrcore as mr
-from mrcore.formats import arrow_ipc
+from mrcore.formats.arrow import arrow_ipc
 
 SCHEMA = pa.schema([
     ("city", pa.dictionary(pa.int32(), pa.string())), ("kind", pa.uint8()), ("price", pa.float64()),

@@ -12,7 +12,7 @@ import pytest
 from each import some
 
 import mrcore as mr
-from mrcore.formats import folders
+from mrcore.formats.discovery import folders
 
 FORMS = {"csv": "csv", "jsonl": "jsonl", "parquet": "parquet", "ipc": "arrow"}
 ODD = ["DE", "", None, "a/b", "50%", "x=y", "ü é", "..", "#?*:'\"\\[]^{}", "a+b,c&d"]

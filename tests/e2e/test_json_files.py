@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 import mrcore as mr
-from mrcore.formats import json_schema
+from mrcore.formats.json import json_schema
 
 HERE = mr.Inline()
 ROWS = [{"k": number % 3, "t": f'a "{number}", ]}}\n', "u": {"v": [number, {}]}} for number in range(40)]

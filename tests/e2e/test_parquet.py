@@ -11,7 +11,7 @@ import pyarrow.parquet as pq
 import pytest
 
 import mrcore as mr
-from mrcore.formats.parquet import ParquetFile
+from mrcore.formats.parquet.pyarrow_reader import ParquetFile
 
 WAYS = [("-j", "0"), ("-j", "2", "--split", "2KiB"), ("-j", "0", "--split", "700")]
 AGGREGATES = "n=count,sum:price,mean:price,sum:pieces,max:city,count:ok"

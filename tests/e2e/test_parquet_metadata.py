@@ -8,7 +8,7 @@ import pyarrow.parquet as pq
 import pytest
 
 import mrcore as mr
-from mrcore.formats.spark_calendar import rebased_day
+from mrcore.formats.parquet.spark_calendar import rebased_day
 
 HERE = mr.Inline()
 col = mr.col

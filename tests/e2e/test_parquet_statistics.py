@@ -10,7 +10,7 @@ import pytest
 from parquet_chunks import varint
 
 import mrcore as mr
-from mrcore.formats.parquet_footer import open_footer
+from mrcore.formats.parquet.parquet_footer import open_footer
 from mrcore.kernels.formats.thrift import BINARY, STRUCTS, read_struct
 
 HERE = mr.Inline()

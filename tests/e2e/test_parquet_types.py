@@ -12,7 +12,8 @@ import pyarrow.parquet as pq
 import pytest
 
 import mrcore as mr
-from mrcore.formats import json_shapes, table_writer
+from mrcore.formats.arrow import table_writer
+from mrcore.formats.json import json_shapes
 from mrcore.formats.row_form import Column
 
 HERE = mr.Inline()

@@ -106,7 +106,7 @@ def test_a_job_with_several_stages_on_rows_loads_few_modules_and_forks_before_it
     assert [event for events in program.workers for event in events if event != "socket.connect"] == []
     assert not {"pyarrow", "numpy", "cloudpickle"} & set((tmp_path / "events").read_text().split())
     of_tasks = {"mrcore.engine.task", "mrcore.engine.scan.row_reader", "mrcore.engine.shuffle.collector"}
-    assert not {*of_tasks, "mrcore.formats.csv_schema", "mrcore.kernels.expr.compute"} & set(modules)
+    assert not {*of_tasks, "mrcore.formats.csv.csv_schema", "mrcore.kernels.expr.compute"} & set(modules)
     assert sum(name.startswith("mrcore.") for name in modules) <= 358
 
 

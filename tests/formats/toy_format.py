@@ -9,8 +9,8 @@
 import json
 import os
 
-from mrcore.formats.parquet import RowGroup, TableFile
-from mrcore.formats.table_writer import TableWriter
+from mrcore.formats.arrow.table_writer import TableWriter
+from mrcore.formats.parquet.pyarrow_reader import RowGroup, TableFile
 
 MAGIC, TRAILER = b"TOY\0", b"YOT\0"
 

@@ -15,8 +15,8 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from mrcore.formats.line_order import LineOrder
-from mrcore.formats.sort_options import line_order
+from mrcore.formats.text.line_order import LineOrder
+from mrcore.formats.text.sort_options import line_order
 
 
 def gnu_sort(*arguments, stdin=b"", cwd=None) -> subprocess.CompletedProcess:

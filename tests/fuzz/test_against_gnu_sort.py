@@ -13,7 +13,7 @@ import pytest
 from random_lines import gnu_sort, has_oracle, kept_seeds, random_lines, random_options, soak, text_of
 
 from mrcore.errors import UsageError
-from mrcore.formats.sort_options import line_order
+from mrcore.formats.text.sort_options import line_order
 from mrcore.kernels.shuffle.line_key import LineKeys
 from mrcore.kernels.shuffle.line_merge import first_disorder, merge_streams
 

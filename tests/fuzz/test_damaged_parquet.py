@@ -27,8 +27,8 @@ from mrcore.engine.scan.parquet_rows import ParquetReader
 from mrcore.engine.scan.pushdown import Pushdown
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import BudgetError, InputError
-from mrcore.formats.arrow_library import NeedsArrow
-from mrcore.formats.parquet_footer import open_footer
+from mrcore.formats.arrow.arrow_library import NeedsArrow
+from mrcore.formats.parquet.parquet_footer import open_footer
 from mrcore.formats.row_form import Column, Parquet
 from mrcore.kernels.base import cpu
 from mrcore.kernels.formats.parquet_pages import BadValueError, PagePool

@@ -10,7 +10,7 @@ import mrcore as mr
 from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import InputError
 from mrcore.executors.job_events import AttemptEnded
-from mrcore.formats.inputs import check_unchanged, find_inputs
+from mrcore.formats.discovery.inputs import check_unchanged, find_inputs
 from mrcore.plan.options import Options
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.sinks.directory import DirectorySink

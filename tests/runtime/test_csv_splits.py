@@ -13,7 +13,7 @@ import mrcore as mr
 from mrcore.engine.scan import row_boundaries
 from mrcore.errors import BadRecordError, BudgetError
 from mrcore.executors.job_events import AttemptEnded, StageBegan
-from mrcore.formats import growing
+from mrcore.formats.discovery import growing
 from mrcore.plan.nodes import Collect, Write
 from mrcore.plan.options import Options, RetryPolicy
 from mrcore.plan.physical.lower import graph_of

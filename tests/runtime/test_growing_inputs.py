@@ -13,7 +13,7 @@ import mrcore as mr
 from mrcore.distributed.sent_tasks import SentInput, state_here
 from mrcore.errors import InputError
 from mrcore.executors.job_events import AttemptEnded, Planned
-from mrcore.formats import growing
+from mrcore.formats.discovery import growing
 from mrcore.plan.nodes import Collect
 from mrcore.plan.options import Options
 from mrcore.plan.physical.lower import graph_of

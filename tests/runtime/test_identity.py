@@ -14,7 +14,7 @@ import mrcore
 import mrcore as mr
 from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import CorruptionError
-from mrcore.formats.inputs import find_inputs
+from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.plan.options import Options
 from mrcore.plan.physical.lower import graph_of
 from mrcore.runtime.identity import (

@@ -9,7 +9,7 @@ import random
 from decimal import Decimal
 from typing import NamedTuple
 
-from mrcore.formats.parquet_codecs import codec_of
+from mrcore.formats.parquet.parquet_codecs import codec_of
 from mrcore.kernels.formats.parquet_pages import ColumnCursor, PagePool
 from mrcore.kernels.values.columns import BATCH, Columns
 

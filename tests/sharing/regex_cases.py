@@ -7,7 +7,7 @@ import random
 import pytest
 
 from mrcore.engine.regex.search import Search
-from mrcore.formats import arrow_regex
+from mrcore.formats.arrow import arrow_regex
 
 CHARACTERS = 'aaabbkKsS011  _-."\n\té\u00c9\u0301\u00df\u017f\u212a\u0663\u00bd\u00a0\x1c\u4e2d\U0001f600'
 _LEAVES = [

@@ -6,7 +6,7 @@ import json
 
 from hypothesis import strategies as st
 
-from mrcore.formats.json_text import text_in_json
+from mrcore.formats.json.json_text import text_in_json
 from mrcore.kernels.formats.csv import CsvReader
 from mrcore.kernels.formats.json import JsonReader
 from mrcore.kernels.values.columns import Columns

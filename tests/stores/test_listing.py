@@ -15,8 +15,8 @@ import pytest
 
 import mrcore as mr
 from mrcore.errors import InputError
-from mrcore.formats.inputs import find_inputs
-from mrcore.formats.paths import Operands, table_paths, text_paths
+from mrcore.formats.discovery.inputs import find_inputs
+from mrcore.formats.discovery.paths import Operands, table_paths, text_paths
 from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.storage.stores import access
 from mrcore.storage.stores.base import ObjectInfo
@@ -282,7 +282,7 @@ def test_a_narrow_pattern_loses_nothing_in_an_unsorted_listing(rclone_s3, shell)
     server = rclone_s3.fresh()
     for key in ("a1", "b1", "b2", "b3", "a2"):
         server.put(key, f"{key}\n".encode())
-    script = f"""import mrcore.formats.inputs as inputs, mrcore.storage.stores.cloud as cloud
+    script = f"""import mrcore.formats.discovery.inputs as inputs, mrcore.storage.stores.cloud as cloud
 cloud.PAGE = 2
 print(*[one.path[-2:].decode() for one in inputs.find_inputs(["{server.url}/a*"], raw=True)])"""
     shell.env |= server.env

@@ -77,5 +77,5 @@ mr.read_parquet("p/*.parquet").group_by("k").agg(n=mr.count()).collect(mr.Inline
     shell.env["PYTHONPROFILEIMPORTTIME"] = "1"
     for words in (["-c", script], ["-m", "mrcore", "wordcount", "a.csv"], ["-m", "mrcore", "convert", "p"]):
         done = shell.run(*words)
-        assert done.status == 0 and b"mrcore.formats.inputs" in done.err, done.err[-500:]
+        assert done.status == 0 and b"mrcore.formats.discovery.inputs" in done.err, done.err[-500:]
         assert [name for name in (b"storage.stores", b"obstore", b"botocore", b".object_") if name in done.err] == []

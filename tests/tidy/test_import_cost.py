@@ -93,7 +93,7 @@ def test_a_small_word_count_loads_nothing_of_other_jobs(tmp_path: Path) -> None:
     (tmp_path / "text").write_bytes(b"to be or not to be")
     modules = loaded_by("from mrcore.cli.main import main; main(['wordcount', 'text'])", tmp_path)
     assert within(modules, "engine.text")
-    assert within(modules, *NO_SMALL_JOB, "formats.parquet") == set()
+    assert within(modules, *NO_SMALL_JOB, "formats.parquet.pyarrow_reader") == set()
 
 
 def test_a_small_parquet_query_loads_nothing_of_other_jobs(tmp_path: Path) -> None:
@@ -104,7 +104,7 @@ def test_a_small_parquet_query_loads_nothing_of_other_jobs(tmp_path: Path) -> No
     modules = loaded_by(f"import mrcore as mr; {query}", tmp_path)
     assert within(modules, "engine.scan.parquet_rows")
     assert tops(modules) & HEAVY == set()
-    other_input = ("engine.text", "engine.scan.csv_rows", "engine.scan.json_rows", "formats.decompression")
+    other_input = ("engine.text", "engine.scan.csv_rows", "engine.scan.json_rows", "formats.codecs.decompression")
     assert within(modules, *NO_SMALL_JOB, *other_input) == set()
 
 

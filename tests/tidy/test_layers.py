@@ -255,7 +255,7 @@ SOUND = {  # what the rules must leave alone
     "mrcore/config.py": "from mrcore.errors import UsageError",
     "mrcore/wire/frames.py": "import msgspec\nfrom mrcore.errors import ProtocolError\nfrom mrcore.wire import x",
     "mrcore/scheduler/job.py": "if TYPE_CHECKING:\n    from random import Random",
-    "mrcore/formats/parquet.py": "import pyarrow\nimport numpy",
+    "mrcore/formats/parquet/pyarrow_reader.py": "import pyarrow\nimport numpy",
     "mrcore/cli/main.py": "import mrcore\nfrom mrcore.runtime import job\nfrom mrcore.version import __version__",
     "mrcore/kernels/base/hash.pyi": "from typing_extensions import Buffer",
     "mrcore/kernels/base/hash.pyx": "from libc.stdint cimport uint8_t\nfrom mrcore.kernels cimport _c\nimport os",

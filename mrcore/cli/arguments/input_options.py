@@ -6,7 +6,7 @@ import argparse
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.formats.paths import Paths
+    from mrcore.formats.discovery.paths import Paths
     from mrcore.formats.row_form import ColumnarForm
 
 
@@ -56,7 +56,7 @@ def columnar_form_of(arguments: argparse.Namespace, name: str) -> ColumnarForm:
 
 def input_paths(arguments: argparse.Namespace, *, is_table: bool) -> Paths:
     """Returns the paths of a verb with its options. All of them share their notes and their listing of URLs."""
-    from mrcore.formats.paths import table_paths, text_paths
+    from mrcore.formats.discovery.paths import table_paths, text_paths
 
     all_files = getattr(arguments, "all_files", False)
     if is_table:

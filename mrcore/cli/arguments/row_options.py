@@ -54,7 +54,7 @@ def add_folders(parser: Parser) -> None:
 
 def rows_of(arguments: argparse.Namespace) -> Table:
     """Returns the plan node that reads the rows, as the arguments of :func:`add_rows` say."""
-    from mrcore.formats.arrow_library import NumPy
+    from mrcore.formats.arrow.arrow_library import NumPy
     from mrcore.formats.table_formats import format_of
     from mrcore.plan.tables import columnar_table, csv_table, json_table
 
@@ -82,7 +82,7 @@ def rows_of(arguments: argparse.Namespace) -> Table:
         has_workers = getattr(arguments, "workers", 0) != 0 and arguments.executor == "local"
         find = functools.partial(find_columns, has_workers=has_workers)
         return columnar_table(paths, columnar_form_of(arguments, form), find, arguments.schema, types=types)
-    from mrcore.formats.csv_dialect import CsvOptions
+    from mrcore.formats.csv.csv_dialect import CsvOptions
 
     options = CsvOptions(
         _header_of(arguments), _DELIMITERS.get(arguments.delimiter, arguments.delimiter), arguments.quote,

@@ -47,7 +47,7 @@ def start_workers(arguments: argparse.Namespace) -> None:
 
 def named(given: str) -> bytes:
     """Returns a path that the user has given, or a URL without its query."""
-    from mrcore.formats.paths import Paths
+    from mrcore.formats.discovery.paths import Paths
 
     return os.fsencode(Paths([given])[0])
 

@@ -80,9 +80,9 @@ def run_put(arguments: argparse.Namespace, closed: set[int]) -> int:
 def _parts(paths: Sequence[str], *, all_files: bool) -> list[PartSource]:
     """Returns the files that paths stand for. In a folder, they keep the names that they have there."""
     from mrcore.distributed.datasets.dataset_writer import PartSource
-    from mrcore.formats.compressed import HEAD_BYTES, compression_of
-    from mrcore.formats.inputs import find_inputs, without_extras
-    from mrcore.formats.paths import copied_paths
+    from mrcore.formats.codecs.compressed import HEAD_BYTES, compression_of
+    from mrcore.formats.discovery.inputs import find_inputs, without_extras
+    from mrcore.formats.discovery.paths import copied_paths
     from mrcore.storage.inputs.mapped import sample
     from mrcore.urls import is_url
 

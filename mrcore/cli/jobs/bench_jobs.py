@@ -15,7 +15,7 @@ from mrcore.cli.overview import COMMANDS
 from mrcore.cli.parser import below
 from mrcore.cli.parsing import parse
 from mrcore.errors import UsageError, shown
-from mrcore.formats.paths import copied_paths, table_paths
+from mrcore.formats.discovery.paths import copied_paths, table_paths
 from mrcore.urls import without_secrets
 
 _STANDARD = ("wordcount", "dedup", "dedup --near", "quality --rules gopher")

@@ -82,7 +82,7 @@ def _check_target(path: bytes, *, overwrite: bool) -> None:
 
 
 def _write_object(url: bytes, pieces: Iterable[bytes], overwrite: bool) -> None:
-    from mrcore.formats.compression import compressed
+    from mrcore.formats.codecs.compression import compressed
     from mrcore.runtime.sinks.names import compression_of, single_sink
     from mrcore.runtime.sinks.spelling import COMMAND
 
@@ -96,7 +96,7 @@ def _write_object(url: bytes, pieces: Iterable[bytes], overwrite: bool) -> None:
 
 
 def _write_file(path: bytes, pieces: Iterable[bytes]) -> None:
-    from mrcore.formats.compression import compressed
+    from mrcore.formats.codecs.compression import compressed
     from mrcore.runtime.sinks.names import compression_of
     from mrcore.storage.filesystem.files import publish
     from mrcore.storage.outputs.partfile import PartWriter

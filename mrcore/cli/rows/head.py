@@ -41,8 +41,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the verb and returns the exit status."""
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.executors import Inline, Local
-    from mrcore.formats.csv_header import encode_below_header
-    from mrcore.formats.csv_single_header import single_header
+    from mrcore.formats.csv.csv_header import encode_below_header
+    from mrcore.formats.csv.csv_single_header import single_header
 
     if arguments.rows < 0:
         raise UsageError(f"invalid --rows {arguments.rows}: write 0 or more")

@@ -41,11 +41,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.cli.printing.tables import table
     from mrcore.dataflow.grouped import types_of
     from mrcore.errors import shown
-    from mrcore.formats.csv_dialect import describe, show_dialect
-    from mrcore.formats.csv_separators import options_of, show_separators
+    from mrcore.formats.csv.csv_dialect import describe, show_dialect
+    from mrcore.formats.csv.csv_separators import options_of, show_separators
     from mrcore.formats.row_form import Csv
-    from mrcore.formats.schema import show_schema
-    from mrcore.formats.time_formats import joined_type
+    from mrcore.formats.schemas.schema import show_schema
+    from mrcore.formats.schemas.time_formats import joined_type
     from mrcore.storage.inputs import standard_input
 
     check_streams(arguments, closed)

@@ -18,7 +18,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.formats.line_order import LineOrder
+    from mrcore.formats.text.line_order import LineOrder
 
 TROUBLE = 2
 """The exit status of every failure, because 1 means that ``-c`` has found disorder."""
@@ -185,7 +185,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _order_of(arguments: argparse.Namespace) -> LineOrder:
-    from mrcore.formats.sort_options import line_order, separator_byte
+    from mrcore.formats.text.sort_options import line_order, separator_byte
 
     if len({separator_byte(text) for text in arguments.field_separator or ()}) > 1:
         raise UsageError("incompatible tabs: give -t once")

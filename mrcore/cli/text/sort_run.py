@@ -13,9 +13,9 @@ import os
 from mrcore import config, resources
 from mrcore.cli.printing.output import check_open, write_pieces
 from mrcore.errors import BudgetError, InputError, OutputExistsError, UsageError, shown
-from mrcore.formats.compressed import HEAD_BYTES, compression_of
-from mrcore.formats.inputs import find_inputs, partial_record
-from mrcore.formats.paths import Operands
+from mrcore.formats.codecs.compressed import HEAD_BYTES, compression_of
+from mrcore.formats.discovery.inputs import find_inputs, partial_record
+from mrcore.formats.discovery.paths import Operands
 from mrcore.runtime.consumed_input import consume_standard_input
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.storage.filesystem.files import reading
@@ -26,9 +26,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable, Iterator, Sequence
 
-    from mrcore.formats.decompression import Reading
-    from mrcore.formats.inputs import Input
-    from mrcore.formats.line_order import LineOrder
+    from mrcore.formats.codecs.decompression import Reading
+    from mrcore.formats.discovery.inputs import Input
+    from mrcore.formats.text.line_order import LineOrder
     from mrcore.plan.options import Options
     from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.sinks.base import Sink
@@ -82,7 +82,7 @@ def _sort(order: LineOrder, paths: Operands, inputs: list[Input], arguments: arg
             what = f"--resume cannot read a pipe again: {shown(pipes[0])}"
             raise UsageError(f"{what}: save it as a file, or remove --resume")
         if pipes and not arguments.dry_run and arguments.executor == "local":  # a job on a cluster refuses them
-            from mrcore.formats.spool import Spool
+            from mrcore.formats.discovery.spool import Spool
 
             tmp = None if arguments.tmp is None else os.fsencode(arguments.tmp)
             limit = None if arguments.tmp_limit is None else config.parse_size(arguments.tmp_limit)
@@ -180,7 +180,7 @@ def _reader(fd: int, source: Input) -> Reading:
 
     if not packing:
         return read
-    from mrcore.formats.decompression import Decompressor
+    from mrcore.formats.codecs.decompression import Decompressor
 
     return Decompressor(read, packing, source.path, looks=False).readinto
 
@@ -243,8 +243,8 @@ def _write(blocks: Iterable[bytes], arguments: argparse.Namespace) -> None:
 
 
 def _compressed(blocks: Iterable[bytes], compression: str) -> Iterator[bytes]:
-    from mrcore.formats.text_encoder import TextEncoder
-    from mrcore.formats.text_options import TextOptions
+    from mrcore.formats.text.text_encoder import TextEncoder
+    from mrcore.formats.text.text_options import TextOptions
 
     return TextEncoder(TextOptions("", compression)).encode(blocks)
 
@@ -278,7 +278,7 @@ def _run_job(
     arguments.paths, arguments.single = list(paths), not _has_parts(arguments)
     from mrcore.cli.arguments.options import options_of
     from mrcore.cli.jobs.graph_run import perform, report
-    from mrcore.formats.text_options import TextOptions
+    from mrcore.formats.text.text_options import TextOptions
     from mrcore.plan.nodes import Scan, SortLines, Write
     from mrcore.plan.options import check_reducers
     from mrcore.plan.physical.lower import graph_of

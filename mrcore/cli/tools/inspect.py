@@ -283,7 +283,7 @@ def output_lines(manifest: bytes) -> Iterator[str]:
 def _read_manifest(path: bytes) -> list[dict[str, Any]]:
     import json
 
-    from mrcore.formats.inputs import OUTPUT_VERSION
+    from mrcore.formats.discovery.inputs import OUTPUT_VERSION
     from mrcore.storage.inputs.mapped import sample
 
     if os.path.exists(path) and not os.path.isfile(path):

@@ -33,7 +33,7 @@ from mrcore.connectors.files.rotation import (
 )
 from mrcore.connectors.files.writers import Writer
 from mrcore.errors import InputError, shown
-from mrcore.formats.compressed import has_packed_name
+from mrcore.formats.codecs.compressed import has_packed_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

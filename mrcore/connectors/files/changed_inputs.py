@@ -21,8 +21,8 @@ from mrcore.connectors.files.identity import Position, end_of, name_of, status_o
 from mrcore.connectors.files.listing import list_files
 from mrcore.connectors.files.renamed_logs import log_of
 from mrcore.errors import InputError
-from mrcore.formats.paths import copied_paths
-from mrcore.formats.skipping import Skipping
+from mrcore.formats.discovery.paths import copied_paths
+from mrcore.formats.discovery.skipping import Skipping
 from mrcore.storage.epochs.epoch_records import Snapshot
 from mrcore.windowing.times import TIME_MIN
 

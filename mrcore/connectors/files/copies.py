@@ -15,9 +15,9 @@ from xxhash import xxh3_64_intdigest
 from mrcore.connectors.files.identity import HEAD_BYTES, FileId, Position
 from mrcore.connectors.files.open_file import OpenFile, opened
 from mrcore.errors import InputError
-from mrcore.formats.compressed import HEAD_BYTES as MARK_BYTES
-from mrcore.formats.compressed import UNICODE, has_packed_name, packing_of
-from mrcore.formats.decompression import Decompressor
+from mrcore.formats.codecs.compressed import HEAD_BYTES as MARK_BYTES
+from mrcore.formats.codecs.compressed import UNICODE, has_packed_name, packing_of
+from mrcore.formats.codecs.decompression import Decompressor
 
 _SECOND_NS = 1_000_000_000  # some programs keep the time of a file only to the second
 _PIECE_BYTES = 256 << 10

@@ -33,10 +33,10 @@ from mrcore.connectors.files.rotation import has_log_name, is_rotated_name
 from mrcore.connectors.files.unseen_logs import NO_FILE, FirstLook, UnseenLogs, blank_at, decode_look
 from mrcore.connectors.files.wake_up import WakeUp
 from mrcore.errors import CorruptionError, InputError, UsageError
-from mrcore.formats.content import has_binary_name
-from mrcore.formats.inputs import find_inputs
-from mrcore.formats.paths import followed_paths
-from mrcore.formats.skipping import Skipping, check_unversioned
+from mrcore.formats.discovery.content import has_binary_name
+from mrcore.formats.discovery.inputs import find_inputs
+from mrcore.formats.discovery.paths import followed_paths
+from mrcore.formats.discovery.skipping import Skipping, check_unversioned
 from mrcore.storage.inputs.mapped import STDIN
 
 FILES_FEW, PAUSE_S = 10_000, 0.0002

@@ -30,10 +30,10 @@ from mrcore.connectors.files.renamed_logs import log_of, open_handle
 from mrcore.connectors.files.rotation import has_log_name, is_rotated_name
 from mrcore.connectors.files.writers import Writer
 from mrcore.errors import InputError, shown
-from mrcore.formats.compressed import HEAD_BYTES, large_window, packing_of
-from mrcore.formats.content import TABLES, check_content, content_of, has_binary_name
-from mrcore.formats.decompression import WINDOW_FREE, memory_of, window_error
-from mrcore.formats.paths import Reader
+from mrcore.formats.codecs.compressed import HEAD_BYTES, large_window, packing_of
+from mrcore.formats.codecs.decompression import WINDOW_FREE, memory_of, window_error
+from mrcore.formats.discovery.content import TABLES, check_content, content_of, has_binary_name
+from mrcore.formats.discovery.paths import Reader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

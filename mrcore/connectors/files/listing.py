@@ -1,7 +1,7 @@
 """Which files a folder or a pattern means now, in the order of a batch job.
 
-The rules are those of a batch job (:mod:`mrcore.formats.inputs`), but what somebody may still be making is skipped, too
-(:mod:`mrcore.formats.skipping`).
+The rules are those of a batch job (:mod:`mrcore.formats.discovery.inputs`), but what somebody may still be making is
+skipped, too (:mod:`mrcore.formats.discovery.skipping`).
 """
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ import os
 
 from mrcore.connectors.files.identity import FileStatus, status_of
 from mrcore.errors import InputError, shown
-from mrcore.formats.epoch_folders import outputs_of
-from mrcore.formats.inputs import expand_pattern, find_inputs, walk_folder
-from mrcore.formats.paths import followed_paths
-from mrcore.formats.skipping import Skipping
+from mrcore.formats.discovery.epoch_folders import outputs_of
+from mrcore.formats.discovery.inputs import expand_pattern, find_inputs, walk_folder
+from mrcore.formats.discovery.paths import followed_paths
+from mrcore.formats.discovery.skipping import Skipping
 from mrcore.storage.epochs.replaced import CURRENT
 
 TYPE_CHECKING = False

@@ -23,7 +23,7 @@ from mrcore.connectors.files.identity import (
     resolved,
     status_of,
 )
-from mrcore.formats.compressed import has_packed_name
+from mrcore.formats.codecs.compressed import has_packed_name
 from mrcore.formats.registry import TRAILERS
 from mrcore.kernels.system.process import file_status
 from mrcore.storage.filesystem.files import open_apart, read_error, reading

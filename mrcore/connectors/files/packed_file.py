@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.connectors.files.copies import Text
-from mrcore.formats.decompression import Decompressor, memory_of
+from mrcore.formats.codecs.decompression import Decompressor, memory_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

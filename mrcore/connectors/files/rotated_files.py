@@ -12,7 +12,7 @@ import msgspec
 
 from mrcore.connectors.files.copies import Match, compare
 from mrcore.connectors.files.identity import FileStatus, Key, Position, end_of, status_of
-from mrcore.formats.compressed import has_packed_name
+from mrcore.formats.codecs.compressed import has_packed_name
 from mrcore.storage.filesystem.files import reading
 
 TYPE_CHECKING = False

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from mrcore.connectors.files.identity import FileStatus, status_of
 from mrcore.errors import InputError
-from mrcore.formats.compressed import HEAD_BYTES, UNICODE, has_packed_name, packing_of
+from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE, has_packed_name, packing_of
 from mrcore.storage.filesystem.files import open_apart, reading
 
 TYPE_CHECKING = False

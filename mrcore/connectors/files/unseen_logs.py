@@ -22,7 +22,7 @@ from mrcore.connectors.files.open_file import opened
 from mrcore.connectors.files.remount import remounted
 from mrcore.connectors.files.rotation import has_log_name, is_rotated_name, original_names, rotated_file, stem_of
 from mrcore.errors import CorruptionError, InputError
-from mrcore.formats.patterns import find_matches
+from mrcore.formats.discovery.patterns import find_matches
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

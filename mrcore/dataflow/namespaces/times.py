@@ -13,7 +13,7 @@ from mrcore.dataflow.namespaces import Namespace
 from mrcore.dataflow.operands import Operand, call
 from mrcore.engine.expr.time_zones import check_zone
 from mrcore.errors import UsageError
-from mrcore.formats.polars_formats import has_offset, reading_format, writing_pattern
+from mrcore.formats.schemas.polars_formats import has_offset, reading_format, writing_pattern
 from mrcore.windowing.times import DAY, parse_period, show_period
 
 TYPE_CHECKING = False

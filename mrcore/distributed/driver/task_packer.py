@@ -16,7 +16,7 @@ from mrcore.distributed.sent_tasks import SentFile, SentInput, SentTask, StepCon
 from mrcore.distributed.shared_values import encode_specs
 from mrcore.engine.needs import inputs_of, names_in
 from mrcore.engine.spec import NO_KEYS
-from mrcore.formats.growing import FILES_MAX
+from mrcore.formats.discovery.growing import FILES_MAX
 from mrcore.ids import parse_attempt
 from mrcore.scheduler.spec import StageSpec
 from mrcore.storage.filesystem.files import reading

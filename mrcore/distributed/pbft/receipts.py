@@ -15,9 +15,9 @@ import msgspec
 
 from mrcore.distributed.pbft.membership import Membership, decode_membership
 from mrcore.errors import CorruptionError, InputError, shown
-from mrcore.formats.compression import compression_in
-from mrcore.formats.inputs import OUTPUT_EXTRAS, OUTPUT_MANIFEST, OUTPUT_RECEIPT, find_inputs
-from mrcore.formats.text_encoder import plain_copy
+from mrcore.formats.codecs.compression import compression_in
+from mrcore.formats.discovery.inputs import OUTPUT_EXTRAS, OUTPUT_MANIFEST, OUTPUT_RECEIPT, find_inputs
+from mrcore.formats.text.text_encoder import plain_copy
 from mrcore.net.signatures import SignatureVerifier
 from mrcore.storage.filesystem.secret_files import read_public
 from mrcore.storage.filesystem.small_files import replace_file

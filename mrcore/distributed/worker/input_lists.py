@@ -16,8 +16,8 @@ import time
 import msgspec
 
 from mrcore.errors import CorruptionError, InputError, MrcoreError, shown
-from mrcore.formats.growing import FILES_MAX, without_incomplete_lines
-from mrcore.formats.inputs import Input, find_inputs, packing_for_others
+from mrcore.formats.discovery.growing import FILES_MAX, without_incomplete_lines
+from mrcore.formats.discovery.inputs import Input, find_inputs, packing_for_others
 from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
 from mrcore.storage.inputs.mapped import SAMPLED_BYTES, open_input, prefix_checksum
 from mrcore.transfer.listed_inputs import InputList, ListedFile

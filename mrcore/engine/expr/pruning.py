@@ -29,7 +29,7 @@ from mrcore.engine.expr.expressions import (
     literals_of,
 )
 from mrcore.engine.row_spec import Select, Where
-from mrcore.formats.column_ranges import Range
+from mrcore.formats.schemas.column_ranges import Range
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from mrcore.engine.spec import KeyExtraction
 from mrcore.engine.text.keys import folded_stop_words
 from mrcore.engine.text.splitter import splitter
 from mrcore.errors import UsageError
-from mrcore.formats.token_counts import named_counter
+from mrcore.formats.text.token_counts import named_counter
 from mrcore.kernels.expr.text_functions import CUT_CHARACTER
 
 TYPE_CHECKING = False

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from mrcore.engine.context import Context
-    from mrcore.formats.line_order import LineOrder
+    from mrcore.formats.text.line_order import LineOrder
 
 
 def same(element: Any) -> Any:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.formats.folders import folder_of
+from mrcore.formats.discovery.folders import folder_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

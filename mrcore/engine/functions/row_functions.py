@@ -17,9 +17,9 @@ from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.python.literals import literal
 from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.errors import UsageError
-from mrcore.formats.arrow_types import PLAIN, TEXT, has_own_type, is_text_if_plain
-from mrcore.formats.csv_header import encode_below_header
-from mrcore.formats.json_text import json_encoder, text_in_json
+from mrcore.formats.arrow.arrow_types import PLAIN, TEXT, has_own_type, is_text_if_plain
+from mrcore.formats.csv.csv_header import encode_below_header
+from mrcore.formats.json.json_text import json_encoder, text_in_json
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
 from mrcore.kernels.python.codec import decode_values, encode_values
@@ -173,7 +173,7 @@ class CsvLine:
 
 
 class TableLine(CsvLine):
-    """Returns a row as a line for a writer of Parquet or Arrow; see :mod:`mrcore.formats.stored_arrays`."""
+    """Returns a row as a line for a writer of Parquet or Arrow; see :mod:`mrcore.formats.arrow.stored_arrays`."""
 
     def __init__(self, columns: tuple[Column, ...]) -> None:
         super().__init__(tuple([column.name for column in columns]))

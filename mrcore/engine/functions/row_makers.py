@@ -13,7 +13,7 @@ from mrcore.engine.expr.conversions import failures_of_group, report_failures, u
 from mrcore.engine.expr.expressions import INT_MAX
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import WIDE_TYPES, Column, check_type, show_extract
-from mrcore.formats.time_formats import split_type
+from mrcore.formats.schemas.time_formats import split_type
 from mrcore.kernels.values.number import parse_float, parse_int
 from mrcore.kernels.values.value import DECIMALS, counted, read_time, read_value
 

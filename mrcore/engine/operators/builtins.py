@@ -9,8 +9,8 @@ import msgspec
 
 from mrcore.engine.operators import Operator
 from mrcore.engine.row_spec import RowAggregate, Sampling
-from mrcore.formats.line_order import LineOrder
 from mrcore.formats.row_form import Column
+from mrcore.formats.text.line_order import LineOrder
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False

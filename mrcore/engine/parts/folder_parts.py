@@ -8,7 +8,7 @@ import msgspec
 
 from mrcore.engine.parts.list_part import ListPart
 from mrcore.errors import UsageError
-from mrcore.formats.folders import FOLDERS_MAX
+from mrcore.formats.discovery.folders import FOLDERS_MAX
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,9 +6,9 @@ import os
 
 from mrcore.engine.parts import RowPart
 from mrcore.errors import InputError, shown
-from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.table_writer import FixedBatches, cell_type
 from mrcore.formats.registry import FORMATS
-from mrcore.formats.table_writer import FixedBatches, cell_type
 from mrcore.kernels.values.arrow import buffers_of
 from mrcore.storage.inputs.mapped import open_input
 from mrcore.storage.outputs.partfile import PartWriter

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.parts import Progress
     from mrcore.engine.parts.range_writer import RangeWriter
-    from mrcore.formats.text_encoder import TextEncoder
+    from mrcore.formats.text.text_encoder import TextEncoder
     from mrcore.kernels.values.columns import Columns, LineWriter
 
 READ_BYTES = 1 << 20
@@ -38,7 +38,7 @@ class TextPart(Part):
 
             self._file = self._opened.enter_context(RangeWriter(self.target.into))
         if self.target.text is not None:
-            from mrcore.formats.text_encoder import TextEncoder
+            from mrcore.formats.text.text_encoder import TextEncoder
 
             self._encoder = TextEncoder(self.target.text)
         self._encode(self.target.head)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.aggregates import Aggregation
     from mrcore.engine.operators import Step
-    from mrcore.formats.kept_columns import KeptColumn
+    from mrcore.formats.arrow.kept_columns import KeptColumn
 
 
 class Shuffle(NamedTuple):

@@ -141,7 +141,7 @@ def row_places(span: Span, form: object) -> range | None:
     if not isinstance(form, Parquet):
         return range(0)
     from mrcore.engine.scan.parquet_splits import owned_groups
-    from mrcore.formats.parquet_footer import open_footer
+    from mrcore.formats.parquet.parquet_footer import open_footer
 
     with open_input(span.original, span.state) as fd, reading(span.path):
         groups = open_footer(fd, span.path).row_groups  # the reader finds this footer in the cache

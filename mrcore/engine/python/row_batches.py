@@ -10,11 +10,11 @@ from typing import Any
 
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import shown
-from mrcore.formats.arrow_arrays import addresses_of, batch_of, json_array, native_array, native_type, typed_array
-from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.arrow_types import schema_of, type_of_array
-from mrcore.formats.kept_columns import restored_texts, restored_values
-from mrcore.formats.record_batches import batch_of_rows, table_made
+from mrcore.formats.arrow.arrow_arrays import addresses_of, batch_of, json_array, native_array, native_type, typed_array
+from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_types import schema_of, type_of_array
+from mrcore.formats.arrow.kept_columns import restored_texts, restored_values
+from mrcore.formats.arrow.record_batches import batch_of_rows, table_made
 from mrcore.formats.row_form import JsonLines
 from mrcore.kernels.python.pairs import ElementFeed
 from mrcore.kernels.values.arrow import ArrowReader, buffers_of
@@ -30,8 +30,8 @@ if TYPE_CHECKING:
     from mrcore.engine.rows.row_output import RowTaker
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
-    from mrcore.formats.arrow_arrays import Batch
-    from mrcore.formats.kept_columns import KeptColumn
+    from mrcore.formats.arrow.arrow_arrays import Batch
+    from mrcore.formats.arrow.kept_columns import KeptColumn
     from mrcore.kernels.python.chain import Chain
 
 BYTES_MAX = 32 << 20  # of rows that wait to become a batch

@@ -10,7 +10,7 @@ from mrcore.engine.spec import NO_DOCUMENT
 from mrcore.engine.text.combiner import WINDOW
 from mrcore.engine.text.keys import KeyFeed, is_plain, table_keys
 from mrcore.errors import BadRecordError, shown
-from mrcore.formats.encodings import BOM, is_signed
+from mrcore.formats.text.encodings import BOM, is_signed
 from mrcore.kernels.python.pairs import RecordFeed
 
 TYPE_CHECKING = False

@@ -48,7 +48,7 @@ def of_property(name: str) -> Test | None:
     short = re.sub("[ _-]", "", name).lower()
     if _CATEGORIES.fullmatch(short := _LONG_NAMES.get(short, short)):
         return lambda character: unicodedata.category(character).lower().startswith(short)
-    from mrcore.formats.arrow_regex import script_test
+    from mrcore.formats.arrow.arrow_regex import script_test
 
     return script_test(name.replace(" ", "_").title())
 

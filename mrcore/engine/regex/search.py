@@ -25,7 +25,7 @@ from mrcore.engine.regex.syntax import (
     shortest,
 )
 from mrcore.errors import UsageError
-from mrcore.formats import arrow_regex
+from mrcore.formats.arrow import arrow_regex
 from mrcore.kernels.expr.matcher import BEGINS, ENDS, MARK, RUNS, Matcher
 
 TYPE_CHECKING = False
@@ -225,12 +225,12 @@ class Search:
         return bool(self._ways * (size + 1) ** (min(self._loops, 32) + 1) <= STEPS_MAX)
 
     def by_re2(self, data: bytes, bounds: bytes, is_resumed: bool) -> Answer | None:
-        """See :func:`mrcore.formats.arrow_regex.search`."""
+        """See :func:`mrcore.formats.arrow.arrow_regex.search`."""
         written = self.written(for_re=False, is_resumed=is_resumed)
         return arrow_regex.search(written, data, bounds, has_groups=bool(self.groups))
 
     def mark_by_re2(self, data: bytes, bounds: bytes) -> tuple[memoryview | None, memoryview | None] | None:
-        """See :func:`mrcore.formats.arrow_regex.mark_matches`."""
+        """See :func:`mrcore.formats.arrow.arrow_regex.mark_matches`."""
         return arrow_regex.mark_matches(self.written(for_re=False), data, bounds, MARK)
 
     def by_re(self, text: str, start: int) -> list[int] | None:

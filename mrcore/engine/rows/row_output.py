@@ -13,7 +13,7 @@ from mrcore.engine.python.program import RowWriting
 from mrcore.engine.row_spec import Lookup, Select, Where, columns_after
 from mrcore.engine.rows.row_pipeline import RowPipeline, pipeline_of
 from mrcore.errors import MrcoreError
-from mrcore.formats.folders import folder_of
+from mrcore.formats.discovery.folders import folder_of
 from mrcore.formats.row_form import CARRIED_KEYS, Column, JsonLines
 from mrcore.kernels.join.lookup import FILTER
 from mrcore.kernels.python.rows import NotRows

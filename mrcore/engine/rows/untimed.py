@@ -65,7 +65,7 @@ def check_times(findings: Sequence[Finding]) -> None:
 
 def _why(name: str, example: str, findings: Sequence[Finding]) -> str:
     from mrcore.engine.expr.conversions import is_of_times
-    from mrcore.formats.time_formats import choice_of_orders, orders_of
+    from mrcore.formats.schemas.time_formats import choice_of_orders, orders_of
 
     example = next((one.example for one in findings if is_of_times(one.kind, name)), example)
     if not example:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from mrcore.engine.scan.bad_values import BadValue
 from mrcore.errors import InputError, shown
-from mrcore.formats.time_corrections import CLIP, OUT_OF_RANGE
+from mrcore.formats.parquet.time_corrections import CLIP, OUT_OF_RANGE
 
 
 def bad_time(path: bytes, row: int, name: str) -> InputError:

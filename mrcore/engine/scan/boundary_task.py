@@ -6,7 +6,7 @@ from mrcore.engine.scan.row_boundaries import RowFinder, RowTooLong
 from mrcore.engine.scan.row_faults import ROW_SHARE
 from mrcore.engine.scan.text_rows import row_too_long
 from mrcore.engine.spec import FindRows, RowRange, RowSource, TaskResult
-from mrcore.formats.csv_header import read_header, reader_of
+from mrcore.formats.csv.csv_header import read_header, reader_of
 from mrcore.formats.row_form import Csv
 from mrcore.kernels.values.columns import Columns
 from mrcore.storage.filesystem.files import reading

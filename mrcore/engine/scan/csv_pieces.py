@@ -18,7 +18,7 @@ SHOWN_BYTES = 200
 
 
 class CsvPieces:
-    """Rows as :func:`mrcore.formats.csv_header.encode_row` and native code write them.
+    """Rows as :func:`mrcore.formats.csv.csv_header.encode_row` and native code write them.
 
     Args:
         types: of their columns.

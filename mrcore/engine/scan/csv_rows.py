@@ -8,9 +8,9 @@ import msgspec
 
 from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
 from mrcore.findings import Kind, report
-from mrcore.formats.csv_header import Header, fill_row, hint, read_header, reader_of
+from mrcore.formats.csv.csv_header import Header, fill_row, hint, read_header, reader_of
 from mrcore.formats.row_form import NUMBERS, Column
-from mrcore.formats.time_formats import TIMES, formats_of, remedy_for_time
+from mrcore.formats.schemas.time_formats import TIMES, formats_of, remedy_for_time
 from mrcore.kernels.formats.csv import EXACT, GAPS, GUESSED, SHORTEST, CsvReader
 from mrcore.kernels.values.columns import Columns
 from mrcore.storage.inputs.remote_files import read_at, read_into
@@ -149,7 +149,7 @@ class CsvRows:
     def _remedy_for_value(self, fault: str, column: Column, value: str) -> str:
         import shlex
 
-        from mrcore.formats.csv_separators import number_option
+        from mrcore.formats.csv.csv_separators import number_option
 
         def typed(kind: str) -> str:
             return f"--type {shlex.quote(f'{column.name}={kind}')}"

@@ -10,7 +10,7 @@ from mrcore.engine.expr.expressions import Call, Col, Expression, Lit, literal_o
 from mrcore.engine.row_spec import Select
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.errors import InputError, shown
-from mrcore.formats.folders import columns_in, value_of
+from mrcore.formats.discovery.folders import columns_in, value_of
 from mrcore.formats.row_form import Column, JsonLines
 
 TYPE_CHECKING = False

@@ -8,12 +8,12 @@ import shlex
 
 from mrcore.errors import BadRecordError, BudgetError, shown
 from mrcore.findings import Kind, report
-from mrcore.formats.decompression import reader_of, text_reader
-from mrcore.formats.inputs import STREAM
-from mrcore.formats.json_documents import LinesOfDocuments, is_document, read_up_to
-from mrcore.formats.json_text import json_decoder
+from mrcore.formats.codecs.decompression import reader_of, text_reader
+from mrcore.formats.discovery.inputs import STREAM
+from mrcore.formats.json.json_documents import LinesOfDocuments, is_document, read_up_to
+from mrcore.formats.json.json_text import json_decoder
 from mrcore.formats.row_form import BOM, NUMBERS, Column, JsonLines
-from mrcore.formats.time_formats import TIMES, formats_of, remedy_for_time
+from mrcore.formats.schemas.time_formats import TIMES, formats_of, remedy_for_time
 from mrcore.kernels.formats.json import JsonReader
 from mrcore.kernels.values.columns import Columns
 from mrcore.storage.inputs.mapped import open_input, show_input

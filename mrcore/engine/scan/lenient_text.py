@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 
 from mrcore.engine.text.combiner import TokenTooLong
-from mrcore.formats.encodings import decoded_lines
+from mrcore.formats.text.encodings import decoded_lines
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ class LenientFeed:
     """Stands before a feed of keys.
 
     Args:
-        decoding: see :func:`mrcore.formats.encodings.decoding_of`.
+        decoding: see :func:`mrcore.formats.text.encodings.decoding_of`.
         feed: takes the UTF-8, as :meth:`mrcore.engine.text.keys.KeyFeed.feed` does.
         locate: tells it the offset of its next text in the file, if each line or word must keep its own offset.
         has_lines: the keys are lines, not words.

@@ -6,9 +6,9 @@ import re
 
 from mrcore.engine.expr.conversions import failures_of_group, report_failures, unmatched_lines
 from mrcore.errors import BadRecordError, shown
-from mrcore.formats.encodings import decoded_lines
 from mrcore.formats.row_form import IS_MATCHED, TextLines, show_extract
-from mrcore.formats.time_formats import split_type
+from mrcore.formats.schemas.time_formats import split_type
+from mrcore.formats.text.encodings import decoded_lines
 from mrcore.kernels.formats.line_rows import LINE, MATCHED, LineReader
 from mrcore.kernels.values.columns import Columns
 

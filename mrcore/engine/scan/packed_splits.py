@@ -12,15 +12,15 @@ from operator import attrgetter
 import msgspec
 
 from mrcore.engine.spec import Span
-from mrcore.formats.inputs import STREAM
+from mrcore.formats.discovery.inputs import STREAM
 from mrcore.storage.inputs.remote_files import is_remote
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.formats.inputs import Input
-    from mrcore.formats.packed_blocks import Entry
+    from mrcore.formats.codecs.packed_blocks import Entry
+    from mrcore.formats.discovery.inputs import Input
 
 PIECE_LEAST, PIECE_MOST = 16 << 20, 64 << 20
 """Bytes of text in a piece of a compressed file: a sixteenth, within these bounds. All workers soon have some."""

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from mrcore.formats.arrow_types import STORED
-from mrcore.formats.parquet_codecs import codec_of
-from mrcore.formats.parquet_schema import BYTE_ARRAY
+from mrcore.formats.arrow.arrow_types import STORED
+from mrcore.formats.parquet.parquet_codecs import codec_of
+from mrcore.formats.parquet.parquet_schema import BYTE_ARRAY
 from mrcore.formats.row_form import PLAIN_TYPES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.formats.parquet_footer import Chunk, Footer
-    from mrcore.formats.parquet_schema import Leaf
+    from mrcore.formats.parquet.parquet_footer import Chunk, Footer
+    from mrcore.formats.parquet.parquet_schema import Leaf
     from mrcore.formats.row_form import Column
 
 CODECS = ("no", "Snappy", "gzip", "LZO", "Brotli", "Hadoop's LZ4", "Zstandard", "LZ4")  # by CompressionCodec

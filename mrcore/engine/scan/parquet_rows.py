@@ -15,15 +15,15 @@ from mrcore.engine.scan.bad_values import bad_value
 from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
 from mrcore.engine.scan.parquet_splits import Piece, Pruner, leaves_under, owned_groups, pieces_of
 from mrcore.errors import BadRecordError, shown
-from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.arrow_types import DECIMAL_DIGITS
-from mrcore.formats.column_notes import report_missing, report_truncated
-from mrcore.formats.pandas_index import report_omissions
-from mrcore.formats.parquet_codecs import codec_of
-from mrcore.formats.parquet_footer import Footer, read_footer
-from mrcore.formats.parquet_schema import INT96
+from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_types import DECIMAL_DIGITS
+from mrcore.formats.arrow.pandas_index import report_omissions
+from mrcore.formats.parquet.parquet_codecs import codec_of
+from mrcore.formats.parquet.parquet_footer import Footer, read_footer
+from mrcore.formats.parquet.parquet_schema import INT96
+from mrcore.formats.parquet.spark_calendar import Calendar
 from mrcore.formats.row_form import Columnar, Parquet, open_columnar
-from mrcore.formats.spark_calendar import Calendar
+from mrcore.formats.schemas.column_notes import report_missing, report_truncated
 from mrcore.kernels.base.hash import drawn
 from mrcore.kernels.formats.parquet_pages import BadValueError, ColumnCursor, PagePool
 from mrcore.kernels.formats.parquet_scan import BATCH_BYTES, FilteredColumns, Scan
@@ -41,12 +41,12 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.table_rows import TableReader
     from mrcore.engine.spec import RowRange, RowSource, Span
     from mrcore.errors import InputError
-    from mrcore.formats.arrow_arrays import Batch
-    from mrcore.formats.parquet import TableFile
-    from mrcore.formats.parquet_footer import Chunk, RowGroup
-    from mrcore.formats.parquet_schema import Leaf
+    from mrcore.formats.arrow.arrow_arrays import Batch
+    from mrcore.formats.parquet.parquet_footer import Chunk, RowGroup
+    from mrcore.formats.parquet.parquet_schema import Leaf
+    from mrcore.formats.parquet.pyarrow_reader import TableFile
+    from mrcore.formats.parquet.spark_calendar import LegacyMarks
     from mrcore.formats.row_form import Column
-    from mrcore.formats.spark_calendar import LegacyMarks
     from mrcore.storage.filesystem.mapped_out import FileBuffers
     from mrcore.storage.inputs.byte_ranges import ByteRanges
 
@@ -255,7 +255,7 @@ class ParquetReader:
 
     def _bad_value(self, footer: Footer, row: int, index: int) -> InputError:
         from mrcore.engine.scan.bad_times import bad_time
-        from mrcore.formats.time_corrections import legacy_timestamp
+        from mrcore.formats.parquet.time_corrections import legacy_timestamp
 
         path, leaf, column = footer.path, self._leaves[index], self._wanted[index]
         assert leaf is not None and leaf.type is not None
@@ -286,7 +286,7 @@ class ParquetReader:
 
 def _check_names(file: Footer | TableFile, span: Span) -> None:
     if span.schemas:
-        from mrcore.formats.schema_check import arrow_names, check_names, parquet_names
+        from mrcore.formats.schemas.schema_check import arrow_names, check_names, parquet_names
 
         check_names(parquet_names(file) if isinstance(file, Footer) else arrow_names(file), span.schemas, span.path)
 

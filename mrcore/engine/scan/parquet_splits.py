@@ -22,11 +22,11 @@ if TYPE_CHECKING:
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.spec import Span
-    from mrcore.formats.column_ranges import Range
-    from mrcore.formats.parquet import TableFile
-    from mrcore.formats.parquet_footer import Footer, RowGroup
-    from mrcore.formats.parquet_schema import Leaf
+    from mrcore.formats.parquet.parquet_footer import Footer, RowGroup
+    from mrcore.formats.parquet.parquet_schema import Leaf
+    from mrcore.formats.parquet.pyarrow_reader import TableFile
     from mrcore.formats.row_form import Column
+    from mrcore.formats.schemas.column_ranges import Range
 
 PROBES = 12
 """Most row groups whose statistics every task checks, unless it can skip one of them."""

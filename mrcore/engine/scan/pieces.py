@@ -21,7 +21,7 @@ from mrcore.engine.scan.csv_rows import count_rows
 from mrcore.engine.spec import RowSource, TextSource
 from mrcore.engine.text.keys import border_tokenizer
 from mrcore.errors import CorruptionError, shown
-from mrcore.formats.csv_header import Header, read_header
+from mrcore.formats.csv.csv_header import Header, read_header
 from mrcore.formats.row_form import Csv
 from mrcore.kernels.shuffle.table import CountTable
 from mrcore.tuples import NamedTuple
@@ -30,7 +30,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.formats.decompression import Reading
+    from mrcore.formats.codecs.decompression import Reading
 
 WINDOW = 1 << 20
 _STEP_LEAST, _STEP_MAX = 64 << 10, 8 << 20  # bytes that are read at a time to find the end of a record

@@ -17,7 +17,7 @@ from mrcore.engine.expr.predicates import conjunction, conjuncts
 from mrcore.engine.expr.pruning import is_always_true, renamed
 from mrcore.engine.row_spec import Lookup, Select, Where, prune, take_step
 from mrcore.engine.rows.row_steps import CompiledSteps, RowProgram
-from mrcore.formats.parquet_statistics import counts_of
+from mrcore.formats.parquet.parquet_statistics import counts_of
 from mrcore.formats.row_form import PLAIN_TYPES, Column
 from mrcore.kernels.formats.scan_filter import Condition, Filter
 from mrcore.kernels.join.lookup import KeyFilter
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
 
     from mrcore.engine.row_spec import RowStep
-    from mrcore.formats.parquet_footer import Footer, RowGroup
+    from mrcore.formats.parquet.parquet_footer import Footer, RowGroup
     from mrcore.kernels.join.lookup import LookupTable
 
 STEPS_MAX = 32  # that are searched for conditions

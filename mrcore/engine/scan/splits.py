@@ -17,14 +17,14 @@ from msgspec.structs import replace
 from mrcore.config import TAPER
 from mrcore.engine.scan.packed_splits import equal_pieces_of, pieces_of
 from mrcore.engine.spec import Span
-from mrcore.formats.inputs import LOOK_BYTES, Input
+from mrcore.formats.discovery.inputs import LOOK_BYTES, Input
 from mrcore.storage.inputs.remote_files import find_remote
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Sequence
 
-    from mrcore.formats.packed_blocks import Entry
+    from mrcore.formats.codecs.packed_blocks import Entry
 
 FILES_MAX = 20_000
 """Most files that a packed split holds, because their names travel in the task's spec."""
@@ -83,7 +83,7 @@ def plan_splits(
     """Returns the spans of each map task, in input order.
 
     Args:
-        inputs: what :func:`mrcore.formats.inputs.find_inputs` found.
+        inputs: what :func:`mrcore.formats.discovery.inputs.find_inputs` found.
         split_bytes: target size of a split, at least 1.
         per_file: make one task of each file, whatever its size.
         taper: halve the split size after three quarters of the bytes.

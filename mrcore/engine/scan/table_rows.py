@@ -10,9 +10,9 @@ import msgspec
 from mrcore.engine.scan.bad_times import bad_time
 from mrcore.engine.scan.bad_values import bad_value
 from mrcore.engine.spec import RowSource
-from mrcore.formats.arrow_arrays import native_type
-from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.arrow_types import STORED, has_own_type, output_type, type_of_array
+from mrcore.formats.arrow.arrow_arrays import native_type
+from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_types import STORED, has_own_type, output_type, type_of_array
 from mrcore.formats.row_form import PLAIN_TYPES, Column, columnar_form, file_format
 from mrcore.kernels.base.hash import drawn
 from mrcore.kernels.values.arrow import ArrowReader
@@ -25,8 +25,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from mrcore.formats.arrow_arrays import Batch
-    from mrcore.formats.parquet import RowGroup, TableFile
+    from mrcore.formats.arrow.arrow_arrays import Batch
+    from mrcore.formats.parquet.pyarrow_reader import RowGroup, TableFile
     from mrcore.formats.row_form import TableForm
 
 

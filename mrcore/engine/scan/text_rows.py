@@ -19,7 +19,7 @@ from mrcore.engine.scan.row_faults import ROW_SHARE, Doubt
 from mrcore.engine.skipped_rows import TEXT_BYTES, SkipLog, SkippedRow
 from mrcore.engine.spec import RowRange, RowSource, Span
 from mrcore.errors import BudgetError, InputError, shown
-from mrcore.formats.csv_header import row_end
+from mrcore.formats.csv.csv_header import row_end
 from mrcore.formats.row_form import Columnar, ColumnFiles, Csv, JsonLines, TableFile, TextLines
 from mrcore.kernels.base.hash import drawn
 from mrcore.kernels.formats.csv import CsvReader
@@ -140,7 +140,7 @@ class RowReader:
                 return
             reader, begin = opened
             if span.schemas and isinstance(self._files, CsvRows):
-                from mrcore.formats.schema_check import check_names
+                from mrcore.formats.schemas.schema_check import check_names
 
                 check_names(self._files.names, span.schemas, span.path)
             self._reader, self._open, first = reader, (fd, span), begin

@@ -1,10 +1,11 @@
 """Gives tasks the text of compressed input as plain files, so that nothing else needs to know of compression.
 
 A task decompresses a small file by itself, in memory if its text is short, and likewise a part of a large file
-that can be read from the middle on (:mod:`mrcore.formats.packed_blocks`). The text of any other large file is cut into
-pieces (:mod:`mrcore.engine.scan.pieces`). The job's driver writes them into the job's folder while tasks read them
-(:mod:`mrcore.runtime.stages.unpacker`). A piece is removed when its task is done, so if it is needed once more, the
-task makes it again, as it does when the driver could not. Then the task also meets the driver's error, and reports it.
+that can be read from the middle on (:mod:`mrcore.formats.codecs.packed_blocks`). The text of any other large file is
+cut into pieces (:mod:`mrcore.engine.scan.pieces`). The job's driver writes them into the job's folder while tasks read
+them (:mod:`mrcore.runtime.stages.unpacker`). A piece is removed when its task is done, so if it is needed once more,
+the task makes it again, as it does when the driver could not. Then the task also meets the driver's error, and reports
+it.
 
 Every task loads this module, so what only text or compressed input needs is imported where it is used.
 """
@@ -20,9 +21,9 @@ import msgspec
 
 from mrcore.engine.spec import RowSource, TextSource
 from mrcore.errors import InputError
-from mrcore.formats.compressed import HEAD_BYTES, CompressedError, check_head, kind_of, packing_of
-from mrcore.formats.content import content_of, not_rows
-from mrcore.formats.inputs import RECODED, STREAM
+from mrcore.formats.codecs.compressed import HEAD_BYTES, CompressedError, check_head, kind_of, packing_of
+from mrcore.formats.discovery.content import content_of, not_rows
+from mrcore.formats.discovery.inputs import RECODED, STREAM
 from mrcore.formats.row_form import Columnar
 from mrcore.storage.filesystem.files import is_file_locked, open_apart, reading, writing
 from mrcore.storage.inputs.mapped import MAP_MIN, open_input, read_unchanged, sample
@@ -37,7 +38,7 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.pieces import Piece
     from mrcore.engine.spec import Span
     from mrcore.engine.text.keys import KeyFeed
-    from mrcore.formats.decompression import Decompressor, Reading
+    from mrcore.formats.codecs.decompression import Decompressor, Reading
     from mrcore.kernels.values.columns import Columns
 
 PREFIX = b"text-"
@@ -106,7 +107,7 @@ def _small_text(span: Span) -> bytes | None:
         CompressedError: the file is compressed, which the plan did not know.
     """
     if span.packing:
-        from mrcore.formats.decompression import small_text
+        from mrcore.formats.codecs.decompression import small_text
 
         return None if span.piece else small_text(span, span.original, MAP_MIN)
     if span.start or not 0 < span.stop == span.size < MAP_MIN:
@@ -219,7 +220,7 @@ def held(packing: str) -> int:
     """Returns the bytes of memory that it takes to decompress input of a format; 0 if that is none."""
     if not packing:
         return 0
-    from mrcore.formats.decompression import memory_of
+    from mrcore.formats.codecs.decompression import memory_of
 
     return memory_of("zstd" if packing == STREAM else packing) + _BUFFERS
 
@@ -267,7 +268,7 @@ def _text_of(
     packed: int, span: Span, rows: RowSource | None, *, may_be_cut: bool
 ) -> tuple[Reading, Decompressor | None]:  # fmt: skip
     """Returns what reads the text of a file, and what unpacks it, unless the user states its encoding."""
-    from mrcore.formats.decompression import Decompressor, is_followed_log, memory_of, planned_text, reader_of
+    from mrcore.formats.codecs.decompression import Decompressor, is_followed_log, memory_of, planned_text, reader_of
 
     encoding = "" if rows is None else rows.form.encoding
     if encoding or span.is_growing or is_followed_log(span) or not memory_of(span.packing):

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
     from mrcore.engine.shuffle.sampling import Place
     from mrcore.engine.spec import KeyExtraction
-    from mrcore.formats.inputs import Input
-    from mrcore.formats.line_order import LineOrder
+    from mrcore.formats.discovery.inputs import Input
+    from mrcore.formats.text.line_order import LineOrder
 
 BUCKET_BYTES = 256 * KIB  # of input for each bucket, which is then sorted inside the L2 cache
 FEW_BUCKETS, LINE_FACTOR = 256, 4  # beyond so many, buckets of lines are so much larger: they need fewer entries

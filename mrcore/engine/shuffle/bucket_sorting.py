@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from mrcore.engine.shuffle.merging import RunSegment
-    from mrcore.formats.line_order import LineOrder
+    from mrcore.formats.text.line_order import LineOrder
     from mrcore.kernels.shuffle.line_key import LineKeys
 
 OUT_BYTES = 256 << 10  # with the bucket, it stays in the cache

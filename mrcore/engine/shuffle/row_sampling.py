@@ -18,8 +18,8 @@ from mrcore.engine.scan.row_reader import Doubt, reader_of
 from mrcore.engine.shuffle.sampling import PLACE_BYTES, PLACES, keys_in, sampled_offsets, sampled_ranges, splitters_of
 from mrcore.engine.spec import KeyExtraction, RowSource, Span
 from mrcore.errors import BudgetError, InputError
-from mrcore.formats.decompression import open_head
-from mrcore.formats.inputs import Input
+from mrcore.formats.codecs.decompression import open_head
+from mrcore.formats.discovery.inputs import Input
 from mrcore.formats.row_form import Columnar, Parquet
 from mrcore.kernels.groupby.grouping import GroupTable, States
 from mrcore.storage.inputs.mapped import FileState
@@ -39,7 +39,7 @@ _PASSED = (Doubt, InputError, BudgetError)  # of rows that are no sample; a task
 
 
 class SampledFile(NamedTuple):
-    """The fields of a :class:`mrcore.formats.inputs.Input`, in a form that msgspec decodes."""
+    """The fields of a :class:`mrcore.formats.discovery.inputs.Input`, in a form that msgspec decodes."""
 
     path: bytes
     size: int | None
@@ -56,7 +56,7 @@ class RowKeys(msgspec.Struct, frozen=True):
     """Keys that are to be divided into ranges: those of groups, or those in the text of the only column.
 
     Attributes:
-        files: that have the rows: each the values of an :class:`mrcore.formats.inputs.Input`.
+        files: that have the rows: each the values of an :class:`mrcore.formats.discovery.inputs.Input`.
         partitions: at most so many ranges are wanted.
         rows: how to read them; without spans.
         grouping: the groups; None: the keys are those of a text.
@@ -131,7 +131,7 @@ def _chunks_of(inputs: list[Input], rows: RowSource, places: int) -> Iterator[tu
     """Yields the ranges of Parquet objects that are sampled."""
     if isinstance(rows.form, Parquet):
         from mrcore.engine.scan.parquet_rows import sampled_chunks
-        from mrcore.formats.parquet_footer import TAIL_BYTES
+        from mrcore.formats.parquet.parquet_footer import TAIL_BYTES
 
         objects = [source for source in inputs if source.copy]
         with expect_samples([(source.path, source.bytes - TAIL_BYTES, source.bytes) for source in objects]):

@@ -15,9 +15,9 @@ import contextlib
 from mrcore.engine.text.combiner import TokenTooLong
 from mrcore.engine.text.keys import KeyFeed, table_keys
 from mrcore.errors import InputError
-from mrcore.formats.compressed import HEAD_BYTES, large_window, packing_of
-from mrcore.formats.decompression import open_text
-from mrcore.formats.inputs import LOOK_BYTES
+from mrcore.formats.codecs.compressed import HEAD_BYTES, large_window, packing_of
+from mrcore.formats.codecs.decompression import open_text
+from mrcore.formats.discovery.inputs import LOOK_BYTES
 from mrcore.kernels.text.tokenize import spans
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.engine.spec import KeyExtraction
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
 
 PLACES = 24
 PLACE_BYTES = 8 << 10

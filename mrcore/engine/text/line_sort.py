@@ -11,7 +11,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from mrcore.formats.line_order import LineOrder
+    from mrcore.formats.text.line_order import LineOrder
 
 POOL_BYTES = 1 << 20
 SORT_BYTES = 8 << 20  # of records and their entries that are sorted at once; several such runs are merged

@@ -14,7 +14,7 @@ from mrcore.engine.spec import IndexKeys, ShuffleWrite, SketchWrite, TaskResult,
 from mrcore.engine.text.combiner import Combiner, Scheme
 from mrcore.engine.text.keys import KeyFeed, expander_bytes, is_copied, table_keys
 from mrcore.engine.text.text_feed import feed_span
-from mrcore.formats.compressed import CompressedError
+from mrcore.formats.codecs.compressed import CompressedError
 from mrcore.storage.intermediate.runfile import RunWriter
 from mrcore.storage.outputs.partfile import PartWriter
 

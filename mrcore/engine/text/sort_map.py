@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking
 from mrcore.engine.spec import ShuffleWrite, SortLines, TaskResult, TextSource
 from mrcore.engine.text.combiner import GIANT_SHARE, WINDOW, TokenTooLong
-from mrcore.formats.inputs import partial_record
+from mrcore.formats.discovery.inputs import partial_record
 from mrcore.kernels.shuffle.distribute import Distributor
 from mrcore.kernels.shuffle.line_key import LineKeys
 from mrcore.storage.intermediate.runfile import RunWriter
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import Buckets, Span, TaskSpec
-    from mrcore.formats.line_order import LineOrder
+    from mrcore.formats.text.line_order import LineOrder
 
 MEMORY_MAX = GIANT_SHARE << 31  # offsets in a bucket have 32 bits, so more memory allows no longer lines
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
     from typing import IO
 
-    from mrcore.formats.line_order import LineOrder
+    from mrcore.formats.text.line_order import LineOrder
 
     Input = Callable[[], Iterable[bytes | memoryview]]
 

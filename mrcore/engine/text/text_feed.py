@@ -13,10 +13,10 @@ import os
 from mrcore.config import MIB, show_size
 from mrcore.engine.text.combiner import TokenTooLong
 from mrcore.errors import BudgetError, shown
-from mrcore.formats.compressed import HEAD_BYTES, check_head, large_window, packing_of
-from mrcore.formats.content import content_of, not_text
-from mrcore.formats.decompression import WINDOW_FREE, Decompressor, memory_of, window_error
-from mrcore.formats.json_words import report_json_pipe
+from mrcore.formats.codecs.compressed import HEAD_BYTES, check_head, large_window, packing_of
+from mrcore.formats.codecs.decompression import WINDOW_FREE, Decompressor, memory_of, window_error
+from mrcore.formats.discovery.content import content_of, not_text
+from mrcore.formats.json.json_words import report_json_pipe
 from mrcore.kernels.base.fault import TruncatedError
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.filesystem.mapping import NoMappingError
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Span
     from mrcore.engine.text.keys import KeyFeed
-    from mrcore.formats.decompression import Reading
+    from mrcore.formats.codecs.decompression import Reading
 
 STREAM_BUFFER = 1 << 20  # bytes per read of a stream; fits the L2 cache
 ALIGN_BYTES = 64 << 10  # read of a remote file at a time, to find where a token ends

@@ -15,7 +15,7 @@ import msgspec
 
 from mrcore.config import SMALL_INPUT
 from mrcore.errors import MrcoreError
-from mrcore.formats.arrow_library import NeedsArrow
+from mrcore.formats.arrow.arrow_library import NeedsArrow
 from mrcore.formats.row_form import Columnar, Parquet, open_columnar
 from mrcore.gc_pause import PausedGC
 from mrcore.urls import is_url
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.shuffle.row_sampling import RowKeys
     from mrcore.executors.questions import Answer, Question
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.row_form import Column, ColumnarForm
 
 QUESTION_BYTES = 64 << 10
@@ -43,16 +43,16 @@ _LATER = (
 def find_columns(
     inputs: Sequence[Input], form: ColumnarForm, stated: tuple[Column, ...] = (), *, has_workers: bool = True
 ) -> tuple[Column, ...]:
-    """Returns the columns of files; see :func:`mrcore.formats.table_columns.find_table_columns`.
+    """Returns the columns of files; see :func:`mrcore.formats.schemas.table_columns.find_table_columns`.
 
     The footers of most Parquet files tell all. For other files, this process looks itself if it has pyarrow already, if
     it is a worker, or if no job with workers will follow. So it does if the files are so small that it can run the job
     itself.
     """
-    from mrcore.formats.table_columns import find_table_columns
+    from mrcore.formats.schemas.table_columns import find_table_columns
 
     if isinstance(form, Parquet):
-        from mrcore.formats.parquet_footer import open_footer
+        from mrcore.formats.parquet.parquet_footer import open_footer
 
         with contextlib.suppress(NeedsArrow):
             return find_table_columns(inputs, functools.partial(open_footer, form=form), stated)
@@ -90,7 +90,7 @@ def _is_native(wanted: RowKeys) -> bool:
     if not isinstance(wanted.rows.form, Parquet) or not wanted.files:
         return False
     from mrcore.engine.scan.parquet_columns import leaves_of
-    from mrcore.formats.parquet_footer import open_footer
+    from mrcore.formats.parquet.parquet_footer import open_footer
     from mrcore.storage.filesystem.files import reading
     from mrcore.storage.inputs.mapped import open_input
 

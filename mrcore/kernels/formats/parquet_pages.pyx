@@ -147,7 +147,7 @@ cdef class ColumnCursor:
         bits: 8 or 16 for integers that are narrower than their INT32.
         multiplier: from the unit of integers in the file to that of ``type``.
         is_nanoseconds: an INT64 has nanoseconds. They are rounded down to microseconds, as those of an INT96 are.
-        calendar: of dates and timestamps, a :class:`mrcore.formats.spark_calendar.Calendar`.
+        calendar: of dates and timestamps, a :class:`mrcore.formats.parquet.spark_calendar.Calendar`.
         is_clipped: a date or timestamp outside of the years 1 to 9999 becomes the nearest one inside.
 
     Attributes:
@@ -183,7 +183,7 @@ cdef class ColumnCursor:
             read_into: fills a buffer from an offset of the file on. Returns the number of bytes; 0 at the file's end.
             path: the file's name in errors.
             start, size: the chunk's bytes in the file.
-            codec: as :func:`mrcore.formats.parquet_codecs.codec_of` returns it.
+            codec: as :func:`mrcore.formats.parquet.parquet_codecs.codec_of` returns it.
         """
         self.close()
         self.read_into, self.path, self.codec, self.codec_number = read_into, path, codec, codec.number

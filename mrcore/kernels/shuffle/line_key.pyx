@@ -9,7 +9,8 @@ cdef tuple IGNORED = ("", "nondictionary", "nonprinting")  # as mr_ignore
 
 
 cdef class LineKeys:
-    """The keys of a :class:`mrcore.formats.line_order.LineOrder`. Other kernels pass its ``order`` to ``mr_line_key``.
+    """The keys of a :class:`mrcore.formats.text.line_order.LineOrder`. Other kernels pass its ``order`` to
+    ``mr_line_key``.
 
     Raises:
         ValueError, OverflowError: the order is invalid.

@@ -21,7 +21,7 @@ from mrcore.engine.operators.row_conversions import (
 )
 from mrcore.engine.python.program import RowFeeding, RowPairing, RowWriting
 from mrcore.engine.row_spec import Explode, Lookup, Select, Where, columns_after, take_step, with_last_named
-from mrcore.formats.arrow_types import LIST_OF
+from mrcore.formats.arrow.arrow_types import LIST_OF
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, JsonLines
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled

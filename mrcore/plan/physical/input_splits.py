@@ -12,10 +12,10 @@ from mrcore import config
 from mrcore.engine.scan.splits import FILE_COST, plan_equal_splits, plan_splits
 from mrcore.engine.spec import Span
 from mrcore.errors import InputError, UsageError, shown
-from mrcore.formats.compressed import HEAD_BYTES, UNICODE
-from mrcore.formats.content import check_rows_are_text, packing_of_rows
-from mrcore.formats.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs, partial_record
-from mrcore.formats.paths import Operands, options_of
+from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE
+from mrcore.formats.discovery.content import check_rows_are_text, packing_of_rows
+from mrcore.formats.discovery.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs, partial_record
+from mrcore.formats.discovery.paths import Operands, options_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet, file_format
 from mrcore.plan.physical.scans import Documents, LeftRows, Rows, Text
 from mrcore.storage.inputs import streams
@@ -27,9 +27,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.formats.growing import Snapshots
-    from mrcore.formats.line_order import LineOrder
-    from mrcore.formats.packed_blocks import Entry
+    from mrcore.formats.codecs.packed_blocks import Entry
+    from mrcore.formats.discovery.growing import Snapshots
+    from mrcore.formats.text.line_order import LineOrder
     from mrcore.plan.options import Options
     from mrcore.plan.physical.parquet_scans import ParquetScan
     from mrcore.plan.physical.stages import Source, Stage
@@ -110,7 +110,7 @@ def find_source(
         order: by which the lines are sorted, if they are.
 
     Raises:
-        InputError: see :func:`mrcore.formats.inputs.find_inputs`.
+        InputError: see :func:`mrcore.formats.discovery.inputs.find_inputs`.
     """
     is_fine = options.split is not None and options.split < LOOK_BYTES  # then small files may be cut
     logs = _files_of(files.cut) if files.cut else []
@@ -208,7 +208,7 @@ def split_inputs(
         return not isinstance(files.form, Csv) and not is_recoded
 
     def entries_of(source: Input) -> Sequence[Entry]:
-        from mrcore.formats.packed_blocks import find_entries
+        from mrcore.formats.codecs.packed_blocks import find_entries
 
         return find_entries(source) if has_entries(source) else ()
 

@@ -11,7 +11,7 @@ from mrcore.engine.operators import Operator
 from mrcore.engine.spec import GroupRows
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, RowForm, TableForm
-from mrcore.formats.text_options import TextOptions
+from mrcore.formats.text.text_options import TextOptions
 from mrcore.plan.physical.reducers import HashAggregate
 
 
@@ -73,7 +73,7 @@ class Lines(Operator, msgspec.Struct, frozen=True):
         ending = ".tsv" if self.format == "tabs" else f".{self.format}"
         if not compression:
             return ending if self.table is not None or self.folders else ""
-        from mrcore.formats.compression import ENDINGS
+        from mrcore.formats.codecs.compression import ENDINGS
 
         return ("" if self.format in ("tsv", "text") else ending) + ENDINGS[compression]
 
@@ -82,7 +82,7 @@ class Lines(Operator, msgspec.Struct, frozen=True):
         """What a file begins with: a line of the columns' names."""
         if self.format == "tsv":  # pairs, which have no names
             return b""
-        from mrcore.formats.csv_header import head_of
+        from mrcore.formats.csv.csv_header import head_of
 
         return head_of(self.format, self.columns)
 

@@ -9,9 +9,9 @@ import contextlib
 
 from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
 from mrcore.errors import InputError
-from mrcore.formats.inputs import sampled
-from mrcore.formats.parquet_footer import expect_footers, open_footer
-from mrcore.formats.parquet_schema import BYTE_ARRAY
+from mrcore.formats.discovery.inputs import sampled
+from mrcore.formats.parquet.parquet_footer import expect_footers, open_footer
+from mrcore.formats.parquet.parquet_schema import BYTE_ARRAY
 from mrcore.formats.row_form import Parquet
 from mrcore.plan.physical.scans import Rows, Text
 from mrcore.storage.filesystem.files import reading
@@ -22,8 +22,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.formats.inputs import Input
-    from mrcore.formats.parquet_footer import Footer
+    from mrcore.formats.discovery.inputs import Input
+    from mrcore.formats.parquet.parquet_footer import Footer
     from mrcore.formats.row_form import Column
     from mrcore.plan.physical.stages import Source
 

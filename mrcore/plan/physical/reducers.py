@@ -13,7 +13,7 @@ from mrcore.engine.least_memory import MERGE_LEAST, combiner_least, grouper_leas
 from mrcore.engine.operators import Operator
 from mrcore.engine.operators.text import ParseLines, show_stop_words
 from mrcore.engine.row_spec import Grouping
-from mrcore.formats.line_order import LineOrder
+from mrcore.formats.text.line_order import LineOrder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

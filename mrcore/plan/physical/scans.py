@@ -15,7 +15,7 @@ from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles, RowForm, fi
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.formats.inputs import Found
+    from mrcore.formats.discovery.inputs import Found
     from mrcore.plan.physical.stages import Source
 
 
@@ -60,7 +60,7 @@ class Rows(Operator, msgspec.Struct, frozen=True):
     def describe(self) -> str:
         parts = [file_format(self.form).method or file_format(self.form).name]
         if pattern := getattr(self.form, "pattern", ""):
-            from mrcore.formats.arrow_regex import show_scan
+            from mrcore.formats.arrow.arrow_regex import show_scan
 
             parts.append(show_scan(pattern))
         columns = [f"{column.name.lstrip(HIDDEN)} {column.type}" for column in self.columns]

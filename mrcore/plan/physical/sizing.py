@@ -21,8 +21,8 @@ from mrcore.engine.least_memory import (
     with_read_ahead,
 )
 from mrcore.errors import BudgetError, UsageError, shown
-from mrcore.formats.compressed import large_window
-from mrcore.formats.inputs import Input
+from mrcore.formats.codecs.compressed import large_window
+from mrcore.formats.discovery.inputs import Input
 from mrcore.formats.registry import ARROW_MEMORY, SCAN_LEAST, SCAN_SHARE
 from mrcore.formats.row_form import Columnar
 from mrcore.plan.key_checks import check_keys
@@ -49,7 +49,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.formats.growing import Snapshots
+    from mrcore.formats.discovery.growing import Snapshots
     from mrcore.plan.options import Options
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
@@ -117,7 +117,7 @@ def size_graph(
 
     Raises:
         UsageError, InputError: see :func:`mrcore.plan.options.check_options`, :func:`check_graph` and
-            :func:`mrcore.formats.inputs.find_inputs`.
+            :func:`mrcore.formats.discovery.inputs.find_inputs`.
         BudgetError: the memory is not enough.
     """
     check_graph(graph)
@@ -367,7 +367,7 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
             hint += f", or -j 1 and {config.show_size(held + least)}"
         packings = {packing: path for splits in sizing.splits.values() for packing, path in splits.packings.items()}
         if large_window(largest := max(packings, key=large_window, default="")):
-            from mrcore.formats.decompression import window_error
+            from mrcore.formats.codecs.decompression import window_error
 
             hint = hint.replace("give it", "give the job --memory")
             raise window_error(packings[largest], largest, f"{config.show_size(memory)} is too little: {hint}")

@@ -36,10 +36,10 @@ if TYPE_CHECKING:
     from mrcore.engine.operators.row_shuffles import HashJoin, RowMerge, ShuffleKey
     from mrcore.engine.operators.text import ParseLines
     from mrcore.engine.row_spec import Grouping
-    from mrcore.formats.inputs import Found
-    from mrcore.formats.line_order import LineOrder
+    from mrcore.formats.discovery.inputs import Found
     from mrcore.formats.row_form import Column, TableForm
-    from mrcore.formats.text_options import TextOptions
+    from mrcore.formats.text.line_order import LineOrder
+    from mrcore.formats.text.text_options import TextOptions
     from mrcore.plan.physical.outputs import Emit
     from mrcore.plan.physical.scans import Scan
 
@@ -260,7 +260,7 @@ class Stage(msgspec.Struct, frozen=True):
         """The memory that it takes to compress its result."""
         if self.lines is None or self.lines.text is None:
             return 0
-        from mrcore.formats.compression import MEMORY
+        from mrcore.formats.codecs.compression import MEMORY
 
         return MEMORY[self.lines.text.compression]
 

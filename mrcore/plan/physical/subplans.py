@@ -2,7 +2,7 @@
 
 Corpus steps read and write whole files, whose records they keep byte for byte. So a plan with such steps is cut at
 them. A subplan that comes before a cut leaves files as its stage's output, and one behind it scans these like input
-files, under a path that begins with :data:`mrcore.formats.paths.INTERMEDIATE`.
+files, under a path that begins with :data:`mrcore.formats.discovery.paths.INTERMEDIATE`.
 """
 
 from __future__ import annotations

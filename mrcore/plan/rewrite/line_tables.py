@@ -7,7 +7,7 @@ import codecs
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.functions.implied_rows import TextRow
 from mrcore.engine.functions.row_makers import Extracted
-from mrcore.formats.paths import options_of
+from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.row_form import IS_MATCHED, Column, TextLines
 from mrcore.plan.nodes import (
     LINES,

@@ -3,8 +3,8 @@
 The lineage of a column tells these types (:mod:`mrcore.plan.schemas`). A computed column has its plain type.
 
 Native code has no lists and no nanoseconds. So where no function and no group stands between the file and the output,
-such a column is read in its stored form (:mod:`mrcore.formats.stored_arrays`), and goes through the steps as ints or
-bytes. If a step looks at its values, it is read in both forms, and the stored one is a hidden column until the end.
+such a column is read in its stored form (:mod:`mrcore.formats.arrow.stored_arrays`), and goes through the steps as ints
+or bytes. If a step looks at its values, it is read in both forms, and the stored one is a hidden column until the end.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from msgspec.structs import replace
 
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import Col, columns_in
-from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.arrow_types import PLAIN, STORED, TEXT, holds, is_spelled, name_of, output_type
-from mrcore.formats.inputs import find_inputs
+from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_types import PLAIN, STORED, TEXT, holds, is_spelled, name_of, output_type
+from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar
 from mrcore.plan.joins import renamed
 from mrcore.plan.nested_types import arrow_type_of, is_json_value
@@ -118,7 +118,7 @@ def _json_types_of(fields: Iterable[Field]) -> JsonTypes:
                 keys.setdefault(table, {})[column.path[0]] = None
     if not keys:
         return {}
-    from mrcore.formats.json_shapes import find_shapes
+    from mrcore.formats.json.json_shapes import find_shapes
 
     inputs = {table: tuple(find_inputs(table.paths, raw=table.raw, look=True)) for table in keys}
     return {table: find_shapes(inputs[table], tuple(names), table.form.encoding) for table, names in keys.items()}

@@ -161,9 +161,9 @@ def _bounds_in_files(table: nodes.Table, name: str) -> Bounds:
     column = _schema(table)[name]
     if not isinstance(table.form, Parquet) or table.steps or column.in_path or column.type not in _TYPE_BOUNDS:
         return None
-    from mrcore.formats.column_ranges import Range
-    from mrcore.formats.inputs import find_inputs, sampled
-    from mrcore.formats.parquet_footer import expect_footers, open_footer
+    from mrcore.formats.discovery.inputs import find_inputs, sampled
+    from mrcore.formats.parquet.parquet_footer import expect_footers, open_footer
+    from mrcore.formats.schemas.column_ranges import Range
     from mrcore.storage.filesystem.files import reading
     from mrcore.storage.inputs.mapped import open_input
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.formats.paths import like
+from mrcore.formats.discovery.paths import like
 from mrcore.plan.nodes import Node, Scan, Table, rebuild
 
 

@@ -121,7 +121,7 @@ class DatasetSink(Unresumed):
 
     def _source(self, name: str, part: TaskResult) -> PartSource:
         from mrcore.distributed.datasets.dataset_writer import PartSource
-        from mrcore.formats.compression import compression_in
+        from mrcore.formats.codecs.compression import compression_in
         from mrcore.wire.dataset_messages import PartFacts
 
         packing = compression_in(name)

@@ -16,7 +16,7 @@ import msgspec
 
 from mrcore.engine.spec import TaskResult
 from mrcore.errors import OutputExistsError, UsageError, reason, shown
-from mrcore.formats.inputs import (
+from mrcore.formats.discovery.inputs import (
     OUTPUT_IDENTITY,
     OUTPUT_MANIFEST,
     OUTPUT_MARKER,

@@ -10,7 +10,7 @@ import stat
 
 from mrcore.errors import OutputExistsError, UsageError, did_you_mean, shown
 from mrcore.formats.registry import COLUMNAR, SUFFIXES
-from mrcore.formats.text_options import TextOptions
+from mrcore.formats.text.text_options import TextOptions
 from mrcore.notes import note
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.storage.inputs.remote_files import dataset_of
@@ -142,7 +142,7 @@ def target_of(
     elif compression == "none":
         compression = ""
     if compression:
-        from mrcore.formats.compression import Compressor
+        from mrcore.formats.codecs.compression import Compressor
 
         Compressor(compression)  # a missing library is found before the job
     if ending in _COMPRESSED or ending in _UNWRITABLE:

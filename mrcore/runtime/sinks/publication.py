@@ -11,7 +11,7 @@ import json
 import os
 import stat
 
-from mrcore.formats.inputs import OUTPUT_IDENTITY, OUTPUT_MANIFEST, OUTPUT_MARKER, OUTPUT_SKIPPED
+from mrcore.formats.discovery.inputs import OUTPUT_IDENTITY, OUTPUT_MANIFEST, OUTPUT_MARKER, OUTPUT_SKIPPED
 from mrcore.storage.filesystem.files import publish, sync_directory, writing
 from mrcore.storage.inputs.mapped import sample
 from mrcore.storage.intermediate.work_files import MOVES, OLD, foreign

@@ -20,7 +20,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.runtime.sinks.base import FileId, Sink
 
 

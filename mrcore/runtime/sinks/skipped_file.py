@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.formats.compression import compressed
+from mrcore.formats.codecs.compression import compressed
 from mrcore.runtime.sinks.names import compression_of, single_sink
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.runtime.skipped import Skipped

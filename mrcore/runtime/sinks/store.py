@@ -25,7 +25,7 @@ from mrcore.engine.interruption import interruptible
 from mrcore.engine.spec import TaskResult
 from mrcore.engine.store_tasks import upload_part
 from mrcore.errors import MrcoreError, OutputExistsError, reason, shown
-from mrcore.formats.inputs import OUTPUT_SIGNS
+from mrcore.formats.discovery.inputs import OUTPUT_SIGNS
 from mrcore.notes import note
 from mrcore.runtime.sinks.directory import BESIDE, check_flags, files_beside
 from mrcore.runtime.sinks.part_names import with_names

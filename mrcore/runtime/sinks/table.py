@@ -8,8 +8,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Col
-from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.arrow_types import PLAIN, has_own_type, output_schema
+from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_types import PLAIN, has_own_type, output_schema
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
 from mrcore.plan.nodes import Select, Write
 from mrcore.plan.properties import schema_of

@@ -173,7 +173,7 @@ class Delivery:
         if self._file is not None:
             self._file.write(blocks)
         elif self._lines is not None and self._lines.text is not None:  # the only part of a directory
-            from mrcore.formats.text_encoder import TextEncoder
+            from mrcore.formats.text.text_encoder import TextEncoder
 
             self.bytes += self.sink.write(TextEncoder(self._lines.text).encode(blocks), records)
         else:
@@ -215,6 +215,6 @@ def _single_head(lines: Lines) -> bytes:
     """Returns what a result begins with that is one file."""
     if lines.format not in ("csv", "tabs"):
         return lines.head
-    from mrcore.formats.csv_single_header import single_header
+    from mrcore.formats.csv.csv_single_header import single_header
 
     return single_header([column.name for column in lines.columns], b"," if lines.format == "csv" else b"\t")

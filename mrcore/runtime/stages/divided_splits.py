@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from mrcore import config
 from mrcore.engine.spec import PartWrite, RowSource, Span, TextSource
-from mrcore.formats.inputs import LOOK_BYTES
+from mrcore.formats.discovery.inputs import LOOK_BYTES
 from mrcore.plan.physical.input_splits import PYTHON_SPLIT_MIN
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.scans import Text

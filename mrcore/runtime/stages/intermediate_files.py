@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from mrcore.engine.spec import CopyText, PartWrite, TaskSpec, TextSource
 from mrcore.executors.base import Step
-from mrcore.formats.inputs import Input
+from mrcore.formats.discovery.inputs import Input
 from mrcore.formats.row_form import TextLines, file_format
 from mrcore.plan.physical.scans import Files
 from mrcore.plan.physical.sizing import size_intermediate

@@ -100,7 +100,7 @@ def compression_specs(
 
 def compressed_range_bytes(total: int, compression: str, least: int = 0) -> int:
     """Returns how many of ``total`` bytes a task compresses: whole blocks, and more than ``least``."""
-    from mrcore.formats.compression import block_bytes
+    from mrcore.formats.codecs.compression import block_bytes
 
     block = block_bytes(compression)
     return max(COMPRESSED_BYTES, total // TASKS_MAX + block, least + block) // block * block

@@ -21,9 +21,9 @@ import msgspec
 from mrcore.engine.parts.text_part import read_range
 from mrcore.engine.spec import CopyText, PartWrite, TaskResult, TaskSpec, TextSource
 from mrcore.executors.base import Step
-from mrcore.formats.compression import compressed
+from mrcore.formats.codecs.compression import compressed
 from mrcore.formats.registry import FORMATS
-from mrcore.formats.text_options import TextOptions
+from mrcore.formats.text.text_options import TextOptions
 from mrcore.runtime.stages.joined_parts import compressed_range_bytes, compression_specs, spans_of_pieces
 from mrcore.runtime.stages.left_parts import ranges_of, remove_file
 from mrcore.storage.filesystem.files import reading
@@ -33,8 +33,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from mrcore.formats.arrow.table_writer import TableWriter
     from mrcore.formats.row_form import TableForm
-    from mrcore.formats.table_writer import TableWriter
     from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.stages.stage_steps import StageSteps
 
@@ -131,7 +131,7 @@ class _EscapedFile:
     """Escapes formulas in this process, as the text arrives."""
 
     def __init__(self, steps: StageSteps, output: SingleFile, options: TextOptions) -> None:
-        from mrcore.formats.formulas import FormulaEscaper
+        from mrcore.formats.csv.formulas import FormulaEscaper
 
         self._disk = steps.execution.disk
         self._output = output
@@ -188,8 +188,8 @@ class _TableFile:
     """
 
     def __init__(self, steps: StageSteps, stage: int, output: SingleFile, table: TableForm) -> None:
-        from mrcore.formats.arrow_library import import_pyarrow
-        from mrcore.formats.table_writer import FixedBatches
+        from mrcore.formats.arrow.arrow_library import import_pyarrow
+        from mrcore.formats.arrow.table_writer import FixedBatches
 
         import_pyarrow()
         self._steps = steps

@@ -12,7 +12,7 @@ import os
 
 from mrcore import config
 from mrcore.errors import BudgetError, InputError
-from mrcore.formats.inputs import STREAM
+from mrcore.formats.discovery.inputs import STREAM
 from mrcore.formats.row_form import Columnar
 from mrcore.storage.inputs.mapped import sample
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.spec import TaskSpec
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.physical.sizing import Sizing
 
 SPLITS_A_WORKER = 2  # so that workers end at about the same time
@@ -62,7 +62,7 @@ def expected_input_bytes(sizing: Sizing) -> int:
 
 def _sampled_text_bytes(source: Input) -> int:
     """Returns about how many bytes of text a compressed file has, from how much its beginning expands."""
-    from mrcore.formats.decompression import Decompressor
+    from mrcore.formats.codecs.decompression import Decompressor
 
     assert source.size is not None
     packed = b""

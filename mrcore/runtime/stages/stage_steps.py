@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from mrcore.engine.parts import Part
     from mrcore.engine.spec import TaskResult, TaskSpec
     from mrcore.executors.base import Executor, Step
-    from mrcore.formats.inputs import Input
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.options import Options
     from mrcore.plan.physical.input_splits import Splits
     from mrcore.plan.physical.sizing import Sizing

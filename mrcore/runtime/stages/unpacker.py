@@ -16,9 +16,9 @@ from mrcore.engine.scan.pieces import Piece, PieceCutter, borders_of
 from mrcore.engine.scan.unpacking import ASKED, LOCK, PREFIX, TEXT, name_of
 from mrcore.engine.spec import RowSource, TextSource
 from mrcore.errors import BudgetError, InputError
-from mrcore.formats.compressed import HEAD_BYTES, packing_of
-from mrcore.formats.decompression import planned_text, text_reader
-from mrcore.formats.inputs import STREAM
+from mrcore.formats.codecs.compressed import HEAD_BYTES, packing_of
+from mrcore.formats.codecs.decompression import planned_text, text_reader
+from mrcore.formats.discovery.inputs import STREAM
 from mrcore.storage.filesystem.files import open_apart, write_atomically, writing
 from mrcore.storage.filesystem.locks import lock_file
 from mrcore.storage.inputs import streams
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
     from mrcore.engine.spec import Span, TaskSpec
-    from mrcore.formats.decompression import Reading
+    from mrcore.formats.codecs.decompression import Reading
     from mrcore.storage.intermediate.budget import DiskBudget
 
 PATIENCE_S = 1.0

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 REPLACED = b"_replaced"
-CURRENT = b"_CURRENT"  # the list of the larger folders; see mrcore.formats.epoch_folders
+CURRENT = b"_CURRENT"  # the list of the larger folders; see mrcore.formats.discovery.epoch_folders
 _IN_EPOCH = rb"(epoch-[0-9]+(?:-[0-9]+)?(?:/[^/]*)?)/?\Z"
 
 T = TypeVar("T")

@@ -68,7 +68,7 @@ class FileState(NamedTuple):
     def is_kept(self, status: os.stat_result) -> bool:
         """Whether a file is still in this state, or has become longer.
 
-        Only a checksum tells whether a longer file begins as before: see :mod:`mrcore.formats.growing`.
+        Only a checksum tells whether a longer file begins as before: see :mod:`mrcore.formats.discovery.growing`.
         """
         if (status.st_dev, status.st_ino) != self[:2] or status.st_size < self.size:
             return False

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.errors import UsageError
-from mrcore.formats.csv_header import head_of
+from mrcore.formats.csv.csv_header import head_of
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, TableForm
 from mrcore.plan.nodes import Changes, InSessions, InWindows, LateForSessions, Limit, Node, Write, walk

@@ -17,7 +17,7 @@ from mrcore.engine.functions.row_functions import KeyOfRow, RowOfGroup, line_of,
 from mrcore.engine.functions.window_functions import bounds_of, id_of, layout_of, time_of
 from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.errors import UsageError
-from mrcore.formats.csv_header import head_of
+from mrcore.formats.csv.csv_header import head_of
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, TableForm
 from mrcore.plan.nodes import Explode, GroupBy, InSessions, Table, Write, walk

@@ -6,7 +6,7 @@ import itertools
 
 from msgspec.structs import replace
 
-from mrcore.formats.paths import copied_paths, options_of
+from mrcore.formats.discovery.paths import copied_paths, options_of
 from mrcore.formats.row_form import Csv
 from mrcore.plan.nodes import (
     Changes,

@@ -14,7 +14,7 @@ from mrcore.connectors.files.followed import Followed
 from mrcore.connectors.files.listing import covers
 from mrcore.connectors.listen.source import ListeningSource
 from mrcore.errors import OutputExistsError, plain_text, shown
-from mrcore.formats.paths import followed_paths
+from mrcore.formats.discovery.paths import followed_paths
 from mrcore.notes import note
 from mrcore.storage.epochs.dead_letters import DeadLetters
 from mrcore.storage.outputs.output_guard import Kind, check_output, claim_output

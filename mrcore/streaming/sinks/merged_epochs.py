@@ -24,11 +24,11 @@ import time
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import PartWrite
 from mrcore.errors import CorruptionError, shown
-from mrcore.formats.csv_header import head_of
-from mrcore.formats.epoch_folders import Current, epochs_name, epochs_of, read_current
-from mrcore.formats.inputs import OUTPUT_MERGED
+from mrcore.formats.csv.csv_header import head_of
+from mrcore.formats.discovery.epoch_folders import Current, epochs_name, epochs_of, read_current
+from mrcore.formats.discovery.inputs import OUTPUT_MERGED
 from mrcore.formats.registry import COLUMNAR
-from mrcore.formats.text_encoder import TextEncoder
+from mrcore.formats.text.text_encoder import TextEncoder
 from mrcore.net.thread_pool import ThreadPool
 from mrcore.storage.epochs.replaced import CURRENT, REPLACED
 from mrcore.storage.filesystem.files import sync_file, writing

@@ -22,8 +22,8 @@ import os
 from typing import NamedTuple
 
 from mrcore.errors import UsageError, shown
-from mrcore.formats.epoch_folders import epochs_of
-from mrcore.formats.inputs import OUTPUT_MARKER, OUTPUT_STAGED
+from mrcore.formats.discovery.epoch_folders import epochs_of
+from mrcore.formats.discovery.inputs import OUTPUT_MARKER, OUTPUT_STAGED
 from mrcore.storage.epochs.stream_marker import StreamMarker
 from mrcore.storage.filesystem.files import sync_file, writing
 from mrcore.storage.filesystem.removal import list_names, remove_empty, remove_tree

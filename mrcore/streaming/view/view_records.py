@@ -8,7 +8,7 @@ from typing import Any
 from mrcore.engine.column_names import BOUNDS
 from mrcore.engine.scan.csv_pieces import CsvPieces
 from mrcore.errors import UsageError
-from mrcore.formats.csv_header import encode_row
+from mrcore.formats.csv.csv_header import encode_row
 from mrcore.formats.typed_text import parse_line
 from mrcore.kernels.values.value import counted
 from mrcore.storage.outputs.partfile import lines_of_part, pieces_of_part

@@ -12,7 +12,7 @@ from mrcore.engine.column_names import BOUNDS
 from mrcore.engine.python.literals import literal
 from mrcore.engine.scan.csv_pieces import CsvPieces
 from mrcore.errors import UsageError
-from mrcore.formats.csv_header import encode_row
+from mrcore.formats.csv.csv_header import encode_row
 from mrcore.formats.row_form import Column
 from mrcore.formats.typed_text import parse_line
 from mrcore.kernels.values.columns import encode_key

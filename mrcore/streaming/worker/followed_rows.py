@@ -17,7 +17,7 @@ from mrcore.engine.scan.text_rows import files_of, mended
 from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.engine.spec import RowSource
 from mrcore.errors import BadRecordError, BudgetError, InputError, shown
-from mrcore.formats.csv_header import read_header
+from mrcore.formats.csv.csv_header import read_header
 from mrcore.formats.row_form import Csv
 from mrcore.kernels.formats.csv import CsvReader
 from mrcore.streaming.worker import bad_rows

@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from mrcore.connectors.files.identity import Position
     from mrcore.engine.scan.table_rows import TableReader
     from mrcore.engine.spec import RowSource
-    from mrcore.formats.arrow_arrays import Batch
-    from mrcore.formats.parquet import TableFile
+    from mrcore.formats.arrow.arrow_arrays import Batch
+    from mrcore.formats.parquet.pyarrow_reader import TableFile
     from mrcore.kernels.values.columns import Columns
 
     Batches = Iterator[tuple[TableFile, Batch, int]]

@@ -11,7 +11,7 @@ import os
 
 from mrcore.engine.scan.pieces import PieceCutter, borders_of
 from mrcore.engine.spec import Span
-from mrcore.formats.decompression import Decompressor, reader_of
+from mrcore.formats.codecs.decompression import Decompressor, reader_of
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.streams import memory_file
 

@@ -11,8 +11,8 @@ import os
 
 from mrcore.engine.parts import Part, RowPart, open_part
 from mrcore.engine.spec import PartWrite
-from mrcore.formats.arrow_types import is_spelled
-from mrcore.formats.csv_header import head_of
+from mrcore.formats.arrow.arrow_types import is_spelled
+from mrcore.formats.csv.csv_header import head_of
 from mrcore.storage.epochs.epoch_records import Output
 
 TYPE_CHECKING = False

@@ -14,7 +14,7 @@ from line_stream import LineStream
 from mrcore.connectors.files import known_files
 from mrcore.connectors.files.followed import Followed
 from mrcore.errors import InputError
-from mrcore.formats.inputs import find_inputs
+from mrcore.formats.discovery.inputs import find_inputs
 
 LONG_AGO_S = 1e9
 

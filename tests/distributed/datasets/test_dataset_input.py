@@ -11,7 +11,7 @@ from mrcore.cli.main import main
 from mrcore.distributed.driver import task_packer
 from mrcore.engine.spec import Span
 from mrcore.errors import InputError
-from mrcore.formats.inputs import find_inputs
+from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.storage.inputs.remote_files import RemoteFile
 
 ROWS = [(number, f"town {number % 7}", 'said "so",\nand left' if number % 50 == 0 else "") for number in range(20_000)]

@@ -19,9 +19,9 @@ from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import Call, Col, Expression, Lit, function_of
 from mrcore.engine.expr.pruning import conditions_of, may_be_true
 from mrcore.engine.row_spec import Select, Where
-from mrcore.formats.column_ranges import Range
-from mrcore.formats.parquet_footer import Footer
+from mrcore.formats.parquet.parquet_footer import Footer
 from mrcore.formats.row_form import Column
+from mrcore.formats.schemas.column_ranges import Range
 from mrcore.storage.inputs.byte_ranges import FileRanges
 
 TYPES = {"i": "int", "f": "float", "s": "string", "b": "bool", "d": "date", "t": "timestamp", "m": "decimal(2)"}

@@ -11,7 +11,7 @@ from mrcore.engine.scan.csv_pieces import CsvPieces
 from mrcore.engine.spec import PartWrite
 from mrcore.errors import BadRecordError
 from mrcore.formats.row_form import Column, TableForm
-from mrcore.formats.text_options import TextOptions
+from mrcore.formats.text.text_options import TextOptions
 from mrcore.kernels.values.columns import Columns
 from mrcore.storage.intermediate.column_file import read_batches
 from mrcore.storage.outputs.part_list import beside, read_list

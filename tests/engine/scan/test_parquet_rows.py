@@ -17,11 +17,11 @@ import mrcore as mr
 from mrcore.engine.row_spec import Sampling
 from mrcore.engine.scan.parquet_rows import ParquetReader
 from mrcore.engine.spec import RowSource, Span
-from mrcore.formats.inputs import find_inputs
-from mrcore.formats.parquet import ParquetFile
-from mrcore.formats.parquet_footer import open_footer
+from mrcore.formats.discovery.inputs import find_inputs
+from mrcore.formats.parquet.parquet_footer import open_footer
+from mrcore.formats.parquet.pyarrow_reader import ParquetFile
 from mrcore.formats.row_form import Column, Parquet
-from mrcore.formats.table_columns import find_table_columns
+from mrcore.formats.schemas.table_columns import find_table_columns
 from mrcore.kernels.values.columns import BATCH
 
 EPOCH = datetime.datetime(1970, 1, 1)

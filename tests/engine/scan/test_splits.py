@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from mrcore.engine.scan import splits
 from mrcore.engine.scan.splits import FILE_COST, SLACK, plan_equal_splits, plan_splits
 from mrcore.engine.spec import Span
-from mrcore.formats.inputs import LOOK_BYTES, Input
+from mrcore.formats.discovery.inputs import LOOK_BYTES, Input
 
 sizes = st.lists(st.none() | st.integers(0, 60), max_size=12)
 

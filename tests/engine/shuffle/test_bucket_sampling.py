@@ -12,8 +12,8 @@ from xxhash import xxh3_64_hexdigest
 from mrcore.engine.shuffle import bucket_sampling
 from mrcore.engine.shuffle.bucket_sampling import Layout, buckets_of_lines, buckets_of_words
 from mrcore.engine.spec import KeyExtraction
-from mrcore.formats.inputs import find_inputs
-from mrcore.formats.sort_options import line_order
+from mrcore.formats.discovery.inputs import find_inputs
+from mrcore.formats.text.sort_options import line_order
 from mrcore.runtime.identity import TEXT_REVISION
 
 COUNT, TASKS = 40_000, 4

@@ -21,7 +21,7 @@ from mrcore.engine.spec import (
     TextSource,
 )
 from mrcore.errors import BudgetError
-from mrcore.formats.sort_options import line_order
+from mrcore.formats.text.sort_options import line_order
 from mrcore.storage.intermediate.budget import DiskBudget
 
 MIB = 1 << 20

@@ -9,7 +9,7 @@ from xxhash import xxh3_64_hexdigest
 
 from mrcore.engine.shuffle.sampling import plan_splitters
 from mrcore.engine.spec import KeyExtraction
-from mrcore.formats.inputs import Input, find_inputs
+from mrcore.formats.discovery.inputs import Input, find_inputs
 from mrcore.runtime.identity import TEXT_REVISION
 
 

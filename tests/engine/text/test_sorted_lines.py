@@ -8,7 +8,7 @@ import pytest
 from mrcore.engine.text import sorted_lines
 from mrcore.engine.text.sorted_lines import merge_sorted
 from mrcore.errors import InputError, OutputExistsError
-from mrcore.formats.sort_options import line_order
+from mrcore.formats.text.sort_options import line_order
 
 
 class Inputs:

@@ -18,8 +18,8 @@ from mrcore.engine.expr.pruning import may_be_true
 from mrcore.engine.functions.row_functions import json_row
 from mrcore.engine.row_spec import Select, Where
 from mrcore.engine.rows.row_steps import RowProgram
-from mrcore.formats.column_ranges import Range
 from mrcore.formats.row_form import Column
+from mrcore.formats.schemas.column_ranges import Range
 from mrcore.kernels.base.memory import mapped_bytes
 from mrcore.kernels.formats.json import JsonReader
 from mrcore.kernels.values.columns import Columns

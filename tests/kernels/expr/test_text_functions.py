@@ -12,7 +12,7 @@ from mrcore.engine.row_spec import Select
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.engine.scan.csv_pieces import CsvPieces
 from mrcore.engine.spec import KeyExtraction
-from mrcore.formats.csv_header import encode_row
+from mrcore.formats.csv.csv_header import encode_row
 from mrcore.formats.row_form import Column
 
 PATTERNS = {"whitespace": r"[^\t-\r ]+", "ascii": r"(?a)\w+", "unicode": r"[^\W_]+", r"regex:\w\w+": r"\w\w+"}

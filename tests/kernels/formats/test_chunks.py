@@ -10,7 +10,7 @@ import pytest
 from xxhash import xxh3_64_intdigest
 
 from mrcore.engine.scan.csv_pieces import CsvPieces
-from mrcore.formats.csv_header import encode_row
+from mrcore.formats.csv.csv_header import encode_row
 from mrcore.kernels.formats.chunks import BatchDecoder, BatchEncoder
 from mrcore.kernels.values.columns import Columns
 

@@ -32,7 +32,7 @@ from parquet_chunks import (
 )
 
 from mrcore.errors import BudgetError, InputError
-from mrcore.formats.parquet_codecs import codec_of
+from mrcore.formats.parquet.parquet_codecs import codec_of
 from mrcore.kernels.base import cpu
 from mrcore.kernels.formats.parquet_pages import BadValueError, ColumnCursor, PagePool
 from mrcore.kernels.values.columns import Columns

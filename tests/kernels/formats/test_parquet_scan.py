@@ -20,7 +20,7 @@ from mrcore.kernels.formats.parquet_scan import BATCH_BYTES
 ])  # fmt: skip
 def test_batches_for_a_table_end_where_those_of_pyarrow_do(tmp_path, monkeypatch, width, sample, options):
     """The pages of Parquet output end with batches, so its bytes would depend on the reader."""
-    monkeypatch.setattr("mrcore.formats.parquet_footer.RECORD_BATCH_BYTES", 2_000_000)
+    monkeypatch.setattr("mrcore.formats.parquet.parquet_footer.RECORD_BATCH_BYTES", 2_000_000)
     texts = [None if row % 9 == 0 else f"{row:05}" * width for row in range(7000)]
     path = tmp_path / f"{width}{len(options)}{sample}"
     pages = {"data_page_size": 1000, "write_batch_size": 300, "dictionary_pagesize_limit": 5000}

@@ -8,7 +8,7 @@ import pytest
 
 from mrcore.engine.text.line_sort import sort_in_memory
 from mrcore.errors import CorruptionError, MrcoreError
-from mrcore.formats.sort_options import line_order
+from mrcore.formats.text.sort_options import line_order
 from mrcore.kernels.shuffle.bucket_sort import BucketSorter, lines_of
 from mrcore.kernels.shuffle.line_key import LineKeys
 from mrcore.kernels.shuffle.merge import decode, encode_record

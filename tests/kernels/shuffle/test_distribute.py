@@ -10,7 +10,7 @@ import pytest
 from xxhash import xxh3_64_intdigest
 
 from mrcore.engine.spec import Buckets
-from mrcore.formats.sort_options import line_order
+from mrcore.formats.text.sort_options import line_order
 from mrcore.kernels.base import cpu
 from mrcore.kernels.base.fault import TruncatedError
 from mrcore.kernels.shuffle.distribute import Distributor

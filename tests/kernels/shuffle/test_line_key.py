@@ -5,8 +5,8 @@ import random
 
 import pytest
 
-from mrcore.formats.line_order import LineOrder, SortKey
-from mrcore.formats.sort_options import line_order
+from mrcore.formats.text.line_order import LineOrder, SortKey
+from mrcore.formats.text.sort_options import line_order
 from mrcore.kernels.shuffle.line_key import LineKeys
 
 NINES = b"9" * 125

@@ -7,7 +7,7 @@ import tracemalloc
 import pytest
 
 from mrcore.errors import BadRecordError
-from mrcore.formats.sort_options import line_order
+from mrcore.formats.text.sort_options import line_order
 from mrcore.kernels.shuffle.line_key import LineKeys
 from mrcore.kernels.shuffle.line_merge import first_disorder, merge_streams
 

@@ -5,7 +5,7 @@ import datetime
 
 import pytest
 
-from mrcore.formats.csv_header import encode_row
+from mrcore.formats.csv.csv_header import encode_row
 from mrcore.kernels.formats.csv import CsvReader
 from mrcore.kernels.streaming.ordered_rows import OrderedRows
 from mrcore.kernels.values.columns import Columns, encode_key

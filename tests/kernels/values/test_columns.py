@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from row_batches import json_batches
 
 from mrcore.engine.functions.native_lines import read_lines, read_row
-from mrcore.formats.csv_header import encode_row
+from mrcore.formats.csv.csv_header import encode_row
 from mrcore.kernels.formats.csv import CsvReader
 from mrcore.kernels.values.columns import Columns, LineWriter, encode_key
 

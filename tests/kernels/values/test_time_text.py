@@ -7,7 +7,7 @@ import random
 import pytest
 
 from mrcore.errors import UsageError
-from mrcore.formats.time_formats import checked_format
+from mrcore.formats.schemas.time_formats import checked_format
 from mrcore.kernels.values.value import read_time, read_value
 
 SPELLINGS = {

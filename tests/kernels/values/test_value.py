@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mrcore.formats.csv_header import text_of
+from mrcore.formats.csv.csv_header import text_of
 from mrcore.kernels.formats.csv import CsvReader
 from mrcore.kernels.python.codec import decode_values, encode_values
 from mrcore.kernels.values.columns import Columns, LineWriter

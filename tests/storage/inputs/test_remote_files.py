@@ -11,7 +11,7 @@ from mrcore.engine.spec import KeyExtraction
 from mrcore.engine.text.keys import KeyFeed
 from mrcore.engine.text.text_feed import _align
 from mrcore.errors import InputError
-from mrcore.formats.inputs import find_inputs
+from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.storage.inputs.mapped import open_input, state_of
 from mrcore.storage.inputs.remote_files import (
     RemoteFile,

@@ -8,7 +8,7 @@ from each import thinned
 from killed_streams import stop_on_the_way
 
 import mrcore as mr
-from mrcore.formats.csv_header import encode_row
+from mrcore.formats.csv.csv_header import encode_row
 from mrcore.streaming.planner.stream_programs import stream_code
 from mrcore.streaming.state.window_state import WindowState
 

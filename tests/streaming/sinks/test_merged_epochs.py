@@ -12,8 +12,8 @@ from each import some
 from killed_streams import GrowingInputs, clicks, die_in, ended, make_inputs, start
 
 import mrcore as mr
-from mrcore.formats.epoch_folders import Current, read_current
-from mrcore.formats.inputs import check_unchanged, find_inputs
+from mrcore.formats.discovery.epoch_folders import Current, read_current
+from mrcore.formats.discovery.inputs import check_unchanged, find_inputs
 from mrcore.storage.inputs.mapped import open_bytes
 from mrcore.streaming.program import Output
 from mrcore.streaming.sinks import merged_epochs

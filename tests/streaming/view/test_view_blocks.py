@@ -5,7 +5,7 @@ import random
 import pytest
 from each import some
 
-from mrcore.formats.csv_header import encode_row
+from mrcore.formats.csv.csv_header import encode_row
 from mrcore.formats.row_form import Column
 from mrcore.kernels.values.columns import encode_key
 from mrcore.storage.epochs.epoch_records import Output

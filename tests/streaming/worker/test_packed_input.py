@@ -10,7 +10,7 @@ from killed_streams import clicks, lines_of, make_inputs, start, stop_on_the_way
 
 import mrcore as mr
 from mrcore.connectors.files.packed_file import Decompressors
-from tests.formats.test_compressed import MAKERS
+from tests.formats.codecs.test_compressed import MAKERS
 
 SCHEMA = {"ts": int, "user": str}
 

@@ -9,7 +9,7 @@ from each import thinned
 from killed_streams import ACTIONS, die_at, lines_of, stop_on_the_way
 
 import mrcore as mr
-from mrcore.formats.arrow_ipc import is_complete
+from mrcore.formats.arrow.arrow_ipc import is_complete
 
 arrow = pytest.importorskip("pyarrow")
 parquet = pytest.importorskip("pyarrow.parquet")
@@ -20,6 +20,10 @@ FORMS = ["parquet", "arrow", "arrows"]  # the last ones are streams
 def folder(tmp_path):
     (tmp_path / "in").mkdir()
     return tmp_path / "in"
+
+
+def reader_module(form):
+    return "mrcore.formats.parquet.pyarrow_reader" if form == "parquet" else "mrcore.formats.arrow.arrow_ipc"
 
 
 def put(folder, name, form, first=0, rows=3000, group=700):
@@ -60,7 +64,7 @@ def stream(folder, form, program=counts, **how):
     FORMS, [counts, lambda rows: counts(rows.filter(lambda row: row["v"] % 3))]
 ))  # fmt: skip
 def test_the_rows_are_those_of_a_batch_job(folder, monkeypatch, form, program):
-    monkeypatch.setattr(f"mrcore.formats.{'parquet' if form == 'parquet' else 'arrow_ipc'}.BATCH_ROWS", 100)
+    monkeypatch.setattr(f"{reader_module(form)}.BATCH_ROWS", 100)
     for partition in range(3):
         put(folder, partition, form, first=partition * 500)
     (folder / f"new.{form}.tmp").write_bytes(b"PAR1")
@@ -75,7 +79,7 @@ def test_the_rows_are_those_of_a_batch_job(folder, monkeypatch, form, program):
 @pytest.mark.slow
 @pytest.mark.parametrize(("action", "form"), thinned([one for one in ACTIONS if one != "End"], FORMS[:2]))
 def test_a_stream_that_is_killed_within_a_row_group(folder, monkeypatch, action, form):
-    monkeypatch.setattr(f"mrcore.formats.{'parquet' if form == 'parquet' else 'arrow_ipc'}.BATCH_ROWS", 100)
+    monkeypatch.setattr(f"{reader_module(form)}.BATCH_ROWS", 100)
     put(folder, "a", form)
     put(folder, "b", form, first=100)
     pid = os.fork()
@@ -86,7 +90,7 @@ def test_a_stream_that_is_killed_within_a_row_group(folder, monkeypatch, action,
         finally:
             os._exit(1)
     assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == -signal.SIGKILL
-    monkeypatch.setattr(f"mrcore.formats.{'parquet' if form == 'parquet' else 'arrow_ipc'}.BATCH_ROWS", 130)
+    monkeypatch.setattr(f"{reader_module(form)}.BATCH_ROWS", 130)
     stream(folder, form).drain()
     counts(read(folder, form)).write_csv(folder.parent / "batch", executor=mr.Inline())
     assert lines_of(folder.parent / "out") == lines_of(folder.parent / "batch") != []

@@ -1,0 +1,77 @@
+"""Finds and replaces the *leaves* of Arrow columns: the arrays inside of structs, lists and maps, or a flat column.
+
+A leaf is named by a path: the name of its column, and those of the fields that lead to it. Paths stay valid when a
+reader leaves out other fields of a struct.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.formats.arrow.arrow_library import import_pyarrow
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Mapping
+
+    Path = tuple[str, ...]
+    Changes = Mapping[Path, Callable[[Any], Any]]
+
+
+def leaf_types(fields: Iterable[Any], above: Path = ()) -> Iterator[tuple[Path, Any]]:
+    """Yields the path and the type of each leaf of a schema, in the order in which Parquet stores them."""
+    for field in fields:
+        storage = getattr(field.type, "storage_type", field.type)
+        if storage.num_fields:
+            yield from leaf_types(map(storage.field, range(storage.num_fields)), (*above, field.name))
+        else:
+            yield (*above, field.name), field.type
+
+
+def changed_batch(batch: Any, changes: Changes) -> Any:
+    """Returns a record batch in which functions have replaced some leaves by arrays of the same length."""
+    arrow = import_pyarrow()
+    arrays = [_changed(array, (name,), changes) for name, array in zip(batch.schema.names, batch.columns, strict=True)]
+    fields = [field.with_type(array.type) for field, array in zip(batch.schema, arrays, strict=True)]
+    return arrow.RecordBatch.from_arrays(arrays, schema=arrow.schema(fields, batch.schema.metadata))
+
+
+def changed_schema(schema: Any, changes: Changes) -> Any:
+    """Returns the schema of the batches that :func:`changed_batch` makes."""
+    arrow = import_pyarrow()
+    fields = [field.with_type(_changed(arrow.nulls(0, field.type), (field.name,), changes).type) for field in schema]
+    return arrow.schema(fields, schema.metadata)
+
+
+def _changed(array: Any, path: Path, changes: Changes) -> Any:
+    arrow = import_pyarrow()
+    kind = array.type
+    if not any(leaf[: len(path)] == path for leaf in changes):
+        return array
+    if arrow.types.is_dictionary(kind):
+        values = _changed(array.dictionary, path, changes)
+        return arrow.DictionaryArray.from_arrays(array.indices, values, ordered=kind.ordered)
+    if path in changes:
+        return changes[path](array)
+    if arrow.types.is_struct(kind):
+        children = [_changed(array.field(at), (*path, field.name), changes) for at, field in enumerate(kind)]
+        fields = [field.with_type(child.type) for field, child in zip(kind, children, strict=True)]
+        nulls = array.is_null() if array.null_count else None
+        return arrow.StructArray.from_arrays(children, fields=fields, mask=nulls)
+    if not hasattr(array, "values") or kind.num_fields != 1:  # unions and extension types stay as they are
+        return array
+    values = _changed(array.values, (*path, kind.field(0).name), changes)
+    if values.type != kind.field(0).type:
+        kind = _with_values(kind, kind.field(0).with_type(values.type))
+    own_buffers = array.buffers()[: kind.num_buffers]
+    return arrow.Array.from_buffers(kind, len(array), own_buffers, array.null_count, array.offset, [values])
+
+
+def _with_values(kind: Any, field: Any) -> Any:
+    """Returns a type of lists or maps with another field for their elements."""
+    arrow = import_pyarrow()
+    if arrow.types.is_map(kind):
+        return arrow.map_(field.type.field(0), field.type.field(1), kind.keys_sorted)
+    if arrow.types.is_fixed_size_list(kind):
+        return arrow.list_(field, kind.list_size)
+    return arrow.large_list(field) if arrow.types.is_large_list(kind) else arrow.list_(field)

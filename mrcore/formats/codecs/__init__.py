@@ -1,0 +1,1 @@
+"""Compression: recognizes, decompresses and splits compressed input, and compresses output."""

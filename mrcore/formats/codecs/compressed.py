@@ -1,0 +1,252 @@
+"""Recognizes compressed input: by its first bytes, and where a format has no such mark, by the file's name.
+
+mrcore reads some formats itself (:mod:`mrcore.formats.codecs.decompression`). For the others the error names a program
+that unpacks them. With the compression ``none``, mrcore takes the bytes as they are.
+
+The *packing* of an input says how its bytes become UTF-8 text: a format of compression; the same with the MiB of a
+larger window than usual, as in ``zstd:2048``; or ``utf-16`` or ``utf-32`` for plain text with a byte order mark.
+"""
+
+from __future__ import annotations
+
+import codecs
+import os
+import re
+
+from mrcore.errors import InputError, UsageError, shown
+from mrcore.storage.inputs.mapped import HEAD_BYTES as HEAD_BYTES
+from mrcore.storage.inputs.mapped import STDIN, shown_name
+
+COMPRESSIONS = ("auto", "none")
+AS_BYTES = "--compression none, in Python compression='none'"
+READABLE = ("gzip", "bzip2", "xz", "lzma", "zstd", "lz4", "deflate", "hadoop-snappy", "hadoop-lz4")
+UNICODE = ("utf-16", "utf-32")
+RECODED = "text"
+"""The packing of a plain file in another encoding than UTF-8, which tasks have to read as UTF-8."""
+WINDOWS = {"zstd": 8 << 20, "xz": 64 << 20, "lzma": 64 << 20}
+"""By format, the largest window that its tool chooses by a level alone."""
+
+_KINDS = {  # by format: endings of names, and a program that unpacks to standard output
+    "gzip": ((b".gz", b".tgz", b".bgz"), "zcat"),
+    "compress": ((b".Z",), "zcat"),
+    "bzip2": ((b".bz2", b".tbz2"), "bzcat"),
+    "xz": ((b".xz", b".txz"), "xzcat"),
+    "lzma": ((b".lzma",), "xzcat"),
+    "zstd": ((b".zst", b".zstd", b".tzst"), "zstdcat"),
+    "lz4": ((b".lz4",), "lz4 -dc"),
+    "lz4 -l": ((), "lz4 -dc"),
+    "lzop": ((b".lzo",), "lzop -dc"),
+    "deflate": ((b".deflate",), "hadoop fs -text"),
+    "Hadoop LZO": ((b".lzo_deflate",), "hadoop fs -text"),
+    "brotli": ((b".br",), "brotli -dc"),
+    "snappy": ((b".snappy", b".sz"), "snzip -dc"),
+    "zip": ((b".zip",), "unzip -p"),
+    "7z": ((b".7z",), "7z x -so"),
+    "tar": ((b".tar",), "tar -xOf"),
+}
+_GZIP, _ZSTD = b"\x1f\x8b", b"\x28\xb5\x2f\xfd"
+_MAGIC = (  # format, first bytes, and what follows after one more byte; no text begins so
+    ("gzip", _GZIP), ("compress", b"\x1f\x9d"), ("bzip2", b"BZh", b"1AY&SY"), ("bzip2", b"BZh", b"\x17rE8P\x90"),
+    ("xz", b"\xfd7zXZ\0"), ("zstd", _ZSTD), ("lz4", b"\x04\x22\x4d\x18"), ("lz4 -l", b"\x02\x21\x4c\x18"),
+    ("lzop", b"\x89LZO\0\r\n\x1a\n"), ("snappy", b"\xff\x06\0\0sNaPpY"), ("zip", b"PK\3\4"), ("zip", b"PK\5\6"),
+    ("7z", b"7z\xbc\xaf\x27\x1c"), ("lzma", b"\x5d\0\0"), ("snappy", b"\x82SNAPPY\0"),
+)  # fmt: skip
+_MARK_BYTES = 10  # the longest of these
+_BOMS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)  # that of UTF-32 LE begins as the first
+_FIRST_BYTES = (*[first for _, first, *_ in _MAGIC], *_BOMS, b"\0")
+_ZLIB = (b"\x78\x01", b"\x78\x5e", b"\x78\x9c", b"\x78\xda")
+_CONTROL = rb"[\0-\x08\x0e-\x19]"  # no text has these
+_SKIPPABLE = b"\x2a\x4d\x18"  # skippable frames of zstd and lz4 begin so, after a byte from 0x50 to 0x5F
+_UNMARKED = ("brotli", "tar")  # no mark at their beginning: the name tells
+_TAR = rb"(?i)\.(tar(\.\w+)?|tgz|tbz2|txz|tzst)$"
+_SUFFIXES = {suffix: kind for kind, (suffixes, _) in _KINDS.items() for suffix in suffixes}
+
+
+class CompressedError(InputError):
+    """Input turned out to be compressed after the job was planned. ``packing`` names the format, a readable one."""
+
+    def __init__(self, text: str, packing: str) -> None:
+        super().__init__(text)
+        self.packing = packing
+
+
+def is_raw(compression: str) -> bool:
+    """Whether every byte of the input is taken as it is.
+
+    Raises:
+        UsageError: the compression is neither ``auto`` nor ``none``.
+    """
+    if compression not in COMPRESSIONS:
+        raise UsageError(f"compression must be 'auto' or 'none', got {compression!r}")
+    return compression == "none"
+
+
+def has_packed_name(path: bytes) -> bool:
+    """Whether a file's name says that it is compressed. Its first bytes know it better."""
+    return _named(path) is not None
+
+
+def packing_by_name(path: bytes) -> str:
+    """Returns the format that a file's name says, readable or not; empty if it says none."""
+    return "tar" if _has_tar_name(path) else _named(path) or ""
+
+
+def packing_of(path: bytes, head: bytes) -> str:
+    """Returns the packing of an input; empty if it is plain.
+
+    Args:
+        head: the first :data:`HEAD_BYTES` bytes, or all bytes if there are fewer.
+
+    Raises:
+        InputError: mrcore cannot read the format, or the input is an archive. The error names what unpacks it.
+    """
+    if head.startswith(_GZIP) and not _has_tar_name(path):  # the usual case, of which there may be very many
+        return "gzip"
+    if encoding := unicode_of(head):
+        return encoding
+    name, how = _named(path), "by its first bytes"
+    kind = _marked(head) or _of_hadoop(head, "deflate" if shown_name(path) == STDIN else name)
+    if not kind:
+        if not name or not head or name in READABLE or (name not in _UNMARKED and not _is_binary(head)):
+            return ""  # text, which a browser may have unpacked
+        kind, how = name, "by its name"
+    if kind not in READABLE or _has_tar_name(shown_name(path)):
+        raise _refused(path, kind, how)
+    window = window_of(kind, head)
+    return f"{kind}:{-(-window >> 20)}" if window > WINDOWS.get(kind, 0) else kind
+
+
+def compression_of(path: bytes, head: bytes) -> str:
+    """Like :func:`packing_of`, for input of arbitrary bytes: empty unless it is clearly compressed and readable."""
+    try:
+        packing = packing_of(path, head)
+    except InputError:
+        return ""
+    if kind_of(packing) == "lzma" and _named(path) != "lzma":  # its magic bytes are too common in binary records
+        return ""
+    return "" if packing in UNICODE or (packing == "gzip" and head[2:3] != b"\x08") else packing
+
+
+def lacks_mark(path: bytes, head: bytes) -> bool:
+    """Whether a file has the name of a format that mrcore reads, but begins neither as that does nor as text."""
+    if head.startswith((_GZIP, _ZSTD)):
+        return False
+    return _named(path) in READABLE and _is_binary(head) and not packing_of(path, head)
+
+
+def _is_binary(head: bytes) -> bool:
+    return len(head) >= _MARK_BYTES and re.search(_CONTROL, head) is not None
+
+
+def kind_of(packing: str) -> str:
+    """Returns a packing without its window."""
+    return packing.partition(":")[0]
+
+
+def large_window(packing: str) -> int:
+    """Returns the bytes of the window that a packing names; 0 if it is a usual one."""
+    return int(packing.partition(":")[2] or 0) << 20
+
+
+def window_of(kind: str, head: bytes) -> int:
+    """Returns how many bytes of earlier text a frame that begins so may refer to; 0 if that is little or not known.
+
+    The sources are RFC 8878, section 3.1.1.1, and sections 3.1 and 5.3.1 of The .xz File Format.
+    """
+    while kind == "zstd" and head[1:4] == _SKIPPABLE:
+        head = head[8 + int.from_bytes(head[4:8], "little") :]
+    if kind == "zstd" and len(head) > 5:
+        if not head[4] & 0x20:
+            return (8 + (head[5] & 7)) << 7 + (head[5] >> 3)
+        start = 5 + (0, 1, 2, 4)[head[4] & 3]  # a single segment: the window is all of the text
+        return int.from_bytes(head[start : start + (1 << (head[4] >> 6))], "little")
+    if kind == "xz" and len(head) > 12 and head[12]:
+        header = head[14 : 12 + 4 * head[12]].rstrip(b"\0")  # of the first block; its last filter is LZMA2
+        return (2 + (header[-1] & 1)) << header[-1] // 2 + 11 if header[-3:-1] == b"\x21\x01" else 0
+    return int.from_bytes(head[1:5], "little") if kind == "lzma" else 0
+
+
+def unicode_of(head: bytes) -> str:
+    """Returns ``utf-16`` or ``utf-32`` for text that begins with such a byte order mark; else an empty string.
+
+    Text may be any bytes, so the mark alone is not enough: what follows must look like text in that encoding.
+    """
+    if not head.startswith(_BOMS):
+        return ""
+    encoding = "utf-32" if head.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)) else "utf-16"
+    try:
+        text = codecs.getincrementaldecoder(encoding)().decode(head)
+    except UnicodeError:
+        return ""
+    if re.search(_CONTROL, text.encode()):
+        return ""
+    if re.search(r"[\t\n\r ]|[!-~]{2}", text):  # other bytes rarely have their zeros in these places
+        return encoding
+    is_doubtful = len(head) < 16 or head[2:].isascii()  # as Chinese without a line end, it has too little to show
+    is_of_bytes = head.endswith(b"\n") or (is_doubtful and (b" " in head or b"\n" in head))
+    return encoding if text.replace("\u3000", "").isprintable() and not is_of_bytes else ""
+
+
+def _of_hadoop(head: bytes, name: str | None) -> str:
+    """Returns the codec of Hadoop's that wrote these bytes. They have no mark, so only Snappy shows without a name."""
+    if head.startswith(_ZLIB) and name == "deflate":
+        return "deflate" if not head.isascii() or re.search(_CONTROL, head) else ""
+    if not head.startswith(b"\0"):
+        return ""
+    from mrcore.formats.codecs.hadoop_blocks import CHUNK_MAX, snappy_size
+
+    block, chunk = int.from_bytes(head[:4], "big"), int.from_bytes(head[4:8], "big")
+    if name in ("snappy", "lz4") and chunk <= CHUNK_MAX:
+        return f"hadoop-{name}"
+    is_snappy = 0 < chunk <= 32 + block * 7 // 6 and block == snappy_size(head[8:])
+    return "hadoop-snappy" if is_snappy and block >= 128 else ""  # a smaller size is one byte, which proves too little
+
+
+def check_head(path: bytes, head: bytes) -> None:
+    """Refuses data whose first bytes say that it is compressed; ``head`` is that of :func:`packing_of`.
+
+    Raises:
+        CompressedError: it is compressed in a format that mrcore reads.
+        InputError: it is compressed in another format.
+    """
+    if head.startswith(_FIRST_BYTES) or head[1:4] == _SKIPPABLE:  # rarely; there may be a hundred thousand files
+        packing = packing_of(path, head)
+        if packing:
+            raise CompressedError(
+                f"{packing} data: {shown(shown_name(path))}: a small file that was split: raise --split, or give the "
+                "file its format's extension",
+                packing,
+            )
+
+
+def _marked(head: bytes) -> str:
+    if not head.startswith(_FIRST_BYTES) and head[1:4] != _SKIPPABLE:
+        return ""
+    for kind, first, *behind in _MAGIC:
+        if head.startswith(first) and (not behind or head[len(first) + 1 : _MARK_BYTES] == behind[0]):
+            return kind
+    return "zstd" if head[1:4] == _SKIPPABLE and 0x50 <= head[0] <= 0x5F else ""
+
+
+def _has_tar_name(path: bytes) -> bool:
+    return b".t" in path.lower() and re.search(_TAR, path) is not None  # most jobs need not compile the pattern
+
+
+def _named(path: bytes) -> str | None:
+    at = path.rfind(b".")  # os.path.splitext takes ten times as long, for each file of a folder
+    suffix = path[at:] if at > 0 and path[at - 1 : at] != b"/" else b""
+    return _SUFFIXES.get(suffix if suffix == b".Z" else suffix.lower())
+
+
+def _refused(path: bytes, kind: str, how: str) -> InputError:
+    import shlex
+
+    name = shown_name(path)
+    is_archive = _has_tar_name(name)  # the other programs would only make a tar file of it
+    unpack = _KINDS["tar" if is_archive else kind][1]
+    if name == b"-":
+        where, remedy = "standard input", f"pipe it through {unpack}"
+    else:
+        file = os.fsdecode(name)
+        where, remedy = shown(name), f"decompress it: {unpack} {shown(shlex.quote(file))} | mrcore ..."
+    return InputError(f"{kind} data, {how}: {where}: {remedy}; or read its raw bytes: {AS_BYTES}")

@@ -1,0 +1,1 @@
+"""CSV: detects dialects, headers and column types, and writes headers and escaped formulas."""

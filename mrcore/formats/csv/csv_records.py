@@ -1,0 +1,263 @@
+"""Splits the first lines of a CSV file, and says what they look like: a header, a row, or a table of their own.
+
+The standard library's lenient parser splits these few lines. :mod:`mrcore.formats.csv.csv_layout` draws the
+conclusions, and :mod:`mrcore.formats.csv.csv_single_header` asks the same questions about a header that it writes.
+"""
+
+from __future__ import annotations
+
+import csv
+import io
+import itertools
+import re
+from collections import Counter
+
+from mrcore.formats.csv.csv_header import Split, split_rows
+from mrcore.kernels.formats.csv import is_missing
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+_LINES, _BYTES = 200, 64 << 10  # that are looked at behind the leading comments; of long lines, at least three
+_ROWS = 30  # that decide what a column holds
+_MOST = 0.7  # of its values must be numbers or times, which leaves room for footnotes and totals
+_PREAMBLE_LINES_MAX = 20  # of keys and values in one block; more are a table
+_ESCAPED = r'\\"[^,;|\t\r\n]'  # a quote behind a backslash that ends no field
+_LIKE_VALUE = re.compile(r"[-+]?[.,]?\d[\d.,:/ T+-]*(?:[eE][-+]?\d+|Z)?")  # also ranges, versions and phone numbers
+_NUMBER = r"[-+]?(?:\d+(?:[.,]\d+|[ '\u00a0\u202f]\d{3})*\.?|[.,]\d+)(?:[eE][-+]?\d+)?"
+_MONTH = r"(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*\.?"
+_DATE = (
+    r"\d{4}([-/])\d\d?(?:\1\d\d?)?|\d{4}\.\d\d?\.\d\d?|\d\d?([-/.])\d\d?\2(?:\d\d)?\d\d"
+    rf"|(?:[a-z]{{3}},? )?(?:\d\d?[-/ ]{_MONTH}[-/ ]|{_MONTH} +\d\d?,? )(?:\d\d)?\d\d"
+)
+_CLOCK = r"\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?(?: ?[ap]m)?(?: ?(?:z|utc|gmt|[-+]\d\d(?::?\d\d)?))?"
+_TIME = rf"(?i)(?:{_DATE})(?:[t :]{_CLOCK})?|{_CLOCK}"
+
+
+class Record(NamedTuple):
+    """A line that is not blank, or several if a quoted field spans them.
+
+    Attributes:
+        line: the number of its first line, from 0.
+        cells: its fields, without blanks around them.
+        text: as the file has it.
+    """
+
+    line: int
+    cells: list[str]
+    text: str = ""
+
+    @property
+    def filled(self) -> int:
+        """The number of fields that are not empty."""
+        return len(self.cells) - self.cells.count("")
+
+    @property
+    def has_hash(self) -> bool:
+        """Whether it begins as comments do."""
+        return self.text.startswith("#")
+
+    def fits(self, width: int) -> bool:
+        """Whether it has so many fields, and at most empty ones behind them."""
+        return len(self.cells) >= width and not any(self.cells[width:])
+
+    def is_quoted(self, cell: str) -> bool:
+        """Whether a cell stands in quotes."""
+        return '"' + cell.replace('"', '""') + '"' in self.text
+
+
+def first_lines(text: bytes, *, is_whole: bool) -> list[str]:
+    """Returns the lines to look at."""
+    found, size, count = list[str](), 0, 0
+    for line in io.BytesIO(text):
+        if count >= _LINES or (size > _BYTES and count >= 3) or not (is_whole or line.endswith(b"\n")):
+            break
+        found.append(line.decode("utf-8", "replace"))
+        if count or not (line.startswith(b"#") or line.isspace()):
+            size, count = size + len(line), count + 1
+    return found
+
+
+def split_records(lines: Sequence[str], split: Split) -> list[Record]:
+    """Returns the records of lines. Backslashes escape quotes only if the lines need that to be a table."""
+    records = _records(lines, split)
+    if has_one_width(records) or not any("\\" in line and re.search(_ESCAPED, line) for line in lines):
+        return records
+    return _records([re.sub(r'\\["\\]', "_", line) for line in lines], split)
+
+
+def _records(lines: Sequence[str], split: Split) -> list[Record]:
+    records: list[Record] = []
+    start = 0
+    try:
+        for fields, end in split_rows(lines, split._replace(skip_spaces=split.delimiter != " ")):
+            text = "".join(lines[start:end])
+            is_cut = end == len(lines) and end > start + 1 and fields[-1].endswith("\n") and text.count('"') % 2
+            if (len(fields) > 1 or text.strip()) and not (is_cut and records):
+                records.append(Record(start, [field.strip() for field in fields], text))
+            start = end
+    except csv.Error:  # the lines before it must do
+        pass
+    return records
+
+
+def has_one_width(records: Sequence[Record]) -> bool:
+    """Whether all records have the same number of fields."""
+    return len({len(record.cells) for record in records}) == 1
+
+
+def kind_of(cell: str) -> str:
+    """Returns what a cell holds: ``number``, ``time``, ``text``, or ``missing``."""
+    if cell.isdecimal():
+        return "number"
+    if _is_gap(cell):
+        return "missing"
+    if not any(map(str.isdecimal, cell)):  # spares most files the time to compile the patterns
+        return "text"
+    if re.fullmatch(_TIME, cell):
+        return "time"
+    return "number" if re.fullmatch(_NUMBER, cell) else "text"
+
+
+def is_value(cell: str) -> bool:
+    """Whether a cell holds a number or a time."""
+    return kind_of(cell) in ("number", "time")
+
+
+def _is_gap(cell: str) -> bool:
+    return is_missing(cell.encode()) or cell.lower() == "nan"
+
+
+def _columns_below(record: Record, rows: Sequence[Record]) -> Iterator[list[str]]:
+    """Yields the values that each column has in the first rows, without the missing ones."""
+    below = [row.cells for row in rows[:_ROWS] if row.cells != record.cells]
+    for values in itertools.zip_longest(*below or [row.cells for row in rows[:1]], fillvalue=""):
+        yield [value for value in values if value and not _is_gap(value)]
+
+
+def _over_values(record: Record, rows: Sequence[Record]) -> list[str]:
+    """Returns the cells of a record, but for missing values, in the columns that have numbers or times below it."""
+    return [
+        cell for cell, values in zip(record.cells, _columns_below(record, rows), strict=False)
+        if not _is_gap(cell) and sum(bool(_LIKE_VALUE.fullmatch(value)) for value in values) > _MOST * len(values)
+    ]  # fmt: skip
+
+
+def names_numbers(record: Record, rows: Sequence[Record]) -> bool:
+    """Whether a record has mostly names over the columns of numbers and times, which proves it a header."""
+    cells = _over_values(record, rows)
+    return 2 * sum(not _LIKE_VALUE.fullmatch(cell) for cell in cells) > len(cells)
+
+
+def resembles_rows(record: Record, rows: Sequence[Record]) -> bool:
+    """Whether a record has no names over the numbers and times of rows; if they have none, whether it has their texts.
+
+    That is too little to take it for a row; see :func:`is_row`.
+    """
+    if cells := _over_values(record, rows or [record]):
+        return all(map(_LIKE_VALUE.fullmatch, cells))
+    columns = itertools.zip_longest(*[row.cells for row in rows])
+    return sum(bool(cell) and cell in values for cell, values in zip(record.cells, columns, strict=False)) > 1
+
+
+def is_row(record: Record, rows: Sequence[Record]) -> bool:
+    """Whether some columns of rows have numbers or times, and a record above them has such a value in each of these.
+
+    A marker such as ``NA`` counts as a value, and so does an empty cell beside much other evidence. Years, consecutive
+    ints, and values that are quoted unlike those below them are names.
+    """
+    if not any(map(str.isdecimal, record.text)) or are_labels(record.cells) or has_quoted_numbers(record, rows):
+        return False
+    if not record.cells[0] and rows and all(row.cells[0] for row in rows):  # row labels, as pandas writes them
+        return False
+    matches: list[tuple[str, list[str]]] = []
+    has_empty_cells = False
+    for index, values in enumerate(_columns_below(record, rows or [record])):
+        if (kind := _usual_kind(values)) == "text":
+            continue
+        if index >= len(record.cells) or kind_of(cell := record.cells[index]) not in (kind, "missing"):
+            return False
+        has_empty_cells |= not cell
+        if kind_of(cell) == kind:
+            matches.append((cell, values))
+    if len(matches) != 1:
+        return bool(matches)
+    cell, values = matches[0]
+    if has_empty_cells and cell != record.cells[0]:  # as in a header with unnamed columns
+        return False
+    return not _is_year(cell) or (bool(rows) and all(map(_is_year, values)))
+
+
+def has_quoted_numbers(record: Record, rows: Sequence[Record]) -> bool:
+    """Whether a record quotes a number or a time to make it a name: its writer does not quote all such values."""
+    for index, cell in enumerate(record.cells if '"' in record.text else ()):
+        if not is_value(cell) or "," in cell or not record.is_quoted(cell):  # a comma may need the quotes
+            continue
+        below = [(row, row.cells[index]) for row in rows[:_ROWS] if index < len(row.cells)]
+        are_quoted = [row.is_quoted(value) for row, value in below if is_value(value) and "," not in value]
+        has_bare_cells = any(other and not record.is_quoted(other) for other in record.cells)
+        if not any(are_quoted) and (are_quoted or has_bare_cells or not rows):
+            return True
+    return False
+
+
+def _usual_kind(values: Sequence[str]) -> str:
+    """Returns ``number`` or ``time`` if most values are that, and else ``text``."""
+    if not values:
+        return "text"
+    kind, count = Counter(map(kind_of, values)).most_common(1)[0]
+    return kind if count > _MOST * len(values) else "text"
+
+
+def _is_year(cell: str) -> bool:
+    return len(cell) == 4 and cell.isdecimal() and "1800" <= cell < "2100"
+
+
+def are_years(cells: Sequence[str]) -> bool:
+    """Whether the numbers and times among cells are several years, each of them once."""
+    values = [*filter(is_value, cells)]
+    return len(set(values)) == len(values) > 1 and all(map(_is_year, values))
+
+
+def are_labels(cells: Sequence[str]) -> bool:
+    """Whether the numbers and times among cells are several years, or several consecutive ints."""
+    values = [*filter(is_value, cells)]
+    if len(values) < 2 or not all(value.isdecimal() and len(value) < 10 for value in values):
+        return False
+    return are_years(values) or all(int(after) == int(before) + 1 for before, after in itertools.pairwise(values))
+
+
+def first_table(records: Sequence[Record]) -> int | None:
+    """Returns the index at which a table begins among the records above a header; None if all are titles and notes."""
+    start = 0
+    while start < len(records):
+        end = start + 1
+        while end < len(records) and _continues(records[start], records[end - 1], records[end]):
+            end += 1
+        if _is_table(records[start], records[start + 1 : end]):
+            return start
+        start = end
+    return None
+
+
+def _continues(first: Record, last: Record, record: Record) -> bool:
+    """Whether a record is one more row of a block: it follows directly, and has values only in the block's columns."""
+    width = max([index + 1 for index, cell in enumerate(first.cells) if cell], default=0)
+    return record.line == last.line + last.text.count("\n") and record.filled > 0 and record.fits(width)
+
+
+def _is_table(first: Record, rows: Sequence[Record]) -> bool:
+    """Whether a block is a table, and not lines of text or a list such as ``Account,123`` and ``Owner,Ann``."""
+    if not rows or not first.filled or first.cells[0].endswith((":", "=")):
+        return False
+    kinds = [{*map(kind_of, values)} for values in _columns_below(first, rows) if values]
+    has_values = any(column_kinds <= {"number", "time"} for column_kinds in kinds)
+    if first.filled == 1:
+        return has_values and len(rows) > 1
+    if len(rows) >= _PREAMBLE_LINES_MAX:
+        return True
+    if any(len(column_kinds) > 1 for column_kinds in kinds):  # as the values of a list are
+        return has_values and len(rows) > 1
+    return first.filled > 2 or len(rows) > 1 or kinds[-1] == {"number"}

@@ -1,0 +1,331 @@
+"""Decides the dialect, the columns and the types of CSV files before a job reads them, by the beginning of each file.
+
+It reads these beginnings, leaves the decisions to :mod:`mrcore.formats.csv.csv_dialect`,
+:mod:`mrcore.formats.csv.csv_separators` and :mod:`mrcore.formats.csv.csv_sample`, and tells the user about them.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shlex
+
+import msgspec
+
+from mrcore.errors import InputError, shown
+from mrcore.formats.codecs.decompression import CR_LINES, expect_heads, open_head, open_start
+from mrcore.formats.csv.csv_dialect import (
+    CsvOptions,
+    Detection,
+    Text,
+    describe,
+    detect,
+    detect_own,
+    layout_of,
+    numbered_names,
+    show_dialect,
+    with_detected,
+)
+from mrcore.formats.csv.csv_header import HEADER_BYTES, Header, delimiter_option, header_in, hint, read_header
+from mrcore.formats.csv.csv_sample import Sample
+from mrcore.formats.csv.csv_separators import Separators, find_addresses, find_separators, show_names, show_separators
+from mrcore.formats.discovery.epoch_folders import epochs_of
+from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST, sampled
+from mrcore.formats.row_form import BOM, Column
+from mrcore.notes import note
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import open_input, show_input
+from mrcore.storage.inputs.remote_files import is_beside_output, read_at
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from mrcore.formats.discovery.inputs import Input
+    from mrcore.formats.row_form import Csv
+
+SAMPLE_BYTES = 1 << 20  # of each file
+FILES_MAX = 64  # of which values are read; of all others only the header
+DIALECT_FILES_MAX = 8  # of which the dialect is detected
+COLUMNS_MAX = 100_000
+
+_JSON = rb'(?:\[\s*)?\{\s*"(?:[^"\\\n]|\\.)*"\s*:'
+_HTTP_ERROR = rb"(?i)(?:[45]\d\d:? )?(?:(?:entry |page )?not found|forbidden|unauthorized|access denied|bad gateway)\.?"
+# In the manifest of counts, pairs or lines, which have neither a header nor quotes.
+_OF_LINES = rb'"verb": "(?:wordcount|ngrams|index|sort)"|"types": \['
+_MANIFEST_HEAD_BYTES = 16 << 10  # with the job and its first part
+_SPACED_BYTES = 16 << 10
+_TOTAL = rb'(?i)[,;\t]*"?(?:grand total|totals?|sum|summe|gesamt):?"?[,;\t].*\d'
+
+
+def find_dialect(
+    inputs: Sequence[Input], form: Csv, options: CsvOptions, types: Mapping[str, str], *, may_grow: bool = False
+) -> Csv:
+    """Returns the form of files, with what the user does not state detected. A note says what that is.
+
+    Args:
+        form: as stated.
+        types: by name, those that the user states.
+        may_grow: somebody writes to the files.
+    """
+    with expect_heads(sorted(inputs, key=lambda source: source.path)[:DIALECT_FILES_MAX], SAMPLE_BYTES):
+        return _find_dialect(inputs, form, options, types, may_grow=may_grow)
+
+
+def _find_dialect(
+    inputs: Sequence[Input], form: Csv, options: CsvOptions, types: Mapping[str, str], *, may_grow: bool
+) -> Csv:
+    if options.detect and not may_grow and inputs and _ends_lines_in_cr(min(inputs, key=lambda one: one.path), form):
+        form = with_detected(form, encoding=form.encoding + CR_LINES)
+    texts = list[Text]()
+    for source in sorted(inputs, key=lambda source: source.path):  # whatever the order in which they are given
+        with open_head(source, SAMPLE_BYTES, form.encoding) as text, reading(source.path):
+            head = read_at(text.fd, min(SAMPLE_BYTES, text.size), 0)
+            if len(head) == SAMPLE_BYTES and (end := read_header(text.fd, source.path, _any_names(form)).end) > 4096:
+                head = read_at(text.fd, min(SAMPLE_BYTES + end, text.size), 0)
+            if head.strip():
+                texts.append(Text(source.path, head, text.is_whole and len(head) == text.size))
+        if len(texts) == DIALECT_FILES_MAX or (texts and not options.detect):
+            break
+    if not texts:
+        return msgspec.structs.replace(form, is_tolerant=options.detect)
+    if not options.detect:
+        if options.header is False and form.names is None:
+            header = header_in(texts[0].head, texts[0].path, _any_names(form), is_whole=True)
+            return msgspec.structs.replace(form, names=numbered_names(len(header.names) if header else 0))
+        return form
+    if _are_own_parts([text.path for text in texts]):
+        return detect_own(form, options, texts)
+    if (options.header, options.delimiter, options.quote, options.skip_lines) == (None,) * 4:
+        for sample in texts:
+            _check_is_csv(sample)
+    detection = detect(form, options, texts, types)
+    form = detection.form
+    if options.decimal is None and not form.thousands:
+        separators = find_separators(form, texts, types, has_thousands=options.thousands is None)
+    else:
+        separators = find_addresses(form, texts, types)
+    place = show_input(detection.text.path) + " and others" * (len(inputs) > 1)
+    for remark in (*_decisions(detection, options, separators), *_doubts(detection, options)):
+        note(f"{place}: {remark}")
+    return with_detected(form, separators=tuple((separators.of_numbers | separators.of_others).items()))
+
+
+def _decisions(detection: Detection, options: CsvOptions, separators: Separators) -> Iterator[str]:
+    """Yields a note for each way in which files are not read as plain CSV."""
+    form, text = detection.form, detection.text
+    described = describe(form, only_detected=True)
+    described.pop("header", None)
+    described.pop("row names", None)
+    title_lines = described.pop("lines above the header", 0)
+    detected = [show_dialect(described), show_separators(separators.of_numbers)]
+    if title_lines:  # last, so that its first line can follow
+        header = header_in(text.head, text.path, form, is_whole=True)
+        title = f", the first is {header.title[:60].decode(errors='replace')!r}" if header and header.title else ""
+        detected.append(f"lines above the header={title_lines}{title}")
+    if any(detected):
+        others = "--skip-lines 0 and other options" if title_lines else "options"
+        yield f"detected {', '.join(filter(None, detected))}: {others} override this, and --no-detect turns it off"
+    if form.row_names:
+        yield (
+            "the rows have one more field than the header, so their first is read as a column of row names, which is "
+            "called '': if another name is missing, name all columns, as in --skip-lines 1 --header a,b,c. If values "
+            "have delimiters without quotes, --no-detect refuses their rows"
+        )
+    if detection.layout.is_row:
+        yield (
+            f"no header: the first line is read as a row, because it is like the others: {_shown_header(detection)}. "
+            "The columns are c1, c2 and so on, unless --header a,b names them. If it is a header, write --has-header"
+        )
+
+
+def _doubts(detection: Detection, options: CsvOptions) -> Iterator[str]:
+    """Yields a note for each thing that is read as it stands, and may be meant otherwise."""
+    form, text, layout = detection.form, detection.text, detection.layout
+    if other := detection.other_delimiter:
+        yield (
+            f"read with the delimiter {form.delimiter!r}, under which all lines have the same number of fields: "
+            f"if {other!r} separates the columns, write {delimiter_option(other)}"
+        )
+    if layout.resembles_rows and options.header is None:
+        yield (
+            f"the first line is read as the header, although it looks like a row of data: {_shown_header(detection)}: "
+            "if it is one, write --no-header (header=False), or name the columns with --header a,b"
+        )
+    if layout.second_header and options.header in (None, True) and options.skip_lines is None:
+        lines = detection.first_line + layout.second_header
+        yield f"line {lines + 1} looks like a header, and is read as a row: if it is one, write --skip-lines {lines}"
+    if layout.hash_line and options.comment is None:
+        yield f"a complete line may be a comment, and is read: {layout.hash_line[:60]!r}: --comment '#' drops it"
+    if options.skip_spaces is None and not form.skip_spaces and (spaced := _spaced_row(text, form)):
+        yield f"spaces after a delimiter are part of the values: {spaced[:60]!r}: --skip-spaces drops them"
+    if text.is_whole and (total := re.match(_TOTAL, text.head.rstrip(b",;\t\r\n").rpartition(b"\n")[2])):
+        yield f"the last row looks like a total, and counts as a row: {total.string[:80].decode(errors='replace')!r}"
+
+
+def _shown_header(detection: Detection) -> str:
+    return repr(detection.form.delimiter.join(detection.layout.header)[:80])
+
+
+def _spaced_row(text: Text, form: Csv) -> str:
+    """Returns a row, without quoted fields, that has a space after a delimiter, if most first rows have one."""
+    unquoted = re.sub(rb'"[^"]*"', b"x", text.head[:_SPACED_BYTES]).splitlines()
+    rows = unquoted[form.skip_lines + form.title_lines + (form.names is None) :]
+    delimiter = re.escape(form.delimiter.encode())
+    spaced = [row for row in rows if re.search(rb"%s +(?!%s)\S" % (delimiter, delimiter), row)]
+    is_usual = form.delimiter != " " and 2 * len(spaced) > len(rows)
+    return spaced[0].decode(errors="replace") if is_usual else ""
+
+
+def _check_is_csv(text: Text) -> None:
+    """Refuses JSON, and the one line that a server sends in place of a file."""
+    line = text.head[:200].removeprefix(BOM).strip()
+    if line.startswith((b"{", b"[")) and re.match(_JSON, line):
+        what, remedy = "JSON", "read it with --format jsonl, in Python mr.read_jsonl()"
+    elif len(line) < 40 and text.is_whole and re.fullmatch(_HTTP_ERROR, line):
+        what, remedy = "a server's error response", "fetch the file again"
+    else:
+        return
+    found = line.splitlines()[0][:60].decode(errors="replace")
+    raise InputError(f"{what}, not CSV: {show_input(text.path)}: {found!r}: {remedy}; if it is CSV, add --no-detect")
+
+
+def _ends_lines_in_cr(source: Input, form: Csv) -> bool:
+    """Whether the first line of a file ends in CR, and no LF follows."""
+    buffer = bytearray(HEADER_BYTES)
+    with open_start(source, len(buffer)) as read, reading(source.path):
+        head = bytes(buffer[: read(memoryview(buffer))])
+    quote = re.escape(form.quote.encode() or b"\0")
+    return re.match(rb"(?:[^\r\n%b]|%b[^%b]*+%b)*+\r+[^\r\n\0]" % (quote, quote, quote, quote), head) is not None
+
+
+def _any_names(form: Csv) -> Csv:
+    return msgspec.structs.replace(form, is_tolerant=True)
+
+
+def _are_own_parts(paths: Sequence[bytes]) -> bool:
+    """Whether files are parts with rows of output folders or of a stream's epochs, perhaps in folders of columns."""
+    outputs: dict[bytes, None] = {}
+    for path in paths:
+        folder, name = os.path.split(path)
+        while b"=" in os.path.basename(folder):
+            folder = os.path.dirname(folder)
+        is_epoch = epochs_of(os.path.basename(folder)) is not None
+        if not name.startswith(b"part-") or (is_epoch and b".csv" not in name):  # epochs with TABs may hold pairs
+            return False
+        if not is_epoch:
+            outputs[folder] = None
+    return all(_is_output_of_rows(os.path.join(folder, OUTPUT_MANIFEST)) for folder in outputs)
+
+
+def _is_output_of_rows(manifest: bytes) -> bool:
+    if not is_beside_output(manifest):
+        return False
+    with contextlib.suppress(InputError), open_input(manifest) as fd, reading(manifest):  # the rights may not reach it
+        return re.search(_OF_LINES, read_at(fd, _MANIFEST_HEAD_BYTES, 0)) is None
+    return True
+
+
+def find_columns(
+    inputs: Sequence[Input], form: Csv, types: Mapping[str, str], *, may_grow: bool = False
+) -> tuple[Column, ...]:  # fmt: skip
+    """Returns the columns of files, in the order of the first file that has any. Of objects, it sees a sample.
+
+    Args:
+        types: by name, the types that the user states.
+        may_grow: rows may come later. Then nobody knows the types of columns before the first value has come.
+
+    Raises:
+        InputError: a file cannot be read, all files are empty, or one has other columns than the first.
+        UsageError: ``types`` has an unknown column or type.
+    """
+    some = sampled(inputs, from_start=True)
+    with expect_heads(some, SAMPLE_BYTES):
+        return _find_columns(some, form, types, may_grow=may_grow, is_all=len(some) == len(inputs))
+
+
+def _find_columns(
+    inputs: Sequence[Input], form: Csv, types: Mapping[str, str], *, may_grow: bool, is_all: bool
+) -> tuple[Column, ...]:  # fmt: skip
+    found: Sample | None = None
+    first, cut = b"", ""  # the file that names the columns; the error of a file that ends too early
+    is_told = bool(form.title_lines or form.comment)
+    # The files to look at do not depend on the order in which they are given.
+    looked = {source.path for source in sorted(inputs, key=lambda source: source.path)[:FILES_MAX]}
+    for source in inputs:
+        with open_head(source, SAMPLE_BYTES, form.encoding) as text, reading(source.path):
+            header, cut = read_header(text.fd, source.path, form), cut or text.cut
+            if not header.names:
+                continue
+            if found is None:
+                found, first = Sample(_checked_names(header, source.path), form, types), source.path
+            elif header.names != found.names and set(header.names) != set(found.names):
+                raise _other_columns(source.path, header.names, first, found.names, form)
+            if header.title and not is_told:
+                is_told = True
+                title = header.title[:80].decode(errors="replace")
+                note(f"{shown(source.path)}: lines above the header are skipped: {title!r}")
+            if source.path in looked:
+                head = read_at(text.fd, min(header.end + SAMPLE_BYTES, text.size), 0)
+                is_whole = text.is_whole and len(head) == text.size
+                if len(inputs) > 1:
+                    _check_first_lines(Text(source.path, head, is_whole), header, form)
+                found.read(head, header, header.end, is_whole=is_whole, is_cut=bool(text.cut))
+                found.is_whole &= is_whole and is_all
+            else:
+                found.is_whole = False
+    if may_grow and (found is None or found.is_to_come):
+        raise InputError("no rows yet, so the columns are unknown: give them, as in schema='ts timestamp, user string'")
+    if found is None:
+        empty = "no columns: the files are empty: name their columns, with --header, or give other files"
+        raise InputError(cut or (empty if inputs else "no input: all files were skipped: --all-files reads them"))
+    columns = found.columns(may_grow=may_grow)
+    has_commas = any(pair.startswith(",") for _, pair in form.separators)
+    if (has_commas or (form.delimiter == ";" and "delimiter" in form.detected)) and (odd := found.may_have_thousands()):
+        place = f"{show_names(list(odd))} of {show_input(first)}"
+        example = next(iter(odd.values()))
+        note(f"{place}: {example} is read as a fraction: if the point separates thousands, write --thousands '.'")
+    if found.kept_as_text:
+        name, why = next(iter(found.kept_as_text.items()))
+        others = ", ".join(list(found.kept_as_text)[1:6])
+        note(
+            f"column {name!r} of {show_input(first)} is read as text, because {why}"
+            f"{f' (likewise {others})' * bool(others)}: --type {shlex.quote(f'{name}=float')} reads it as numbers"
+        )
+    return columns
+
+
+def _check_first_lines(text: Text, header: Header, form: Csv) -> None:
+    """Refuses one of several files if what was detected in another would make its header a row, or drop a table."""
+    if "names" in form.detected and (layout := layout_of(text, form)).names_numbers:
+        raise InputError(
+            f"a header, unlike in the other files: {shown(text.path)}: {form.delimiter.join(layout.header)[:80]!r}: "
+            "read this file alone, or remove its header"
+        )
+    if header.title and (layout := layout_of(text, form)).second_header and layout.header != header.names:
+        raise InputError(
+            f"another table above the header: {shown(text.path)}: {form.delimiter.join(layout.header)[:80]!r}: "
+            f"read this file alone, with --skip-lines {layout.second_header}"
+        )
+
+
+def _checked_names(header: Header, path: bytes) -> tuple[str, ...]:
+    if len(header.names) > COLUMNS_MAX:
+        raise InputError(f"too many columns: {shown(path)}: {len(header.names):,}, and {COLUMNS_MAX:,} is the limit")
+    if header.renamed:
+        names = ", ".join(header.renamed[:6])
+        note(f"{shown(path)}: duplicate names are numbered: {names}: --skip-lines 1 --header a,b,c renames them")
+    if odd := next((name for name in header.names if "\ufffd" in name and name.encode() not in header.line), None):
+        note(f"{shown(path)}: the header is not UTF-8: {odd!r}: give the encoding, such as --encoding cp1252")
+    return header.names
+
+
+def _other_columns(path: bytes, names: tuple[str, ...], first: bytes, known: tuple[str, ...], form: Csv) -> InputError:
+    new, gone = sorted(set(names) - set(known), key=names.index), sorted(set(known) - set(names), key=known.index)
+    what = f"has a column {new[0]!r}" if new else f"has no column {gone[0]!r}"
+    remedy = (
+        "read each alone" if hint(names, form) else "read them separately, or give their common columns with --schema"
+    )
+    why = ", which seems to have another delimiter" * bool(hint(names, form))
+    return InputError(f"files have different columns: {shown(path)} {what}{why}, unlike {shown(first)}: {remedy}")

@@ -1,0 +1,177 @@
+"""Recognizes input that is neither text nor what its name says, by its first bytes, and says what to do about it.
+
+Compression and byte order marks are the business of :mod:`mrcore.formats.codecs.compressed`. With the compression
+``none``, nothing here is asked.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+
+from mrcore.errors import InputError
+from mrcore.formats.codecs.compressed import AS_BYTES, has_packed_name, lacks_mark, packing_of
+from mrcore.formats.discovery.skipping import is_beside_tables, some_of
+from mrcore.formats.registry import COLUMNAR, SUFFIXES
+from mrcore.storage.inputs.mapped import STDIN, show_input, shown_name
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from mrcore.formats.discovery.inputs import Input
+    from mrcore.formats.discovery.paths import Paths, Reader
+
+READABLE = {one.title: one for one in COLUMNAR.values()}
+"""The contents that mrcore reads as rows, and their formats."""
+TABLES = (*READABLE, "ORC", "Avro", "SequenceFile")
+
+_PARQUET = COLUMNAR["parquet"]
+_BLANK = rb"(?:\xef\xbb\xbf)?\s*(?:<!--.*?-->\s*)?"
+_MARKS = {
+    "ORC": rb"ORC.{0,64}?[\0-\x08]",
+    "Avro": rb"Obj\x01",
+    "SequenceFile": rb"SEQ[\x01-\x06]",
+    "SQLite": rb"SQLite format 3\0",
+    "PDF": rb"%PDF-[12]\.",
+    "Office": rb"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1|PK\x03\x04.{26}(?:\[Content_Types\]|_rels/|docProps/|xl/|mimetypeap)",
+    "image": rb"\x89PNG\r\n|\xff\xd8\xff[\xdb\xe0-\xef]|GIF8[79]a.{0,8}\0",
+    "HTML": _BLANK + rb"(?i:<!doctype html|<html(?:\s|>(?![,;\t|])))",
+    "XML": _BLANK + rb"(?:<\?xml\s|<Error>\s*<Code>)",
+    "Git LFS": rb"version https://git-lfs\.github\.com/spec/",
+    **{one.title: b"|".join(map(re.escape, one.magic)).replace(b"\\?", b".") for one in COLUMNAR.values() if one.magic},
+}
+_PATTERN = b"|".join([b"(%s)" % mark for mark in _MARKS.values()])
+_FIRST = {*b"POS%G<v\xff\xd0\x89\xef \t\r\n", *[magic[0] for one in COLUMNAR.values() for magic in one.magic]}
+"""The first bytes of all marks. For most input, they save the time to compile the pattern."""
+_WIDE = rb"((?:[\t\n\r -~]\0){12})|(?:\0[\t\n\r -~]){12}"  # readers of CSV have an option for that
+_ZIPS = (b".xlsx", b".xlsm", b".docx", b".pptx", b".ods", b".odt", b".epub", b".jar", b".whl", b".egg", b".npz")
+_BINARY = (
+    *[suffix for one in COLUMNAR.values() for suffix in one.suffixes],
+    b".orc", b".avro", b".seq", b".sqlite", b".sqlite3", b".db", b".pdf", b".xls", b".doc", *_ZIPS,
+)  # fmt: skip
+
+_CONVERT = "convert it to Parquet, CSV or JSON lines first"
+_AGAIN = "if a download has failed, fetch the file again"
+_SAID = {  # what it is, and what to do
+    "ORC": ("an ORC file", _CONVERT),
+    "Avro": ("an Avro file", _CONVERT),
+    "SequenceFile": ("a Hadoop SequenceFile", "convert it to text with hadoop fs -text"),
+    "SQLite": ("an SQLite database", "export a table with sqlite3 -csv -header"),
+    "PDF": ("a PDF document", "extract its text with pdftotext"),
+    "Office": ("an Excel workbook or another Office document", "save it as CSV or as text"),
+    "zip": ("a zip archive", "extract it with unzip"),
+    "unknown": ("binary data without the magic bytes of the compression in its name", "copy the file again"),
+    "image": ("an image", "select the data files with a pattern, such as 'data/*.csv'"),
+    "UTF-16LE": ("UTF-16 without a byte order mark", "pipe it through iconv -f utf-16le -t utf-8"),
+    "UTF-16BE": ("UTF-16 without a byte order mark", "pipe it through iconv -f utf-16be -t utf-8"),
+    "HTML": ("an HTML page", _AGAIN),
+    "XML": ("an XML document", _AGAIN),
+    "Git LFS": ("a Git LFS pointer", "fetch the file itself with git lfs pull"),
+    **{
+        title: (f"{'an' if title[0] in 'AEIOU' else 'a'} {title} file",
+                f"read it with --format {one.name}, in Python mr.read_{one.method or 'files'}()")
+        for title, one in READABLE.items()
+    },
+}  # fmt: skip
+
+
+def content_of(path: bytes, head: bytes, *, is_text: bool = False) -> str:
+    """Returns what a file is, if its first bytes show that it is not plain data; else an empty string.
+
+    Args:
+        is_text: it is read as text. Then images are bytes like any others, and so is markup, unless the name says that
+            the file has rows or is compressed.
+    """
+    if is_text and 0 in head[:2] and (wide := re.match(_WIDE, head)):
+        return "UTF-16LE" if wide[1] else "UTF-16BE"
+    if head.startswith(_PARQUET.magic):  # the usual table, which need not wait for the pattern to be compiled
+        return _PARQUET.title
+    found = re.match(_PATTERN, head, re.DOTALL) if head and head[0] in _FIRST else None
+    if found is None:
+        is_zip = head.startswith(b"PK\3\4") and path.lower().endswith(_ZIPS)
+        return "zip" if is_zip else "unknown" if lacks_mark(path, head) else ""
+    content = list(_MARKS)[(found.lastindex or 0) - 1]
+    if is_text and (content == "image" or (content in ("HTML", "XML") and not _has_data_name(path))):
+        return ""
+    return content
+
+
+def has_binary_name(path: bytes) -> bool:
+    """Whether the name of a file is that of a format which :func:`content_of` knows."""
+    return path.lower().endswith(_BINARY)
+
+
+def _has_data_name(path: bytes) -> bool:
+    if has_packed_name(path):  # a browser may have unpacked it
+        return not os.path.splitext(path)[0].lower().endswith((b".html", b".htm", b".xml", b".svg"))
+    return path.lower().endswith((*SUFFIXES, *_BINARY))
+
+
+def not_text(path: bytes, content: str) -> InputError:
+    """Returns the error for input of which a job wants the lines or words."""
+    what, remedy = _SAID[content]
+    if content in READABLE:
+        reader = READABLE[content].method or "files"
+        remedy = f"name the column that holds the text with --field, in Python use mr.read_{reader}()"
+        remedy = f"save it as a file, and {remedy}" if shown_name(path) == STDIN else remedy
+    what += "" if content.startswith("UTF") else ", not text"
+    return InputError(f"{what}: {show_input(path)}: {remedy}; or read its raw bytes: {AS_BYTES}")
+
+
+def not_rows(path: bytes, content: str) -> InputError:
+    """Returns the error for input of which a job wants the rows."""
+    what, remedy = _SAID[content]
+    if content in ("HTML", "XML"):
+        remedy += f"; if it is CSV after all, add --format csv and {AS_BYTES}"
+    wanted = "CSV or JSON" if content in READABLE else "a supported row format"
+    return InputError(f"{what}, not {wanted}: {show_input(path)}: {remedy}")
+
+
+def check_content(path: bytes, content: str, reader: Reader, *, is_named: bool) -> None:
+    """Refuses a file that is wrong for a reader, whatever the files beside it are.
+
+    Args:
+        is_named: the user has named the file itself, and not a folder or a pattern.
+    """
+    if reader == "table" and content not in ("", *READABLE):
+        raise not_rows(path, content)
+    if reader == "text" and content and (is_named or has_packed_name(path)):
+        raise not_text(path, content)
+
+
+def check_mostly_text(inputs: Sequence[Input], paths: Paths) -> None:
+    """Refuses a folder of tables, or one without any text. Some binary files among others are read, with a note."""
+    binary = [source for source in inputs if source.content]
+    if not binary:
+        return
+    others = [one for one in inputs if not one.content and not is_beside_tables(os.path.basename(one.path))]
+    tables = [source for source in binary if source.content in TABLES]
+    if len(tables) > len(others) or len(binary) == len(inputs):
+        first = (tables or binary)[0]
+        raise not_text(first.path, first.content)
+    field = "; --field names a column of Parquet or Arrow" if any(one.content in READABLE for one in tables) else ""
+    paths.tell(
+        f"not text, and read as bytes: {some_of([source.path for source in binary])}: a pattern such as 'src/**/*.py' "
+        f"excludes such files{field}"
+    )
+
+
+def check_rows_are_text(inputs: Iterable[Input]) -> None:
+    """Refuses Parquet and Arrow files that were given to a reader of CSV or JSON."""
+    for source in inputs:
+        if source.content:
+            raise not_rows(source.path, source.content)
+
+
+def packing_of_rows(path: bytes, head: bytes) -> str:
+    """Returns the packing of a pipe with rows, as :func:`mrcore.formats.codecs.compressed.packing_of` does.
+
+    Raises:
+        InputError: its content is neither CSV nor JSON.
+    """
+    if (content := content_of(path, head)) in READABLE:
+        raise InputError(f"{content} through a pipe: {show_input(path)}: save it as a file")
+    if content:
+        raise not_rows(path, content)
+    return packing_of(path, head)

@@ -1,0 +1,236 @@
+"""Lets a batch job read files that somebody appends to: it reads the lines that were complete at planning.
+
+Planning takes a :class:`Snapshot` of each file: its state, and a checksum of its bytes. Tasks read no further than the
+planned size, and accept a file that has become longer. Before the job commits, :meth:`Snapshots.check` compares the
+checksum of each such file, which tells appending from rewriting.
+
+A last line without a newline is a record, unless the file is *growing*: a writer has it open, or it has become longer.
+That is decided once for all tasks and stages. If it shows only after planning, the job has to run again without that
+line (:class:`IncompleteLineError`), so it does not matter which tasks had run by then.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import time
+
+from mrcore.errors import InputError, shown
+from mrcore.formats.codecs.compressed import HEAD_BYTES, packing_of
+from mrcore.formats.discovery.inputs import check_unchanged
+from mrcore.formats.row_form import Csv
+from mrcore.notes import note
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.filesystem.writers import being_written
+from mrcore.storage.inputs.mapped import GROWS, FileState, open_input, prefix_checksum
+from mrcore.storage.inputs.remote_files import count_byte, is_remote
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from mrcore.formats.discovery.inputs import Input
+
+FILES_MAX = 1024
+"""How many files of a source may grow: those that were written last. Opening all would slow down large folders."""
+CHECKED_BYTES = 16 << 20
+"""How many bytes of a source the checksums cover, which takes some 4 ms. Of larger files they cover samples."""
+_RECENT_NS = 3600 * 10**9  # of a compressed file that is older, no writer is looked for
+_BLOCK = 64 << 10
+
+
+class IncompleteLineError(InputError):
+    """A file has grown whose last line was planned as a record."""
+
+
+class Snapshot(NamedTuple):
+    """A file as it was at planning. Identities of jobs store this, for ``--resume``."""
+
+    path: bytes
+    state: FileState
+    checked_bytes: int  # the limit of :func:`mrcore.storage.inputs.mapped.prefix_checksum`
+    checksum: int
+    is_growing: bool = False
+
+
+class Snapshots:
+    """The snapshots of one job's inputs. A file has one, however many stages read it.
+
+    Args:
+        earlier: those of an interrupted run that this one resumes. They stay valid for files that have only grown.
+        is_for_job: else nobody will call :meth:`check`, and the user is told nothing.
+    """
+
+    def __init__(self, earlier: Iterable[Snapshot] = (), *, is_for_job: bool = True) -> None:
+        self._is_for_job = is_for_job
+        self._earlier = {one.path: one for one in earlier}
+        self._taken: dict[tuple[int, int], Snapshot] = {}  # by device and inode
+        self._forms: dict[tuple[int, int], object] = {}  # how the files hold rows
+        self._told: set[bytes] = set()
+
+    def __iter__(self) -> Iterator[Snapshot]:
+        return iter(self._taken.values())
+
+    def pin(self, inputs: Sequence[Input], form: object = None, *, keeps_last: bool = False) -> list[Input]:
+        """Returns files of lines as they are in their snapshots, and takes the snapshots that are missing.
+
+        Args:
+            form: how the files hold rows, if they do.
+            keeps_last: the last line is a record even if its writer has not finished it.
+
+        Raises:
+            InputError: a file cannot be read, or has changed in another way than by growing.
+        """
+        newest = _newest(inputs)
+        share = CHECKED_BYTES // max(1, len(newest)) if self._is_for_job else 0
+        doubtful = {}
+        for source, state in newest:
+            self._forms[state[:2]] = form
+            if state[:2] in self._taken:
+                continue
+            with open_input(source.path, state) as fd, reading(source.path):
+                if (snapshot := self._resumed(fd, source, state, form)) is None:
+                    snapshot = Snapshot(source.path, state, share, prefix_checksum(fd, state.size, share))
+                    if keeps_last or os.fstat(fd).st_size > state.size:
+                        snapshot = snapshot._replace(is_growing=True)
+                    elif _may_end_in_a_line(fd, source, state, form):
+                        doubtful[source.path] = snapshot
+            self._taken[state[:2]] = snapshot
+        for path in being_written(doubtful):
+            self._taken[doubtful[path].state[:2]] = doubtful[path]._replace(is_growing=True)
+        return [self._pinned(source, form, keeps_last=keeps_last) for source in inputs]
+
+    def _resumed(self, fd: int, source: Input, state: FileState, form: object) -> Snapshot | None:
+        """Returns the earlier run's snapshot of a file, if what that run planned is still right."""
+        old = self._earlier.get(source.path)
+        if old is None or old.state.inode != state.inode:
+            return None
+        old = old._replace(state=old.state._replace(device=state.device))
+        if old.state == state:
+            return old
+        if not _has_only_grown(fd, old) or not (old.is_growing or _is_complete(fd, old, form)):
+            return None
+        note(f"{shown(source.path)} has grown: the job reads only its original {old.state.size:,} bytes")
+        return old
+
+    def _pinned(self, source: Input, form: object, *, keeps_last: bool) -> Input:
+        snapshot = None if source.state is None else self._taken.get(source.state[:2])
+        if snapshot is None or (snapshot.state == source.state and not snapshot.is_growing):
+            return source
+        size = snapshot.state.size
+        source = source._replace(size=size, state=snapshot.state)
+        if keeps_last or not snapshot.is_growing:
+            return source
+        with open_input(source.path, snapshot.state) as fd, reading(source.path):
+            if packing := source.packing or ("" if source.raw else _packing(fd, source.path)):
+                return source._replace(packing=packing, is_growing=True)
+            end = _end_of_rows(fd, source.path, size, form)
+        if end < size and self._is_for_job and source.path not in self._told:
+            self._told.add(source.path)
+            note(f"{shown(source.path)} is being written: its incomplete last line is skipped ({size - end:,} bytes)")
+        return source._replace(size=end)
+
+    def check(self, inputs: Sequence[Input]) -> None:
+        """Checks that files have at most grown since planning. Those without a snapshot must be unchanged.
+
+        Raises:
+            IncompleteLineError: the job has to be planned again, with these snapshots.
+            InputError: a file is gone, or was truncated, replaced or rewritten.
+        """
+        with contextlib.suppress(InputError):
+            check_unchanged(inputs)
+            return
+        unfinished = []
+        for source in inputs:
+            try:
+                check_unchanged([source])
+            except InputError:
+                snapshot = None if source.state is None else self._taken.get(source.state[:2])
+                if snapshot is None:
+                    raise
+                with open_input(source.path) as fd, reading(source.path):
+                    if not _has_only_grown(fd, snapshot):
+                        raise
+                    if not snapshot.is_growing and not _is_complete(fd, snapshot, self._forms[snapshot.state[:2]]):
+                        unfinished.append(snapshot)
+        for snapshot in unfinished:
+            self._taken[snapshot.state[:2]] = snapshot._replace(is_growing=True)
+        if unfinished:
+            what = f"input grew while it was read, and its last line was not complete: {shown(unfinished[0].path)}"
+            raise IncompleteLineError(f"{what}: run the job again, with an output file or folder")
+
+
+def without_incomplete_lines(inputs: Sequence[Input]) -> list[Input]:
+    """Returns files without the half lines of their writers, which must not decide the types of columns."""
+    return Snapshots(is_for_job=False).pin(inputs)
+
+
+def _newest(inputs: Iterable[Input]) -> list[tuple[Input, FileState]]:
+    """Returns the files that may grow, each with its state. The machine of a remote file takes care of that."""
+    files = [
+        (one, one.state) for one in inputs
+        if one.state is not None and one.state.mtime_ns != GROWS and not one.content and not is_remote(one.path)
+    ]  # fmt: skip
+    return files if len(files) <= FILES_MAX else sorted(files, key=lambda one: -one[1].mtime_ns)[:FILES_MAX]
+
+
+def _has_only_grown(fd: int, snapshot: Snapshot) -> bool:
+    state = snapshot.state
+    return state.is_kept(os.fstat(fd)) and prefix_checksum(fd, state.size, snapshot.checked_bytes) == snapshot.checksum
+
+
+def _packing(fd: int, path: bytes) -> str:
+    return packing_of(path, os.pread(fd, HEAD_BYTES, 0))
+
+
+def _may_end_in_a_line(fd: int, source: Input, state: FileState, form: object) -> bool:
+    """Whether it is worth looking for a writer of the file."""
+    if source.packing:
+        return time.time_ns() - state.mtime_ns < _RECENT_NS
+    if not state.size or os.pread(fd, 1, state.size - 1) != b"\n":
+        return state.size > 0
+    quote = _counted_quote(form)
+    return bool(quote) and quote in os.pread(fd, _BLOCK, max(0, state.size - _BLOCK))
+
+
+def _is_complete(fd: int, snapshot: Snapshot, form: object) -> bool:
+    """Whether the planned bytes are known to end with a row. Of compressed or recoded text that is not known."""
+    path, size = snapshot.path, snapshot.state.size
+    encoding: str = getattr(form, "encoding", "")
+    if size and (encoding or _packing(fd, path)):
+        return False
+    return _end_of_rows(fd, path, size, form) == size
+
+
+def _counted_quote(form: object) -> bytes:
+    """Returns the quote of CSV, if its number says which newlines are inside values."""
+    return form.quote.encode() if isinstance(form, Csv) and not form.is_irregular else b""
+
+
+def _end_of_rows(fd: int, path: bytes, size: int, form: object) -> int:
+    """Returns where the last complete row ends in the first ``size`` bytes."""
+    end = size
+    while end and not (found := os.pread(fd, min(end, _BLOCK), max(0, end - _BLOCK)).rfind(b"\n") + 1):
+        end = max(0, end - _BLOCK)
+    end = max(0, end - _BLOCK) + found if end else 0
+    if not isinstance(form, Csv) or not (quote := _counted_quote(form)):
+        return end
+    from mrcore.formats.csv.csv_header import read_header
+
+    start = min(end, read_header(fd, path, form, may_grow=True).end)
+    base = max(start, end - _BLOCK)
+    text = os.pread(fd, end - base, base)
+    if quote not in text:
+        return end
+    # No closing quote has text behind it. Only if the last block has no such quote are all quotes of the file counted.
+    inside = re.search(b"%b[^%b\r\n]" % (re.escape(quote), re.escape(quote + form.delimiter.encode())), text)
+    if (1 + text.count(quote, inside.end()) if inside else count_byte(fd, quote, start, end)) % 2 == 0:
+        return end
+    at, is_quoted = len(text), True
+    while at and is_quoted:
+        before = text.rfind(b"\n", 0, at - 1) + 1
+        is_quoted ^= text.count(quote, before, at) % 2 == 1
+        at = before
+    return end if is_quoted or (not at and base > start) else base + at  # else a stray quote, which the reader reports

@@ -1,0 +1,79 @@
+"""Input that the program has in memory, in a temporary file that lives as long as the plans that read it."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from typing import Any
+
+from mrcore.errors import InputError
+from mrcore.formats.discovery.paths import HELD, AllFiles
+from mrcore.storage.filesystem.files import writing
+from mrcore.storage.intermediate.owned_folder import OwnedFolder
+from mrcore.storage.intermediate.workdir import choose_tmp
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from typing import BinaryIO
+
+    from mrcore.formats.discovery.paths import Reader
+
+NAME_BYTES, PIECE = 200, 1 << 20
+
+
+class HeldPaths(AllFiles):
+    """The path of such a file, which is removed with this object."""
+
+    hive_partitioning = False
+    folder: OwnedFolder
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickles the contents, because the process that loads them may be on another machine, or run later."""
+        path = os.fsencode(self[0])
+        with open(path, "rb") as file:
+            return _restored, (path.rpartition(HELD)[2], self.reader, self.origin, self.decoding, file.read())
+
+
+@contextlib.contextmanager
+def held_file(name: bytes, reader: Reader) -> Iterator[tuple[HeldPaths, BinaryIO]]:
+    """Yields the path of a new file, and the file for the body to write. If the body fails, nothing is left.
+
+    Raises:
+        OutputExistsError, DiskFullError: the file cannot be written.
+    """
+    folder = OwnedFolder(choose_tmp(None, small=False, option="TMPDIR")[0])
+    path = folder.file("")[:-1] + HELD + name
+    paths = HeldPaths([path])
+    paths.folder, paths.reader = folder, reader
+    try:
+        with writing(path), open(path, "xb") as file:
+            yield paths, file
+    except BaseException:
+        folder.remove()
+        raise
+
+
+def copy_of(source: Any, reader: Reader) -> HeldPaths:
+    """Copies the rest of an open file; text becomes UTF-8. The copy has its name, which may tell its format."""
+    name = getattr(source, "name", None)
+    name = os.path.basename(os.fsencode(name))[-NAME_BYTES:] if isinstance(name, str | bytes) else b"buffer"
+    with held_file(name, reader) as (paths, file):
+        while piece := _read(source):
+            file.write(piece)
+    return paths
+
+
+def _read(source: Any) -> bytes:
+    try:
+        piece: str | bytes = source.read(PIECE)
+        return piece.encode(errors="surrogateescape") if isinstance(piece, str) else piece
+    except (OSError, TypeError, ValueError) as error:  # it is closed or not for reading, or its text does not decode
+        raise InputError(f"cannot read: {source!r}: {error}: pass the path of the file") from error
+
+
+def _restored(name: bytes, reader: Reader, origin: str, decoding: str, contents: bytes) -> HeldPaths:
+    with held_file(name, reader) as (paths, file):
+        file.write(contents)
+    paths.origin, paths.decoding = origin, decoding
+    return paths

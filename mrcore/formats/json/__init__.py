@@ -1,0 +1,1 @@
+"""JSON and JSON lines: infers columns and nested shapes, and converts documents and values."""

@@ -1,0 +1,327 @@
+"""Derives the types of a Parquet file's columns from its footer, exactly as pyarrow does, but without loading it.
+
+A type follows from the physical type, its annotation, and the Arrow schema that many writers store under the key
+``ARROW:schema``. Only flat columns of common types are recognized. Any other has no type here, and pyarrow decides.
+The numbers are those of ``parquet.thrift`` and of Arrow's ``Schema.fbs``.
+"""
+
+from __future__ import annotations
+
+import binascii
+import functools
+import struct
+from typing import Any
+
+from mrcore.formats.arrow import flatbuffers
+from mrcore.formats.arrow.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, FieldType
+from mrcore.formats.row_form import WIDE_DECIMALS
+from mrcore.kernels.formats.thrift import BINARY, BOOL, INT, read_struct
+from mrcore.kernels.values.value import DECIMALS
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+BOOLEAN, INT32, INT64, INT96, FLOAT, DOUBLE, BYTE_ARRAY, FIXED_LEN_BYTE_ARRAY = range(8)
+REQUIRED, OPTIONAL, REPEATED = range(3)
+DEPTH_MAX = 1000
+CONVERTED_INTERVAL = 21
+UNITS = ("s", "ms", "us", "ns")
+
+
+class Leaf(NamedTuple):
+    """A column as it is stored: each row group has one chunk for each leaf of the schema tree.
+
+    Attributes:
+        number: its index among the leaves.
+        width: bytes of a ``FIXED_LEN_BYTE_ARRAY``.
+        is_flat: it is neither repeated nor inside a group.
+        bits: of an int with an annotation; else 0.
+        unit: of a timestamp, one of :data:`UNITS`.
+        type: None unless it is flat and recognized.
+        annotation: the name of its logical type and the parameters of that; the name is empty if it has none.
+    """
+
+    number: int
+    path: tuple[str, ...]
+    physical: int
+    width: int
+    is_flat: bool
+    is_optional: bool
+    bits: int
+    is_unsigned: bool
+    unit: str
+    type: FieldType | None
+    annotation: tuple[Any, ...] = ("",)
+
+
+class Schema(NamedTuple):
+    """The leaves of a file, and its columns by name, with None for a nested one."""
+
+    leaves: tuple[Leaf, ...]
+    columns: dict[str, Leaf | None]
+    has_duplicates: bool
+
+
+_UNIT = ((), (), ())
+_LOGICAL = {
+    1: ("string", ()), 5: ("decimal", (INT, INT)), 6: ("date", ()), 7: ("time", (BOOL, _UNIT)),
+    8: ("timestamp", (BOOL, _UNIT)), 10: ("int", (INT, BOOL)), 11: ("null", ()),
+}  # fmt: skip
+_UNION_FIELDS = 32  # more than the format has, so that an annotation of a later version is noticed
+_ELEMENT = (
+    INT, INT, INT, BINARY, INT, INT, INT, INT, None,
+    tuple([_LOGICAL.get(number, ("", ()))[1] for number in range(1, _UNION_FIELDS)]),
+)  # fmt: skip
+_CONVERTED: dict[int, tuple[Any, ...]] = {
+    0: ("string",), 6: ("date",), 7: ("time", True, "ms"), 8: ("time", True, "us"), 9: ("timestamp", True, "ms"),
+    10: ("timestamp", True, "us"), **{11 + at: ("int", 8 << at % 4, at >= 4) for at in range(8)},
+    CONVERTED_INTERVAL: ("interval",),
+}  # fmt: skip
+_CONVERTED_DECIMAL = 5
+_UNANNOTATED = {
+    BOOLEAN: FieldType("bool", "bool"), INT32: FieldType("int", "int32"), INT64: FieldType("int", "int64"),
+    INT96: FieldType("timestamp", "timestamp[us]"), FLOAT: FieldType("float", "float"),
+    DOUBLE: FieldType("float", "double"), BYTE_ARRAY: FieldType("binary", "binary"),
+}  # fmt: skip
+_PLAIN_NAMES = {
+    "int": "int64", "float": "double", "bool": "bool", "date": "date32[day]", "timestamp": "timestamp[us]",
+    "binary": "binary", "uint64": "uint64", "string": "string", "json": "string",
+}  # fmt: skip
+
+
+@functools.lru_cache(16)
+def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
+    """Returns a schema. The files of a dataset mostly have the same one, so results are cached.
+
+    Args:
+        elements: so many ``SchemaElement`` structs, the nodes of the tree in depth-first order.
+        stored: the value of ``ARROW:schema``.
+
+    Raises:
+        ValueError: the bytes are no schema.
+    """
+    leaves, columns, at = list[Leaf](), list[tuple[str, Leaf | None]](), 0
+    groups: list[list[Any]] = []  # the name of each open group, and the number of children that are still to come
+    originals: Sequence[_Original | None] | None = None
+    for number in range(count):
+        fields, at = read_struct(elements, at, _ELEMENT)
+        physical, width, repetition, name, children, converted, scale, precision, _, logical = fields
+        while groups and not groups[-1][1]:
+            groups.pop()
+        if name is None or (number and not groups) or not 0 <= (children or 0) < count or len(groups) > DEPTH_MAX:
+            raise ValueError("the schema is not a tree")
+        if not number:
+            groups.append(["", children or 0])
+            originals = None if stored is None else _originals(stored, children or 0)
+            continue
+        groups[-1][1] -= 1
+        path, leaf = (*[group[0] for group in groups[1:]], name.decode()), None
+        if children or physical is None:
+            groups.append([path[-1], children or 0])
+        elif not BOOLEAN <= physical <= FIXED_LEN_BYTE_ARRAY or repetition not in (REQUIRED, OPTIONAL, REPEATED):
+            raise ValueError(f"column {path[-1]!r} has an invalid type")
+        else:
+            is_flat = len(path) == 1 and repetition != REPEATED
+            annotation = _annotation(logical, converted, precision, scale)
+            found = _type_of(physical, width or 0, annotation) if is_flat else None
+            if found is not None and originals is not None:
+                found = _restored(found, annotation, originals[len(columns)])
+            unit = annotation[2] if annotation[0] == "timestamp" else ""
+            bits, is_signed = annotation[1:] if annotation[0] == "int" else (0, True)
+            is_optional = repetition == OPTIONAL
+            leaf = Leaf(
+                len(leaves), path, physical, width or 0, is_flat, is_optional, bits, not is_signed, unit, found,
+                annotation,
+            )  # fmt: skip
+            leaves.append(leaf)
+        if len(path) == 1:
+            columns.append((path[0], leaf if leaf is not None and leaf.is_flat else None))
+    if not count or any(group[1] for group in groups):
+        raise ValueError("the schema is not a tree")
+    by_name = dict(columns)
+    return Schema(tuple(leaves), by_name, len(by_name) < len(columns))
+
+
+def plain_name(kind: str) -> str:
+    """Returns the name of :func:`mrcore.formats.arrow.arrow_types.arrow_type`; empty if no recognized type is that one.
+    """
+    if kind in DECIMALS:
+        return _decimal_name(DECIMAL_DIGITS, DECIMALS.index(kind))
+    if kind in WIDE_DECIMALS:
+        return _decimal_name(WIDE_DIGITS, WIDE_DECIMALS.index(kind))
+    return _PLAIN_NAMES.get(kind, "")
+
+
+def _annotation(
+    logical: list[Any] | None, converted: int | None, precision: int | None, scale: int | None
+) -> tuple[Any, ...]:
+    """Returns the name and the parameters of a logical type, or of the converted type that older files have."""
+    if logical is None:
+        if converted == _CONVERTED_DECIMAL:
+            return "decimal", scale or 0, precision or 0
+        return ("",) if converted is None else _CONVERTED.get(converted, ("other",))
+    found = [number for number, fields in enumerate(logical, 1) if fields is not None]
+    if len(found) != 1 or found[0] not in _LOGICAL or None in (fields := logical[found[0] - 1]):
+        return ("other",)
+    name = _LOGICAL[found[0]][0]
+    if name in ("time", "timestamp"):
+        units = [unit for unit, member in zip(UNITS[1:], fields[1], strict=True) if member is not None]
+        return (name, fields[0], units[0]) if len(units) == 1 else ("other",)
+    return name, *fields
+
+
+def _type_of(physical: int, width: int, annotation: tuple[Any, ...]) -> FieldType | None:
+    match annotation:
+        case ("",) if physical == FIXED_LEN_BYTE_ARRAY:
+            return FieldType("binary", _fixed_name(width)) if 0 < width < 1 << 28 else None
+        case ("",):
+            return _UNANNOTATED[physical]
+        case ("string",) if physical == BYTE_ARRAY:
+            return FieldType("string", "string")
+        case ("date",) if physical == INT32:
+            return FieldType("date", "date32[day]")
+        case ("null",) if physical == INT32:
+            return FieldType("json", "null", is_null=True)
+        case ("int", 8 | 16 | 32 | 64 as bits, is_signed) if physical == (INT64 if bits == 64 else INT32):
+            return FieldType("int", f"{'' if is_signed else 'u'}int{bits}", is_uint64=bits == 64 and not is_signed)
+        case ("time", _, unit) if physical == (INT32 if unit == "ms" else INT64):
+            return FieldType("json", f"time{32 if unit == 'ms' else 64}[{unit}]")
+        case ("timestamp", is_utc, unit) if physical == INT64:
+            return FieldType("timestamp", _zoned_name(unit, b"UTC") if is_utc else f"timestamp[{unit}]")
+        case ("decimal", scale, precision) if 0 <= scale <= precision and 0 < precision <= _digits(physical, width):
+            kind = DECIMALS[scale] if scale < len(DECIMALS) else WIDE_DECIMALS[scale]
+            return FieldType(kind, _decimal_name(precision, scale), precision, scale)
+    return None
+
+
+def _digits(physical: int, width: int) -> int:
+    """Returns the largest precision of a decimal128 that is stored as a physical type."""
+    if physical == FIXED_LEN_BYTE_ARRAY:
+        return len(str(1 << (8 * width - 1))) - 1 if 0 < width <= 16 else 0
+    return {INT32: 9, INT64: 18, BYTE_ARRAY: WIDE_DIGITS}.get(physical, 0)
+
+
+# ---- the stored Arrow schema -------------------------------------------------------------------
+
+_INT, _BINARY, _UTF8, _DECIMAL, _TIMESTAMP, _FIXED_SIZE_BINARY, _DURATION = 2, 4, 5, 7, 10, 15, 18
+_UNCHANGED = frozenset((1, _INT, 3, _BINARY, _UTF8, 6, 8, 9, _FIXED_SIZE_BINARY))  # also null, float, bool, date, time
+_LAYOUTS = {
+    (19, "binary"): "large_binary", (20, "string"): "large_string", (23, "binary"): "binary_view",
+    (24, "string"): "string_view",
+}  # fmt: skip
+
+
+class _Original(NamedTuple):
+    """A field of the stored schema."""
+
+    code: int  # of its type
+    size: int  # bits of a decimal, or the index of the unit of a duration
+    zone: bytes
+    indices: tuple[int, int] | None  # their bits and signedness, if it is a dictionary
+
+
+def zone_in(name: str) -> str:
+    """Returns the time zone of a timestamp's type, given as ``Column.arrow`` has it; empty if it has none."""
+    (original,) = _originals(name.removeprefix("ipc:").encode(), 1) if name.startswith("ipc:") else (None,)
+    return "" if original is None else original.zone.decode(errors="replace")
+
+
+def _originals(stored: bytes, count: int) -> Sequence[_Original | None]:
+    """Returns the fields of the stored schema, with None for those that only pyarrow can interpret."""
+    try:
+        message = binascii.a2b_base64(stored)
+        buffer = message[8 if message.startswith(b"\xff\xff\xff\xff") else 4 :]
+        root = flatbuffers.target_of(buffer)
+        if flatbuffers.scalar(buffer, root, 1, "B") == 1 and (schema := flatbuffers.child(buffer, root, 2)):
+            fields = flatbuffers.tables(buffer, schema, 1)
+            if len(fields) == count:
+                return [_original(buffer, field) for field in fields]
+    except (binascii.Error, struct.error):
+        return [None] * count
+    return [None] * count
+
+
+def _original(buffer: bytes, field: int) -> _Original | None:
+    keys = [flatbuffers.string(buffer, pair, 0) for pair in flatbuffers.tables(buffer, field, 6)]
+    code, details = flatbuffers.scalar(buffer, field, 2, "B"), flatbuffers.child(buffer, field, 3)
+    if b"ARROW:extension:name" in keys or not details:
+        return None
+    size, index = 0, None
+    if code in (_DECIMAL, _DURATION):
+        size = flatbuffers.scalar(buffer, details, *((2, "i", 128) if code == _DECIMAL else (0, "h", 1)))
+    if dictionary := flatbuffers.child(buffer, field, 4):
+        if not (indices := flatbuffers.child(buffer, dictionary, 1)):
+            return None
+        index = flatbuffers.scalar(buffer, indices, 0, "i"), flatbuffers.scalar(buffer, indices, 1, "B")
+    return _Original(code, size, flatbuffers.string(buffer, details, 1) if code == _TIMESTAMP else b"", index)
+
+
+def _restored(found: FieldType, annotation: tuple[Any, ...], original: _Original | None) -> FieldType | None:
+    """Returns a type with what the stored schema adds to it."""
+    if original is None:
+        return None
+    code = original.code
+    if original.indices is not None:
+        is_known = found.arrow in ("string", "binary") and original.indices[0] in (8, 16, 32, 64)
+        return found._replace(arrow=_dictionary_name(found.kind, *original.indices)) if is_known else None
+    if code == _TIMESTAMP and found.kind == "timestamp":
+        if annotation[:2] != ("timestamp", True) or not original.zone:
+            return found
+        return found._replace(arrow=_zoned_name(annotation[2], original.zone) if original.zone.isascii() else None)
+    if code == _DECIMAL and found.precision:
+        return found if original.size == 128 else found._replace(arrow=None)
+    if code == _DURATION and found.arrow == "int64" and 0 <= original.size < len(UNITS):
+        return FieldType("json", f"duration[{UNITS[original.size]}]")
+    if (code, found.arrow) in _LAYOUTS:
+        return found._replace(arrow=_LAYOUTS[code, found.arrow])
+    return found if code in _UNCHANGED else None
+
+
+# ---- names of types that have no alias ---------------------------------------------------------
+# Such a name is a serialized Arrow schema with one field. These are pyarrow's bytes for it, around the parameters.
+
+_MESSAGE = "10000000 00000a00 0c000600 05000800 0a000000 00010400"
+_SCHEMA = "0c000000 08000800 00000400 08000000 04000000 01000000 14000000"
+_FIELD = "10001400 08000600 07000c00 00001000 10000000 000001{:02x} 10000000 {:02x}000000 04000000 00000000 00000000"
+_CODED_FIELD = (
+    "10001800 08000600 07000c00 10001400 10000000 000001{:02x} 14000000 {:02x}000000 1c000000 04000000"
+    " 00000000 00000000 00000000"
+)
+_ONE_PARAMETER = "00000600 08000400 06000000"
+
+
+def _name(template: str, tail: bytes) -> str:
+    body = bytes.fromhex(f"{_MESSAGE} {template}") + tail
+    body += bytes(-len(body) % 8)
+    return "ipc:" + binascii.b2a_base64(struct.pack("<ii", -1, len(body)) + body, newline=False).decode()
+
+
+def _fixed_name(width: int, code: int = _FIXED_SIZE_BINARY) -> str:
+    return _name(f"{_SCHEMA} {_FIELD.format(code, 0x18)} {_ONE_PARAMETER}", struct.pack("<i", width))
+
+
+def _decimal_name(precision: int, scale: int) -> str:
+    if not scale:
+        return _fixed_name(precision, _DECIMAL)
+    template = f"{_SCHEMA} {_FIELD.format(_DECIMAL, 0x1C)} 00000000 08000c00 04000800 08000000"
+    return _name(template, struct.pack("<ii", precision, scale))
+
+
+def _zoned_name(unit: str, zone: bytes) -> str:
+    template = f"{_SCHEMA} {_FIELD.format(_TIMESTAMP, 0x1C)} 00000000 08000c00 06000800 08000000"
+    return _name(template, struct.pack("<2xhii", UNITS.index(unit), 4, len(zone)) + zone + b"\0")
+
+
+def _dictionary_name(kind: str, bits: int, is_signed: int) -> str:
+    """Indices of fewer than 32 bits become int32, as in :func:`mrcore.formats.arrow.arrow_types.name_of`."""
+    code = _UTF8 if kind == "string" else _BINARY
+    if is_signed or bits < 32:
+        template = (
+            f"04000000 bcffffff 04000000 01000000 14000000 {_CODED_FIELD.format(code, 0x40)}"
+            " 08000800 00000400 08000000 0c000000 08000c00 08000700 08000000 00000001"
+        )
+    else:
+        template = f"{_SCHEMA} {_CODED_FIELD.format(code, 0x3C)} 08000a00 00000400 08000000 0c000000 {_ONE_PARAMETER}"
+    return _name(template, struct.pack("<ihhi", max(bits, 32), 4, 4, 4))

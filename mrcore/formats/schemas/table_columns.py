@@ -1,0 +1,212 @@
+"""Decides the columns of Parquet and Arrow files, which may have gained or lost some, or have widened a type."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from msgspec.structs import replace
+
+from mrcore.errors import InputError, shown
+from mrcore.formats.arrow.arrow_library import NeedsArrow
+from mrcore.formats.arrow.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, common_type, field_type, name_of, narrow_type
+from mrcore.formats.parquet.parquet_footer import expect_footers
+from mrcore.formats.parquet.parquet_schema import plain_name
+from mrcore.formats.row_form import WIDE_DECIMALS, Column
+from mrcore.kernels.values.value import DECIMALS
+from mrcore.storage.inputs.mapped import open_input
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from mrcore.formats.arrow.arrow_types import FieldType
+    from mrcore.formats.discovery.inputs import Input
+
+    Path = tuple[str, ...]
+
+INT_MAX = (1 << 63) - 1
+WIDE_PLACES = 12
+"""With so many places, 64 bits end at 9 million, which ordinary sums and bounds of a condition exceed."""
+
+
+class Described(Protocol):
+    """A :class:`mrcore.formats.parquet.pyarrow_reader.TableFile`, or just the
+    :class:`mrcore.formats.parquet.parquet_footer.Footer` of one.
+    """
+
+    @property
+    def fields(self) -> dict[Path, FieldType]:
+        """The types of the columns, and of the fields of structs."""
+
+    def is_null(self, path: Path) -> bool:
+        """Whether a column has no value."""
+
+    def magnitudes(self, path: Path) -> Iterator[tuple[int, int]]:
+        """Yields for parts of a column how many units its values have at most, and their number."""
+
+
+class _Files(NamedTuple):
+    """Files with one schema."""
+
+    fields: dict[Path, FieldType]
+    inputs: list[Input]
+
+
+def find_table_columns(
+    inputs: Sequence[Input], open_file: Callable[[int, bytes], Described], stated: Sequence[Column] = ()
+) -> tuple[Column, ...]:
+    """Returns the columns that any of the files has, and behind them the fields of structs, which have a ``path``.
+
+    Args:
+        open_file: takes a descriptor and the path of a file.
+        stated: the columns of a schema. Then these are returned, as far as the files have them, with what those tell.
+
+    Raises:
+        InputError: a file cannot be read or has no column of the first, or a column has types that do not go together.
+        UsageError: pyarrow is missing.
+        NeedsArrow: ``open_file`` returns footers, and these do not tell enough.
+    """
+    look, schemas = _Look(open_file), dict[object, _Files]()
+    with expect_footers(inputs):
+        for source in inputs:
+            if source.size is None:
+                raise InputError(f"columnar input from a pipe: {shown(source.path)}: save it as a file first")
+            with open_input(source.path, source.state) as fd:
+                fields = open_file(fd, source.path).fields
+            schemas.setdefault(tuple(fields.items()), _Files(fields, [])).inputs.append(source)
+    groups = [files for files in schemas.values() if files.fields]
+    paths = dict.fromkeys(path for files in groups for path in files.fields)
+    if stated:
+        kinds = {column.name: column.type for column in stated}
+        named = {".".join(path): path for path in sorted(paths, key=len, reverse=True)}
+        kinds = {path[0]: "json" for name, path in named.items() if name in kinds} | kinds
+        return tuple([look.stated(named[name], kind, groups) for name, kind in kinds.items() if name in named])
+    for files in groups[1:]:
+        if files.fields.keys().isdisjoint(groups[0].fields):
+            names = f"{shown(files.inputs[0].path)} and {shown(groups[0].inputs[0].path)}"
+            raise InputError(f"files have different columns: {names} have none in common: read them separately")
+    found = [look.column(path, [one for one in groups if path in one.fields], len(schemas)) for path in paths]
+    whole = {column.name: column for column in found if not column.path}  # a name with a point comes before a path
+    return (*whole.values(), *[column for column in found if column.name not in whole])
+
+
+def columns_and_inner(
+    stated: Sequence[Column], found: Sequence[Column]
+) -> tuple[tuple[Column, ...], tuple[Column, ...]]:
+    """Returns the columns of rows, and the fields of their structs.
+
+    Args:
+        stated: the columns of a schema, if there is one. A struct with a field in it is a column, as in JSON.
+        found: by :func:`find_table_columns`; none if the files were not looked at.
+    """
+    known, names = {column.name: column for column in found}, {one.name: one.type for one in stated}
+    made = {} if stated else known
+    for column in stated:
+        is_inner = len(column.path) > 1 and names.get(column.path[0]) == "json"
+        column = known.get(column.name) or replace(column, path=column.path * is_inner)
+        if column.path and column.path[0] in known:
+            made.setdefault(column.path[0], known[column.path[0]])
+        made[column.name] = column
+    return tuple([one for one in made.values() if not one.path]), tuple([one for one in made.values() if one.path])
+
+
+def as_growing(column: Column) -> Column:
+    """Returns a column of a stream. Files that are still to come may lack it, or have its first values."""
+    if column.is_empty:
+        column = replace(column, type="string", unseen=True, arrow="", is_empty=False)
+    return replace(column, optional=True)
+
+
+class _Look:
+    """Decides single columns. Where their types do not tell enough, it looks into the files."""
+
+    def __init__(self, open_file: Callable[[int, bytes], Described]) -> None:
+        self._open_file = open_file
+
+    def _opened(self, files: _Files) -> Iterator[Described]:
+        for source in files.inputs:
+            with open_input(source.path, source.state) as fd:
+                yield self._open_file(fd, source.path)
+
+    def column(self, path: Path, groups: list[_Files], schemas: int) -> Column:
+        """Returns a column, given the files that have it, and how many schemas there are."""
+        name, is_inner = ".".join(path), len(path) > 1
+        optional = len(groups) < schemas or is_inner
+        groups = [files for files in groups if not files.fields[path].is_null]
+        if not groups:
+            return Column(name, "int", path=path * is_inner, arrow="null", optional=optional, is_empty=True)
+        if len({files.fields[path].kind for files in groups}) > 1:
+            filled = [files for files in groups if not all(file.is_null(path) for file in self._opened(files))]
+            groups = filled or groups[:1]
+        kinds = {files.fields[path].kind: files.inputs[0] for files in reversed(groups)}
+        kind = _common(list(kinds)) or "json" * is_inner
+        if not kind:
+            (now, here), *_, (then, there) = kinds.items()
+            what = f"{name!r} is {now} in {shown(here.path)} and {then} in {shown(there.path)}"
+            remedy = "read them separately, or list the columns you need, and their types, with --schema or schema="
+            raise InputError(f"files have different columns: {what}: {remedy}")
+        kind = self._widened(kind, path, groups)
+        common = _common_field([files.fields[path] for files in groups])
+        return Column(name, kind, path=path * is_inner, arrow=_name_of(common, kind), optional=optional)
+
+    def stated(self, path: Path, kind: str, groups: list[_Files]) -> Column:
+        """Returns a column whose type the user states. In output it keeps that of the files, if it is such a one."""
+        found, is_inner = [files.fields[path] for files in groups if path in files.fields], len(path) > 1
+        common = _common_field(found)
+        is_kept = common is not None and common.kind == narrow_type(kind) and not common.is_null
+        optional = len(found) < len(groups) or is_inner
+        arrow = _name_of(common, kind) if is_kept else ""
+        return Column(".".join(path), kind, path=path * is_inner, arrow=arrow, optional=optional)
+
+    def _widened(self, kind: str, path: Path, groups: list[_Files]) -> str:
+        """Returns the type of a column of ints or decimals: a wide one if 64 bits may not do for it."""
+        digits = max([files.fields[path].precision for files in groups])
+        if kind == "int":
+            groups = [files for files in groups if files.fields[path].is_uint64]
+        elif kind not in DECIMALS or digits < DECIMAL_DIGITS:
+            return kind
+        places = 0 if kind == "int" else DECIMALS.index(kind)
+        if places >= WIDE_PLACES and DECIMAL_DIGITS < digits <= WIDE_DIGITS:
+            return WIDE_DECIMALS[places]
+        largest = total = 0
+        for files in groups:
+            scale = files.fields[path].scale
+            for file in self._opened(files):
+                for magnitude, rows in file.magnitudes(path):
+                    units = magnitude * 10 ** (places - scale)
+                    largest, total = max(largest, units), total + units * rows
+        is_summed = places and digits > DECIMAL_DIGITS  # numbers without places are mostly ids
+        if (total if is_summed else largest) <= INT_MAX:
+            return kind
+        return "uint64" if kind == "int" else WIDE_DECIMALS[places] if largest < 10**WIDE_DIGITS else "json"
+
+
+def _common_field(found: list[FieldType]) -> FieldType | None:
+    """Returns a type that has the values of all of these; None if there is none, or it is the plain one."""
+    different = list(dict.fromkeys([one for one in found if not one.is_null] or found))
+    if len(different) == 1:
+        return different[0]
+    if isinstance(different[0].arrow, str):
+        raise NeedsArrow
+    common = common_type([one.arrow for one in different])
+    return None if common is None else field_type(common)
+
+
+def _name_of(found: FieldType | None, kind: str) -> str:
+    """Returns what ``Column.arrow`` has for a type."""
+    if found is None:
+        return ""
+    if isinstance(found.arrow, str):
+        return "" if found.arrow == plain_name(kind) else found.arrow
+    return name_of(found.arrow, kind)
+
+
+def _common(kinds: list[str]) -> str:
+    """Returns the type that all of these can be read as; empty if there is none."""
+    if len(kinds) == 1:
+        return kinds[0]
+    if all(kind in ("date", "timestamp") for kind in kinds):
+        return "timestamp"
+    order = ("int", *DECIMALS, *WIDE_DECIMALS, "float")
+    return max(kinds, key=order.index) if all(kind in order for kind in kinds) else ""

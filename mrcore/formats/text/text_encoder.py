@@ -1,0 +1,74 @@
+"""Applies :class:`mrcore.formats.text.text_options.TextOptions` to the text of a file, and undoes its compression."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from mrcore.formats.text.text_options import TextOptions
+
+_PIECE_BYTES = 1 << 20
+
+
+class TextEncoder:
+    """Makes the bytes of one file of its lines, which arrive in pieces of any size."""
+
+    def __init__(self, options: TextOptions) -> None:
+        from mrcore.formats.codecs.compression import Compressor  # all jobs load this module, and few need these
+
+        self._escaper = None
+        if options.formulas:
+            from mrcore.formats.csv.formulas import FormulaEscaper
+
+            self._escaper = FormulaEscaper(options.formulas)
+        self._compressor = Compressor(options.compression) if options.compression else None
+        self._is_empty = True
+
+    def feed(self, text: bytes | memoryview) -> Iterator[bytes]:
+        """Yields the bytes that are ready."""
+        text = text if self._escaper is None else self._escaper.feed(text)
+        self._is_empty &= not text
+        yield from (bytes(text),) if self._compressor is None else self._compressor.feed(text)
+
+    def finish(self, *, is_last: bool = True) -> Iterator[bytes]:
+        """Yields the remaining bytes, and the end of the file unless another range of it follows."""
+        if self._compressor is not None:
+            yield from self._compressor.flush()
+            if is_last:
+                yield self._compressor.trailer(is_empty=self._is_empty)
+
+    def encode(self, pieces: Iterable[bytes]) -> Iterator[bytes]:
+        """Yields a whole file."""
+        for piece in pieces:
+            yield from self.feed(piece)
+        yield from self.finish()
+
+
+@contextlib.contextmanager
+def plain_copy(path: bytes, compression: str) -> Iterator[bytes]:
+    """Yields the path of a temporary file with the text of a compressed one.
+
+    Raises:
+        InputError: the file cannot be read, or is damaged.
+    """
+    import tempfile
+
+    from mrcore.formats.codecs.decompression import Decompressor
+    from mrcore.storage.filesystem.files import reading, writing
+    from mrcore.storage.inputs.mapped import open_input
+
+    with writing(os.fsencode(tempfile.gettempdir())), tempfile.TemporaryFile() as copy:
+        with open_input(path) as fd, memoryview(bytearray(_PIECE_BYTES)) as piece:
+            text = Decompressor(lambda view: os.readv(fd, [view]), compression, path)
+            while True:
+                with reading(path):
+                    count = text.readinto(piece)
+                if not count:
+                    break
+                copy.write(piece[:count])
+        copy.flush()
+        yield b"/proc/self/fd/%d" % copy.fileno()

@@ -1,0 +1,78 @@
+"""Places in compressed files from which they can be read: each gives the rest of the text, and damage gives none."""
+
+from __future__ import annotations
+
+import gzip
+import os
+import sys
+
+import pytest
+from packed_text import bgzip, frames
+
+from mrcore.engine.scan.splits import plan_equal_splits
+from mrcore.formats.codecs.decompression import Decompressor, reader_of
+from mrcore.formats.codecs.packed_blocks import APART, Entry, find_entries
+from mrcore.formats.discovery.inputs import find_inputs
+
+if sys.version_info >= (3, 14):
+    from compression import zstd
+else:
+    from backports import zstd
+
+TEXT = b"".join(b"line %d\n" % (number * number) for number in range(100_000))
+GZIP, BGZIP, FRAMES = gzip.compress(TEXT, 1), bgzip(TEXT), frames(TEXT)
+
+
+def streamed(text):
+    """A frame of zstd that does not say how long its text is."""
+    made = zstd.ZstdCompressor()
+    return made.compress(text) + made.flush()
+
+
+def entries_of(path, data):
+    path.write_bytes(data)
+    (source,) = find_inputs([os.fsencode(path)])
+    return find_entries(source)
+
+
+@pytest.mark.parametrize(("name", "data", "kind"), [
+    ("x.gz", BGZIP, "gzip"), ("x.zst", FRAMES, "zstd"),
+], ids=["bgzip", "zstd"])  # fmt: skip
+def test_from_each_place_the_rest_can_be_read(tmp_path, name, data, kind):
+    entries = entries_of(tmp_path / name, data)
+    assert len(entries) > len(TEXT) // APART / 2
+    assert (entries[0], entries[-1]) == (Entry(0, 0), Entry(len(data), len(TEXT)))
+    for at in entries[:-1]:
+        with open(tmp_path / name, "rb") as file:
+            file.seek(at.packed)
+            text, buffer = Decompressor(reader_of(file.fileno()), kind, b"x"), bytearray(100)
+            count = text.readinto(memoryview(buffer))
+            assert count and buffer[:count] == TEXT[at.text : at.text + count]
+
+
+@pytest.mark.parametrize(("name", "data"), [
+    ("x.gz", GZIP), ("x.gz", GZIP * 2), ("x.gz", BGZIP[:-1]),
+    ("x.gz", BGZIP + GZIP), ("x.gz", BGZIP[:12]), ("x.gz", bgzip(b"one")),
+    ("x.zst", zstd.compress(TEXT)), ("x.zst", FRAMES[:-1]), ("x.zst", FRAMES[:20]),
+    ("x.zst", streamed(TEXT) * 2), ("x.txt", TEXT),
+], ids=lambda value: value if isinstance(value, str) else len(value))  # fmt: skip
+def test_other_files_have_no_such_place(tmp_path, name, data):
+    assert entries_of(tmp_path / name, data) == []
+
+
+@pytest.mark.parametrize("cut", range(0, 400, 7))
+def test_damaged_numbers_do_no_harm(tmp_path, cut):
+    """The places may be wrong, for the libraries will say so; but they are found in time, and in their order."""
+    for name, data in (("x.gz", bgzip(TEXT[:300_000], 100_000 // 2)), ("x.zst", frames(TEXT[:300_000], 900))):
+        data = data[:cut] + bytes([data[cut] ^ 0xFF]) + data[cut + 1 :]
+        found = entries_of(tmp_path / name, data)
+        assert found == sorted(found)
+
+
+def test_each_of_many_splittable_files_gets_its_share_of_equal_splits(tmp_path):
+    for number in range(5):
+        (tmp_path / f"{number}.gz").write_bytes(BGZIP)
+    (tmp_path / "5.gz").write_bytes(GZIP)
+    tasks = plan_equal_splits(find_inputs([os.fsencode(tmp_path)]), 12, 1 << 20, entries_of=find_entries)
+    half = -(-len(TEXT) // 2)
+    assert [span.piece for (span,) in tasks] == [(0, half), (half, -1)] * 5 + [None]

@@ -1,0 +1,41 @@
+"""Cells that a spreadsheet would run get an apostrophe, wherever the pieces of the text end."""
+
+import csv
+import io
+import re
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from mrcore.formats.csv.csv_header import encode_row
+from mrcore.formats.csv.formulas import FormulaEscaper
+
+FORMULAS = ["=1+1", "+1+1", "-2+3", "@SUM(A1)", "\t=1", "\tx", "\r=1", "  =1", "\n=1", "\xa0@a", "\uff1d1", "-", "+49"]
+FORMULAS += ['=HYPERLINK("a","b")', "-1,5", "-1\n=2"]
+HARMLESS = ["a=1", "-5", "-1.5", "-1e-07", "-inf", " a", "", 'a,"=1', "a\n=1", "a,=1", '"=1"', "\u20ac5", "'=1"]
+
+
+def escaped(text, form, size):
+    escaper = FormulaEscaper(form)
+    return b"".join(escaper.feed(text[at : at + size]) for at in range(0, len(text), size))
+
+
+@pytest.mark.parametrize("size", [1, 7, 1000])
+@pytest.mark.parametrize(("form", "delimiter"), [("csv", b","), ("tabs", b"\t")])
+def test_formulas_get_an_apostrophe_and_all_else_stays(form, delimiter, size):
+    text = encode_row(FORMULAS, delimiter) + encode_row([*HARMLESS, None, -3, -2.5], delimiter)
+    wanted = encode_row([f"'{one}" for one in FORMULAS], delimiter) + encode_row([*HARMLESS, None, -3, -2.5], delimiter)
+    assert escaped(text, form, size) == wanted
+
+
+@given(st.lists(st.lists(st.text('=-@ a1,"\n\r\t', max_size=5), min_size=1, max_size=3)), st.integers(1, 9))
+def test_another_reader_finds_the_same_cells_and_no_formula(rows, size):
+    text = escaped(b"".join(map(encode_row, rows)), "csv", size).decode()
+    wanted = [["'" * bool(re.match(r"(?!-1+\Z)[ \n]*[=\-@\t\r]", cell)) + cell for cell in row] for row in rows]
+    assert list(csv.reader(io.StringIO(text, newline=""))) == wanted
+
+
+def test_pairs_have_no_quotes_but_a_spreadsheet_would_take_them_off():
+    text = b'=a\t-1\n"=b"\t2\n"c\t=d\ne\r@f\t3\n'
+    assert escaped(text, "tsv", 3) == b"'=a\t-1\n\"'=b\"\t2\n\"c\t'=d\ne\r'@f\t3\n"
