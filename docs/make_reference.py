@@ -41,13 +41,13 @@ a terminal, with examples and notes. The [command-line guide](../guides/cli.md) 
 The page is generated. To change it, edit the parser in `mrcore/cli/` and run `python docs/make_reference.py`.
 """
 SECTIONS = {
-    "Data sources": ("dataflow.sources", "dataflow.frames", "dataflow.listening"),
-    "Datasets and sinks": ("dataflow.dataset", "dataflow.grouped", "dataflow.sink"),
-    "Expressions": ("dataflow.(expressions|horizontal|namespaces|series|time_)",),
+    "Data sources": ("dataflow.readers.sources", "dataflow.readers.frames", "dataflow.readers.listening"),
+    "Datasets and sinks": ("dataflow.dataset", "dataflow.methods.grouped", "dataflow.sink"),
+    "Expressions": ("dataflow.(expr.(expressions|horizontal|series|time_)|namespaces)",),
     "Aggregations": ("engine.aggregates",),
     "Batch jobs": ("dataflow.mapreduce", "dataflow.running", "engine.context", "runtime.handle", "runtime.results"),
     "Executors": ("dataflow.executors",),
-    "Windows and streams": ("windowing", "dataflow.windowed", "dataflow.stream", "streaming"),
+    "Windows and streams": ("windowing", "dataflow.methods.windowed", "dataflow.(unbounded.)?stream", "streaming"),
     "Service client": ("client",),
     "Testing utilities": ("testing",),
     "Exceptions": ("errors",),
@@ -55,15 +55,15 @@ SECTIONS = {
 }
 """The first section that has a pattern for the module of a name gets the name."""
 UNNAMED = {
-    "dataflow.grouped": ("Grouped",),
-    "dataflow.expressions": ("When", "Then", "NameMethods"),
-    "dataflow.series": ("Series",),
+    "dataflow.methods.grouped": ("Grouped",),
+    "dataflow.expr.expressions": ("When", "Then", "NameMethods"),
+    "dataflow.expr.series": ("Series",),
     "dataflow.namespaces.strings": ("StringMethods",),
     "dataflow.namespaces.times": ("TimeMethods",),
     "dataflow.namespaces.lists": ("ListMethods",),
     "dataflow.running": ("RunOptions",),
     "engine.context": ("Counter", "RecordInput"),
-    "dataflow.windowed": ("Windowed", "WindowGroups"),
+    "dataflow.methods.windowed": ("Windowed", "WindowGroups"),
     "dataflow.streams": ("StreamOptions",),
     "streaming.runner.handle": ("StreamHandle",),
     "streaming.runner.run": ("StreamResult",),

@@ -16,7 +16,7 @@ _HOMES = {
     "__version__": "mrcore.version",
     "testing": "mrcore.testing",  # a package
     **dict.fromkeys(("Dataset", "concat"), "mrcore.dataflow.dataset"),
-    "read_text": "mrcore.dataflow.sources",
+    "read_text": "mrcore.dataflow.readers.sources",
     **dict.fromkeys(("Cluster", "Dask", "Inline", "Local", "Ray"), "mrcore.dataflow.executors"),
     "JobResult": "mrcore.runtime.results",
     "JobResults": "mrcore.runtime.results",
@@ -28,25 +28,31 @@ _HOMES = {
     "Sink": "mrcore.dataflow.sink",
     "JobHandle": "mrcore.runtime.handle",
     "Client": "mrcore.client.client",
-    "from_items": "mrcore.dataflow.sources",
+    "from_items": "mrcore.dataflow.readers.sources",
     **dict.fromkeys(
-        ("DataFrame", "from_arrow", "from_dict", "from_dicts", "from_pandas", "from_polars"), "mrcore.dataflow.frames"
+        ("DataFrame", "from_arrow", "from_dict", "from_dicts", "from_pandas", "from_polars"),
+        "mrcore.dataflow.readers.frames"
     ),
     "data_file": "mrcore.storage.inputs.attachments",
     **dict.fromkeys(("ObjectInfo", "Store", "StoreSettings"), "mrcore.storage.stores.base"),
     **dict.fromkeys(("configure_store", "register_store"), "mrcore.storage.stores.settings"),
-    "listen": "mrcore.dataflow.listening",
-    **dict.fromkeys(("ForEachEpoch", "View", "open_view"), "mrcore.dataflow.stream_ends"),
-    "serve": "mrcore.dataflow.view_ends",
-    **dict.fromkeys(("read_csv", "read_files", "read_ipc", "read_jsonl", "read_parquet"), "mrcore.dataflow.sources"),
-    **dict.fromkeys(("Expr", "coalesce", "col", "exclude", "lit", "n_unique", "when"), "mrcore.dataflow.expressions"),
+    "listen": "mrcore.dataflow.readers.listening",
+    **dict.fromkeys(("ForEachEpoch", "View", "open_view"), "mrcore.dataflow.unbounded.stream_ends"),
+    "serve": "mrcore.dataflow.unbounded.view_ends",
     **dict.fromkeys(
-        ("read_json", "read_ndjson", "scan_csv", "scan_ipc", "scan_ndjson", "scan_parquet"), "mrcore.dataflow.sources"
+        ("read_csv", "read_files", "read_ipc", "read_jsonl", "read_parquet"), "mrcore.dataflow.readers.sources"
     ),
-    **dict.fromkeys(("duration", "from_epoch"), "mrcore.dataflow.time_functions"),
+    **dict.fromkeys(
+        ("Expr", "coalesce", "col", "exclude", "lit", "n_unique", "when"), "mrcore.dataflow.expr.expressions"
+    ),
+    **dict.fromkeys(
+        ("read_json", "read_ndjson", "scan_csv", "scan_ipc", "scan_ndjson", "scan_parquet"),
+        "mrcore.dataflow.readers.sources"
+    ),
+    **dict.fromkeys(("duration", "from_epoch"), "mrcore.dataflow.expr.time_functions"),
     **dict.fromkeys(
         ("all_horizontal", "any_horizontal", "concat_str", "max_horizontal", "min_horizontal", "sum_horizontal"),
-        "mrcore.dataflow.horizontal",
+        "mrcore.dataflow.expr.horizontal",
     ),
     **dict.fromkeys(("Sessions", "Sliding", "Tumbling"), "mrcore.windowing.windows"),
     "Aggregate": "mrcore.engine.aggregates.function_aggregates",
@@ -74,8 +80,9 @@ _HOMES = {
 __all__ = sorted(_HOMES)
 
 _UNLISTED = {  # not in __all__, so that `import *` leaves Python's own names alone
-    "all": ("mrcore.dataflow.expressions", "all_columns"), "len": ("mrcore.dataflow.expressions", "row_count"),
-    **{name: ("mrcore.dataflow.time_functions", name) for name in ("date", "datetime")},
+    "all": ("mrcore.dataflow.expr.expressions", "all_columns"),
+    "len": ("mrcore.dataflow.expr.expressions", "row_count"),
+    **{name: ("mrcore.dataflow.expr.time_functions", name) for name in ("date", "datetime")},
 }  # fmt: skip
 
 
@@ -101,10 +108,10 @@ class DataType(str):
         return data_type
 
     def __call__(self, *arguments: object, **keywords: object) -> DataType:
-        """Returns the type with parameters, as in ``Datetime("ms")``; see :mod:`mrcore.dataflow.data_types`."""
+        """Returns the type with parameters, as in ``Datetime("ms")``; see :mod:`mrcore.dataflow.expr.data_types`."""
         import importlib
 
-        parameters_of = importlib.import_module("mrcore.dataflow.data_types").parameters_of
+        parameters_of = importlib.import_module("mrcore.dataflow.expr.data_types").parameters_of
         parameters = parameters_of(str(self), self.family, arguments, keywords)
         data_type = DataType(parameters.name, self.family, self.width)
         data_type.time_unit = parameters.time_unit
@@ -135,51 +142,51 @@ if TYPE_CHECKING:
     from mrcore.dataflow.executors import Inline as Inline
     from mrcore.dataflow.executors import Local as Local
     from mrcore.dataflow.executors import Ray as Ray
-    from mrcore.dataflow.expressions import Expr as Expr
-    from mrcore.dataflow.expressions import coalesce as coalesce
-    from mrcore.dataflow.expressions import col as col
-    from mrcore.dataflow.expressions import exclude as exclude
-    from mrcore.dataflow.expressions import lit as lit
-    from mrcore.dataflow.expressions import n_unique as n_unique
-    from mrcore.dataflow.expressions import when as when
-    from mrcore.dataflow.frames import DataFrame as DataFrame
-    from mrcore.dataflow.frames import from_arrow as from_arrow
-    from mrcore.dataflow.frames import from_dict as from_dict
-    from mrcore.dataflow.frames import from_dicts as from_dicts
-    from mrcore.dataflow.frames import from_pandas as from_pandas
-    from mrcore.dataflow.frames import from_polars as from_polars
-    from mrcore.dataflow.horizontal import all_horizontal as all_horizontal
-    from mrcore.dataflow.horizontal import any_horizontal as any_horizontal
-    from mrcore.dataflow.horizontal import concat_str as concat_str
-    from mrcore.dataflow.horizontal import max_horizontal as max_horizontal
-    from mrcore.dataflow.horizontal import min_horizontal as min_horizontal
-    from mrcore.dataflow.horizontal import sum_horizontal as sum_horizontal
-    from mrcore.dataflow.listening import listen as listen
+    from mrcore.dataflow.expr.expressions import Expr as Expr
+    from mrcore.dataflow.expr.expressions import coalesce as coalesce
+    from mrcore.dataflow.expr.expressions import col as col
+    from mrcore.dataflow.expr.expressions import exclude as exclude
+    from mrcore.dataflow.expr.expressions import lit as lit
+    from mrcore.dataflow.expr.expressions import n_unique as n_unique
+    from mrcore.dataflow.expr.expressions import when as when
+    from mrcore.dataflow.expr.horizontal import all_horizontal as all_horizontal
+    from mrcore.dataflow.expr.horizontal import any_horizontal as any_horizontal
+    from mrcore.dataflow.expr.horizontal import concat_str as concat_str
+    from mrcore.dataflow.expr.horizontal import max_horizontal as max_horizontal
+    from mrcore.dataflow.expr.horizontal import min_horizontal as min_horizontal
+    from mrcore.dataflow.expr.horizontal import sum_horizontal as sum_horizontal
+    from mrcore.dataflow.expr.time_functions import date as date
+    from mrcore.dataflow.expr.time_functions import datetime as datetime
+    from mrcore.dataflow.expr.time_functions import duration as duration
+    from mrcore.dataflow.expr.time_functions import from_epoch as from_epoch
     from mrcore.dataflow.mapreduce import MapReduce as MapReduce
+    from mrcore.dataflow.readers.frames import DataFrame as DataFrame
+    from mrcore.dataflow.readers.frames import from_arrow as from_arrow
+    from mrcore.dataflow.readers.frames import from_dict as from_dict
+    from mrcore.dataflow.readers.frames import from_dicts as from_dicts
+    from mrcore.dataflow.readers.frames import from_pandas as from_pandas
+    from mrcore.dataflow.readers.frames import from_polars as from_polars
+    from mrcore.dataflow.readers.listening import listen as listen
+    from mrcore.dataflow.readers.sources import from_items as from_items
+    from mrcore.dataflow.readers.sources import read_csv as read_csv
+    from mrcore.dataflow.readers.sources import read_files as read_files
+    from mrcore.dataflow.readers.sources import read_ipc as read_ipc
+    from mrcore.dataflow.readers.sources import read_json as read_json
+    from mrcore.dataflow.readers.sources import read_jsonl as read_jsonl
+    from mrcore.dataflow.readers.sources import read_ndjson as read_ndjson
+    from mrcore.dataflow.readers.sources import read_parquet as read_parquet
+    from mrcore.dataflow.readers.sources import read_text as read_text
+    from mrcore.dataflow.readers.sources import scan_csv as scan_csv
+    from mrcore.dataflow.readers.sources import scan_ipc as scan_ipc
+    from mrcore.dataflow.readers.sources import scan_ndjson as scan_ndjson
+    from mrcore.dataflow.readers.sources import scan_parquet as scan_parquet
     from mrcore.dataflow.running import run as run
     from mrcore.dataflow.running import submit as submit
     from mrcore.dataflow.sink import Sink as Sink
-    from mrcore.dataflow.sources import from_items as from_items
-    from mrcore.dataflow.sources import read_csv as read_csv
-    from mrcore.dataflow.sources import read_files as read_files
-    from mrcore.dataflow.sources import read_ipc as read_ipc
-    from mrcore.dataflow.sources import read_json as read_json
-    from mrcore.dataflow.sources import read_jsonl as read_jsonl
-    from mrcore.dataflow.sources import read_ndjson as read_ndjson
-    from mrcore.dataflow.sources import read_parquet as read_parquet
-    from mrcore.dataflow.sources import read_text as read_text
-    from mrcore.dataflow.sources import scan_csv as scan_csv
-    from mrcore.dataflow.sources import scan_ipc as scan_ipc
-    from mrcore.dataflow.sources import scan_ndjson as scan_ndjson
-    from mrcore.dataflow.sources import scan_parquet as scan_parquet
-    from mrcore.dataflow.stream_ends import ForEachEpoch as ForEachEpoch
-    from mrcore.dataflow.stream_ends import View as View
-    from mrcore.dataflow.stream_ends import open_view as open_view
-    from mrcore.dataflow.time_functions import date as date
-    from mrcore.dataflow.time_functions import datetime as datetime
-    from mrcore.dataflow.time_functions import duration as duration
-    from mrcore.dataflow.time_functions import from_epoch as from_epoch
-    from mrcore.dataflow.view_ends import serve as serve
+    from mrcore.dataflow.unbounded.stream_ends import ForEachEpoch as ForEachEpoch
+    from mrcore.dataflow.unbounded.stream_ends import View as View
+    from mrcore.dataflow.unbounded.stream_ends import open_view as open_view
+    from mrcore.dataflow.unbounded.view_ends import serve as serve
     from mrcore.engine.aggregates import Count as Count
     from mrcore.engine.aggregates import First as First
     from mrcore.engine.aggregates import Last as Last
@@ -270,7 +277,7 @@ def __getattr__(name: str) -> object:
 
         if name.startswith("_") or PathFinder.find_spec(f"{__name__}.{name}", __path__):  # `from mrcore import` asks
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        raise importlib.import_module("mrcore.dataflow.guesses").unknown_name(__name__, name, __all__)
+        raise importlib.import_module("mrcore.dataflow.diagnostics.guesses").unknown_name(__name__, name, __all__)
     importlib.import_module("mrcore.importing").install_finder()
     home = importlib.import_module(_HOMES[name])
     value = home if name == "testing" else getattr(home, name)

@@ -67,6 +67,14 @@ SPLIT_PACKAGES = {
         "mrcore.formats.schemas",
         "mrcore.formats.text",
     ),
+    "mrcore.dataflow": (
+        "mrcore.dataflow.diagnostics",
+        "mrcore.dataflow.display",
+        "mrcore.dataflow.expr",
+        "mrcore.dataflow.methods",
+        "mrcore.dataflow.readers",
+        "mrcore.dataflow.unbounded",
+    ),
 }
 """Packages, and the packages to which their modules have moved under the same names."""
 RENAMED_MODULES: dict[str, str] = {

@@ -40,7 +40,7 @@ def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
                 except TypeError as error:
                     if error.__traceback__ is None or error.__traceback__.tb_next is not None:  # it had begun
                         raise
-                    from mrcore.dataflow.guesses import wrong_call
+                    from mrcore.dataflow.diagnostics.guesses import wrong_call
 
                     raise wrong_call(function, keywords, remedies, error) from None
             except (MrcoreError, KeyboardInterrupt) as error:
@@ -61,10 +61,12 @@ def explains_methods(cls: ClassT) -> ClassT:
 
 
 def missing_name(owner: Any, kind: str, name: str) -> AttributeError:
-    """Returns the error for an attribute that an object lacks; see :func:`mrcore.dataflow.guesses.unknown_name`."""
+    """Returns the error for an attribute that an object lacks; see
+    :func:`mrcore.dataflow.diagnostics.guesses.unknown_name`.
+    """
     if name.startswith("_"):  # libraries ask for these
         return AttributeError(f"{type(owner).__name__!r} object has no attribute {name!r}")
-    from mrcore.dataflow.guesses import unknown_name
+    from mrcore.dataflow.diagnostics.guesses import unknown_name
 
     return unknown_name(kind, name, dir(type(owner)))
 
@@ -163,6 +165,6 @@ def function_of(name: str, function: Any) -> Any:
 def refuse_uncalled(value: Any) -> None:
     """Refuses a method of an expression that lacks its parentheses, as in ``filter(mr.col("v").is_null)``."""
     if callable(value) and hasattr(type(getattr(value, "__self__", None)), "_makes_expressions"):
-        from mrcore.dataflow.guesses import CallError
+        from mrcore.dataflow.diagnostics.guesses import CallError
 
         raise CallError(f"{value.__name__} is a method: write {value.__name__}()")

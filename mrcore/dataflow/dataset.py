@@ -25,8 +25,8 @@ from mrcore.dataflow.arguments import (
     warn,
     whole_number,
 )
-from mrcore.dataflow.corpus_methods import CorpusMethods
 from mrcore.dataflow.executors import Executor, options_of
+from mrcore.dataflow.methods.corpus_methods import CorpusMethods
 from mrcore.dataflow.sink import Sink, explain_end, in_memory, place_at
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Clock, TypesOf, check_condition
@@ -60,14 +60,14 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack
 
     from mrcore.connectors.files.cut import Cut
-    from mrcore.dataflow.expressions import Expr
-    from mrcore.dataflow.grouped import Grouped
+    from mrcore.dataflow.expr.expressions import Expr
+    from mrcore.dataflow.methods.grouped import Grouped
+    from mrcore.dataflow.methods.windowed import Windowed
     from mrcore.dataflow.results import Result
     from mrcore.dataflow.starting import Job
-    from mrcore.dataflow.stream_ends import ForEachEpoch, View
     from mrcore.dataflow.streams import StreamOptions
-    from mrcore.dataflow.view_ends import ViewResult
-    from mrcore.dataflow.windowed import Windowed
+    from mrcore.dataflow.unbounded.stream_ends import ForEachEpoch, View
+    from mrcore.dataflow.unbounded.view_ends import ViewResult
     from mrcore.engine.aggregates import Count, First, Max, Mean, Min, Sum
     from mrcore.engine.aggregates.function_aggregates import Aggregate
     from mrcore.engine.aggregates.list_aggregates import Collect, TopK
@@ -164,12 +164,12 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
         def __getattr__(self, name):
             if not name.startswith("_"):
-                from mrcore.dataflow.shorthands import shorthand
+                from mrcore.dataflow.methods.shorthands import shorthand
 
                 if (found := shorthand(self, name)) is not None:
                     return found
                 if name in (schema_of(self._plan) or ()):
-                    from mrcore.dataflow.guesses import UnknownNameError
+                    from mrcore.dataflow.diagnostics.guesses import UnknownNameError
 
                     raise UnknownNameError(f"a column is no attribute of a dataset: write mr.col({name!r})")
             raise missing_name(self, "a dataset", name)
@@ -187,7 +187,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
             _refuse("a dataset never changes: write dataset = dataset.with_columns(name=mr.col('a') + 1)")
 
     def __getitem__(self, key: Any) -> Any:
-        from mrcore.dataflow.series import item_of
+        from mrcore.dataflow.expr.series import item_of
 
         return item_of(self._rows(), key)
 
@@ -212,13 +212,13 @@ class Dataset(CorpusMethods, Generic[T_co]):
         return list(self.schema.values())
 
     def __repr__(self) -> str:
-        from mrcore.dataflow.preview import show_text
+        from mrcore.dataflow.display.preview import show_text
 
         return show_text(self._plan)
 
     def _repr_html_(self) -> str:
         """Shows the columns and first rows in a notebook. It runs a job only if that is cheap."""
-        from mrcore.dataflow.preview import show_html
+        from mrcore.dataflow.display.preview import show_html
 
         return show_html(self._plan)
 
@@ -247,12 +247,12 @@ class Dataset(CorpusMethods, Generic[T_co]):
         """
         if callable(function) and not conditions and not constraints:
             if element_type(self._plan) in ("bytes", "pairs"):
-                from mrcore.dataflow.str_comparisons import warning_of
+                from mrcore.dataflow.diagnostics.str_comparisons import warning_of
 
                 if text := warning_of(self._plan, function):
                     warn(text)
             return self._apply("filter", function)
-        from mrcore.dataflow.expressions import all_of, expression_of, is_aggregate
+        from mrcore.dataflow.expr.expressions import all_of, expression_of, is_aggregate
 
         if function is False or (function is True and not conditions and not constraints):
             raise UsageError("filter() needs an expression, such as mr.col('n') > 1, or a function")
@@ -322,7 +322,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
     def head(self, n: int = 5) -> Dataset[T_co]:
         """Keeps the first ``n`` elements, as :meth:`limit` does; if ``n`` is negative, all rows but the last ``-n``."""
         if type(n) is int and n < 0:
-            from mrcore.dataflow.row_methods import reversed_rows
+            from mrcore.dataflow.methods.row_methods import reversed_rows
 
             return reversed_rows(reversed_rows(self._rows()).slice(-n))
         return self.limit(whole_number(n, 0, "the count of head()"))
@@ -358,7 +358,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         if n is None and type(given) is int and given > 1:
             fraction, n = None, given
         if fraction is None and n is not None:
-            from mrcore.dataflow.row_methods import sampled
+            from mrcore.dataflow.methods.row_methods import sampled
 
             return sampled(self._rows(), whole_number(n, 0, "n of sample()"), seed % (1 << 63))
         if fraction is None or n is not None or type(fraction) not in (int, float) or not 0 <= fraction <= 1:
@@ -533,7 +533,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         names = getattr(self, "columns", ())
         has_columns = any(key in names if isinstance(key, str) else not isinstance(key, int) for key in keys)
         if has_columns or columns_of(self._plan) is not None or element_type(self._plan) == "pairs":
-            from mrcore.dataflow.row_methods import sorted_rows
+            from mrcore.dataflow.methods.row_methods import sorted_rows
 
             if any(flags.values()) or unique or separator is not None:
                 raise UsageError("sort() of rows takes only descending= and nulls_last=: the others are for text")
@@ -787,7 +787,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         Raises:
             UsageError: the column does not exist.
         """
-        from mrcore.dataflow import grouped
+        from mrcore.dataflow.methods import grouped
         from mrcore.engine.functions.row_functions import ColumnOf
 
         rows = self._rows()
@@ -797,8 +797,8 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
     def where(self, condition: Expr | Callable[[Any], object]) -> Dataset[T_co]:
         """The same as :meth:`filter` with one condition or UDF."""
-        from mrcore.dataflow.expressions import Expr
-        from mrcore.dataflow.placeholders import placeholders_in
+        from mrcore.dataflow.expr.expressions import Expr
+        from mrcore.dataflow.expr.placeholders import placeholders_in
         from mrcore.plan.coercion import fit_expression
 
         if isinstance(condition, str):
@@ -807,17 +807,17 @@ class Dataset(CorpusMethods, Generic[T_co]):
             return self.filter(function_of("where", condition))
         rows = self._rows()
         if condition._rows is not None or condition._texts:
-            from mrcore.dataflow.selection import check_origin
+            from mrcore.dataflow.expr.selection import check_origin
 
             check_origin(rows.plan, condition)
         if placeholders_in(condition.unresolved):
-            from mrcore.dataflow.aggregation import where_aggregated
+            from mrcore.dataflow.methods.aggregation import where_aggregated
 
             return where_aggregated(rows, condition)
         made, known = fit_expression(rows.plan, condition.made), schema_of(rows.plan)
         if known is not None:
             if isinstance(made, Col) and made.name in known and known[made.name].type == "string":
-                from mrcore.dataflow.selection import is_bool
+                from mrcore.dataflow.expr.selection import is_bool
 
                 made = fit_expression(rows.plan, (condition & True).made) if is_bool(rows.plan, made) else made
             check_condition(made, TypesOf(known))
@@ -850,14 +850,14 @@ class Dataset(CorpusMethods, Generic[T_co]):
         self, mapping: Mapping[str, str] | Callable[[str], str], *, strict: bool = True
     ) -> Dataset[dict[str, Any]]:
         """Renames columns by a dict of old and new names, or by a function. Unless ``strict``, a name may be absent."""
-        from mrcore.dataflow.row_methods import renamed
+        from mrcore.dataflow.methods.row_methods import renamed
 
         return renamed(self._rows(), mapping, strict=strict)
 
     def drop(self, *columns: str | Expr | Iterable[str | Expr], strict: bool = True) -> Dataset[dict[str, Any]]:
         """Removes columns. Unless ``strict``, a name may be absent."""
-        from mrcore.dataflow.row_methods import with_only
-        from mrcore.dataflow.selection import existing_names
+        from mrcore.dataflow.expr.selection import existing_names
+        from mrcore.dataflow.methods.row_methods import with_only
 
         rows = self._rows()
         dropped = existing_names("drop", rows.plan, columns, strict=strict)
@@ -865,15 +865,15 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
     def cast(self, dtypes: Mapping[str, Any], *, strict: bool = False, narrow: bool = False) -> Dataset[dict[str, Any]]:
         """Converts columns as :meth:`mrcore.Expr.cast` does, given their new types by name."""
-        from mrcore.dataflow.expressions import col
+        from mrcore.dataflow.expr.expressions import col
 
         kinds = dtypes if hasattr(dtypes, "items") and not isinstance(dtypes, type) else {"*": dtypes}
         return self.with_columns([col(name).cast(kind, strict=strict, narrow=narrow) for name, kind in kinds.items()])
 
     def drop_nulls(self, subset: str | Iterable[str] | None = None) -> Dataset[dict[str, Any]]:
         """Removes the rows that have a null in one of the columns ``subset``; by default in any column."""
-        from mrcore.dataflow.expressions import Expr, all_columns
-        from mrcore.dataflow.selection import expressions_of
+        from mrcore.dataflow.expr.expressions import Expr, all_columns
+        from mrcore.dataflow.expr.selection import expressions_of
 
         rows = self._rows()
         values = expressions_of("drop_nulls", rows.plan, [all_columns() if subset is None else subset])
@@ -881,7 +881,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
     def fill_null(self, value: bool | float | str) -> Dataset[dict[str, Any]]:
         """Replaces null with a value in the columns of its kind: numbers, strings or bools."""
-        from mrcore.dataflow.row_methods import filled
+        from mrcore.dataflow.methods.row_methods import filled
 
         return filled(self._rows(), value)
 
@@ -899,7 +899,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
             keep: the ``first`` row (also for ``any``) or the ``last``; ``none`` keeps only rows without a duplicate.
             maintain_order: keep the input order, which takes a sort. Otherwise the rows are sorted by ``subset``.
         """
-        from mrcore.dataflow.row_methods import unique_rows
+        from mrcore.dataflow.methods.row_methods import unique_rows
 
         if subset is None and keep != "none" and not maintain_order and columns_of(self._plan) is None:
             return self.distinct()
@@ -907,7 +907,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
     def slice(self, offset: int, length: int | None = None) -> Dataset[dict[str, Any]]:
         """Keeps ``length`` rows from position ``offset`` on, counted from 0, or from the end if it is negative."""
-        from mrcore.dataflow.row_methods import sliced
+        from mrcore.dataflow.methods.row_methods import sliced
 
         return sliced(self._rows(), offset, length)
 
@@ -935,7 +935,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
             index, values: by default, the columns that are not named otherwise.
             aggregate_function: such as ``sum``, ``mean``, ``first`` or ``len``, if a cell may have several values.
         """
-        from mrcore.dataflow.reshaping import pivoted
+        from mrcore.dataflow.methods.reshaping import pivoted
 
         return pivoted(self._rows(), on, index, values, aggregate_function)
 
@@ -947,19 +947,19 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
         Numbers of several types become floats, and other values of several types strings.
         """
-        from mrcore.dataflow.reshaping import unpivoted
+        from mrcore.dataflow.methods.reshaping import unpivoted
 
         return unpivoted(self._rows(), on, index, (variable_name, value_name))
 
     def unnest(self, *columns: str | Iterable[str]) -> Dataset[dict[str, Any]]:
         """Replaces columns of objects with their fields."""
-        from mrcore.dataflow.reshaping import unnested
+        from mrcore.dataflow.methods.reshaping import unnested
 
         return unnested(self._rows(), columns)
 
     def null_count(self) -> Dataset[dict[str, Any]]:
         """Returns one row with the number of nulls in each column."""
-        from mrcore.dataflow.expressions import all_columns
+        from mrcore.dataflow.expr.expressions import all_columns
 
         return self.select(all_columns().null_count())
 
@@ -980,7 +980,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         Raises:
             UsageError: a column does not exist, or has no lists.
         """
-        from mrcore.dataflow.selection import plain_names
+        from mrcore.dataflow.expr.selection import plain_names
         from mrcore.plan.lists import explode
 
         names = plain_names("explode", [columns, *more_columns])
@@ -1010,7 +1010,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         Raises:
             UsageError: a column does not exist, or has values of several types.
         """
-        from mrcore.dataflow.grouped import order_of
+        from mrcore.dataflow.methods.grouped import order_of
         from mrcore.plan.text_numbers import fit_order
 
         rows = self._rows()
@@ -1040,8 +1040,8 @@ class Dataset(CorpusMethods, Generic[T_co]):
         Raises:
             UsageError: a column does not exist, the key types differ, or two output columns have the same name.
         """
-        from mrcore.dataflow.grouped import check_keys_of
-        from mrcore.dataflow.selection import plain_names
+        from mrcore.dataflow.expr.selection import plain_names
+        from mrcore.dataflow.methods.grouped import check_keys_of
         from mrcore.plan import joins
         from mrcore.plan.coercion import fit_join_keys
 
@@ -1056,7 +1056,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
                 "join() needs a key: pass on='column', or left_on and right_on of equal length; how='cross' takes none"
             )
         if how == "cross" or (how == "full" and not coalesce):
-            from mrcore.dataflow.row_methods import join_apart
+            from mrcore.dataflow.methods.row_methods import join_apart
 
             return join_apart(*both, keys, suffix)
         sides = fit_join_keys([rows.plan for rows in both], keys)
@@ -1089,7 +1089,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         Raises:
             UsageError: a column does not exist, or none is given.
         """
-        from mrcore.dataflow.grouped import Grouped, OrderedGroups
+        from mrcore.dataflow.methods.grouped import Grouped, OrderedGroups
 
         is_ordered = isinstance(computed.get("maintain_order"), bool) and computed.pop("maintain_order")
         groups: Grouped[Any] = (OrderedGroups if is_ordered else Grouped)(self._rows().plan, (), Dataset)
@@ -1099,7 +1099,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
     def group_by_dynamic(self, index_column: str, *, every: Any, group_by: Any = ()) -> Grouped[Any]:
         """Groups rows by ``group_by`` and by their time, truncated to ``every``. For streams, see :meth:`window`."""
-        from mrcore.dataflow.expressions import col
+        from mrcore.dataflow.expr.expressions import col
 
         return self.group_by(group_by, col(index_column).dt.truncate(every))
 
@@ -1114,7 +1114,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         Raises:
             UsageError: as for :meth:`Grouped.agg`; or no aggregate is given, or the dataset is unbounded.
         """
-        from mrcore.dataflow.grouped import aggregates_of, are_plain
+        from mrcore.dataflow.methods.grouped import aggregates_of, are_plain
         from mrcore.plan.whole_rows import aggregate_all
 
         def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
@@ -1127,8 +1127,8 @@ class Dataset(CorpusMethods, Generic[T_co]):
             raise UsageError("agg() of a stream needs groups: call window() or group_by(all=mr.lit(1)) first")
         if not aggregates and are_plain(results):
             return group(rows, results)
-        from mrcore.dataflow.aggregation import aggregate
-        from mrcore.dataflow.selection import named_columns
+        from mrcore.dataflow.expr.selection import named_columns
+        from mrcore.dataflow.methods.aggregation import aggregate
 
         return aggregate(rows, (), named_columns("agg", rows.plan, aggregates, results), group)
 
@@ -1171,7 +1171,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
             UsageError: the column does not exist or holds no times, a duration is invalid, or the order of day and
                 month is ambiguous. A job fails if no row of its bounded input has a time.
         """
-        from mrcore.dataflow.grouped import check_column
+        from mrcore.dataflow.methods.grouped import check_column
         from mrcore.formats.schemas.time_formats import checked_format
         from mrcore.plan.text_times import detected_format
         from mrcore.windowing.times import parse_duration
@@ -1215,7 +1215,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
             UsageError: the rows have no event time (see :meth:`with_time`), or lateness is undefined because they are
                 not in file order.
         """
-        from mrcore.dataflow.windowed import Windowed
+        from mrcore.dataflow.methods.windowed import Windowed
         from mrcore.plan.clocks import clocked
         from mrcore.plan.time_zones import fit_windows
         from mrcore.windowing.times import parse_duration
@@ -1380,7 +1380,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
         Long texts are truncated, and ``...`` stands for further elements. Errors are those of :meth:`take`.
         """
-        from mrcore.dataflow.preview import show_elements
+        from mrcore.dataflow.display.preview import show_elements
 
         found = self.take(whole_number(count, 0, "the count of show()") + 1, executor)
         try:
@@ -1413,7 +1413,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         The statistics of numbers and bools are floats, and those of other columns strings. Percentiles are exact, so
         the job sorts each column of numbers; ``percentiles=None`` reads the input once and sorts nothing.
         """
-        from mrcore.dataflow.summary import described
+        from mrcore.dataflow.methods.summary import described
 
         return described(self._rows(), () if percentiles is None else percentiles, executor)
 
@@ -1472,13 +1472,13 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         """Lets DuckDB, Polars and pyarrow read the rows. The job runs when they ask for the first batch."""
-        from mrcore.dataflow.arrow_stream import reader_of
+        from mrcore.dataflow.methods.arrow_stream import reader_of
 
         return reader_of(self).__arrow_c_stream__(requested_schema)
 
     def __arrow_c_schema__(self) -> object:
         """Returns the schema of :meth:`__arrow_c_stream__`."""
-        from mrcore.dataflow.arrow_stream import reader_of
+        from mrcore.dataflow.methods.arrow_stream import reader_of
 
         return reader_of(self).schema.__arrow_c_schema__()
 
@@ -1541,8 +1541,8 @@ class Dataset(CorpusMethods, Generic[T_co]):
         _check_stream_options(Dataset.submit, stream)
         how = WriteOptions(reducers, single, overwrite, resume, compression)
         if path is not None and not isinstance(path, str | bytes | os.PathLike):
-            from mrcore.dataflow.stream_ends import submit_to
             from mrcore.dataflow.streams import note_unused
+            from mrcore.dataflow.unbounded.stream_ends import submit_to
 
             plain = WriteOptions(None, single=False, overwrite=False, resume=False)
             unused = [name for name in how._fields if getattr(how, name) != getattr(plain, name)]
@@ -1810,8 +1810,8 @@ class Dataset(CorpusMethods, Generic[T_co]):
                 or the cut is older than that of the current version.
             OutputExistsError: another job is writing the view, or it needs ``overwrite``.
         """
-        from mrcore.dataflow.view_ends import folder_of
-        from mrcore.dataflow.view_writing import write_view
+        from mrcore.dataflow.unbounded.view_ends import folder_of
+        from mrcore.dataflow.unbounded.view_writing import write_view
 
         return write_view(self._plan, folder_of(path), name, key, executor, overwrite=overwrite)
 
@@ -1828,7 +1828,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
     def _tokens(self, name: str, keys: KeyExtraction, column: str | None = None, by: Names = ()) -> Dataset[Any]:
         check_keys(keys)
         if name != "lines" and (column is not None or by or schema_of(self._plan) is not None):
-            from mrcore.dataflow.documents import words_of_rows
+            from mrcore.dataflow.methods.documents import words_of_rows
 
             return Dataset(words_of_rows(name, self._plan, column, by, keys))
         self._refuse_rows(name, f"write field('column').{name}()")
@@ -1854,8 +1854,8 @@ class Dataset(CorpusMethods, Generic[T_co]):
         return Dataset(as_rows(self._plan, needs_types=needs_types))
 
     def _select(self, unnamed: Sequence[Any], named: Mapping[str, Any], *, keeps: bool) -> Dataset[Any]:
-        from mrcore.dataflow.placeholders import placeholders_in
-        from mrcore.dataflow.selection import named_columns
+        from mrcore.dataflow.expr.placeholders import placeholders_in
+        from mrcore.dataflow.expr.selection import named_columns
         from mrcore.plan.coercion import fit_expression
 
         method, plan = "with_columns" if keeps else "select", self._plan
@@ -1863,12 +1863,12 @@ class Dataset(CorpusMethods, Generic[T_co]):
         if not found:
             raise UsageError(f"{method}() needs at least one column")
         if any(placeholders_in(one) for one in found.values()):
-            from mrcore.dataflow.aggregation import select_aggregated
+            from mrcore.dataflow.methods.aggregation import select_aggregated
 
             return select_aggregated(self, found, keeps=keeps)
         columns = tuple([(key, one if callable(one) else fit_expression(plan, one)) for key, one in found.items()])
         if any(callable(made) for _, made in columns):
-            from mrcore.dataflow.returned_types import function_returning
+            from mrcore.dataflow.expr.returned_types import function_returning
             from mrcore.plan.computed_columns import with_functions
 
             made = [(name, function_returning(name, one) if callable(one) else one) for name, one in columns]
@@ -1879,7 +1879,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
     def _deduplicate(self, columns: tuple[str, ...], within: str | Timedelta | None) -> Dataset[T_co]:
         """Drops duplicate events; see :meth:`distinct`."""
-        from mrcore.dataflow.grouped import check_column
+        from mrcore.dataflow.methods.grouped import check_column
         from mrcore.windowing.times import parse_duration
 
         plan = self._plan
@@ -1912,7 +1912,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
     def _named_rows(self, columns: Sequence[str], names: Sequence[str]) -> Dataset[Any]:
         """Does :meth:`named` for rows: names of columns select these, and other names rename all columns in order."""
-        from mrcore.dataflow.expressions import col
+        from mrcore.dataflow.expr.expressions import col
 
         if len(set(names)) < len(names):
             raise UsageError("named() needs a distinct str for each column, as in named('word', 'n')")
@@ -1996,7 +1996,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         if form in ("", "tsv") and not by:
             self._require_pairs(name)
         elif columns is None and (by or form not in ("text", "jsonl")):
-            from mrcore.dataflow.selection import no_columns
+            from mrcore.dataflow.expr.selection import no_columns
 
             # Parquet and Arrow would hold numbers of unknown type as text.
             if (rows := self._rows(needs_types=form in ("csv", "tsv", "jsonl"))).plan is self._plan:
@@ -2046,7 +2046,7 @@ def concat(items: Iterable[Dataset[V]], *, how: str = "vertical") -> Dataset[V]:
     Args:
         how: ``diagonal`` also takes rows with different columns, which are null where they are missing.
     """
-    from mrcore.dataflow.row_methods import concatenated
+    from mrcore.dataflow.methods.row_methods import concatenated
 
     parts = [] if isinstance(items, Dataset | str) or not hasattr(items, "__iter__") else list(items)
     if not parts:
@@ -2057,7 +2057,7 @@ def concat(items: Iterable[Dataset[V]], *, how: str = "vertical") -> Dataset[V]:
 def _dataset_of(method: str, given: Any) -> Dataset[Any]:
     """Returns an argument that is a dataset or a data frame as a dataset."""
     if not isinstance(found := given, Dataset):
-        from mrcore.dataflow.frame_tables import plan_of_frame
+        from mrcore.dataflow.readers.frame_tables import plan_of_frame
 
         if (plan := plan_of_frame(given)) is None:
             raise UsageError(f"{method}() needs a dataset, such as mr.read_parquet(path), got {given!r}")
@@ -2085,7 +2085,7 @@ def _check_stream_options(method: Callable[..., Any], stream: Mapping[str, Any])
 
 
 def _refuse(message: str) -> NoReturn:
-    from mrcore.dataflow.guesses import CallError
+    from mrcore.dataflow.diagnostics.guesses import CallError
 
     raise CallError(message)
 

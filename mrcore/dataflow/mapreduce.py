@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.dataflow.arguments import warn
+from mrcore.dataflow.diagnostics.job_pitfalls import pitfalls
+from mrcore.dataflow.diagnostics.uncalled_methods import uncalled_methods, warn_of_uncalled
 from mrcore.dataflow.executors import parse_resources
-from mrcore.dataflow.job_pitfalls import pitfalls
-from mrcore.dataflow.uncalled_methods import uncalled_methods, warn_of_uncalled
 from mrcore.engine.aggregates import check_aggregate
 from mrcore.errors import UsageError
 from mrcore.formats.text.encodings import check_encoding
@@ -89,7 +89,7 @@ def plan_of(job: MapReduce, paths: tuple[str | bytes, ...], *, raw: bool = False
     """Returns the plan of a job: its ``map``, a shuffle, and its ``reduce``.
 
     It warns of methods that have the names of mrjob or Hadoop, such as ``reducer``, if nothing calls them, and of
-    :func:`mrcore.dataflow.job_pitfalls.pitfalls`.
+    :func:`mrcore.dataflow.diagnostics.job_pitfalls.pitfalls`.
 
     Raises:
         UsageError: a method is missing or cannot be called, or the encoding is invalid.

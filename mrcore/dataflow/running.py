@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Any, TypedDict, overload
 
 from mrcore.dataflow.arguments import Path, explains_calls, paths_of
-from mrcore.dataflow.deferred import resolved
 from mrcore.dataflow.executors import Cluster, Dask, Executor, Ray, local_of, options_of
 from mrcore.dataflow.mapreduce import MapReduce, object_of, plan_of
 from mrcore.dataflow.sink import Sink
 from mrcore.dataflow.starting import run_now, start
+from mrcore.dataflow.unbounded.deferred import resolved
 from mrcore.errors import UsageError, short_tracebacks
 from mrcore.formats.codecs.compressed import is_raw
 from mrcore.formats.discovery.paths import text_paths
@@ -165,7 +165,7 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
         note_unused([name for name, value in (("inputs", inputs), ("output", output)) if value is not None])
         return stream_of(sinks, executor, options).start()
     if unknown := set(options) - set(RunOptions.__annotations__):
-        from mrcore.dataflow.guesses import unknown_argument
+        from mrcore.dataflow.diagnostics.guesses import unknown_argument
 
         raise unknown_argument(submit, min(unknown), RunOptions.__annotations__)
     planned = _planned(job, inputs, output, options)

@@ -87,7 +87,7 @@ def stream_of(
     Raises:
         UsageError: an argument is wrong, or streams do not have a step of the dataset.
     """
-    from mrcore.dataflow.begun_streams import as_begun
+    from mrcore.dataflow.unbounded.begun_streams import as_begun
     from mrcore.streaming.epochs.options import Options
     from mrcore.streaming.planner.kept_schema import schema_of
     from mrcore.streaming.planner.passing_programs import is_passing
@@ -143,7 +143,7 @@ def check_option_names(function: Callable[..., object], how: Mapping[str, object
         UsageError: which is also a ``TypeError``.
     """
     if unknown := set(how) - {"state", *OPTIONS}:
-        from mrcore.dataflow.guesses import unknown_argument
+        from mrcore.dataflow.diagnostics.guesses import unknown_argument
 
         raise unknown_argument(function, min(unknown), ["state", *OPTIONS])
 

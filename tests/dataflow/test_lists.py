@@ -16,7 +16,7 @@ from list_cases import CALLS, SPLITS, method, rows_with_lists, rows_with_texts
 
 import mrcore as mr
 from mrcore import col
-from mrcore.dataflow.operands import call
+from mrcore.dataflow.expr.operands import call
 from mrcore.formats.json.json_text import json_of
 
 HERE = mr.Inline()

@@ -12,7 +12,8 @@ import types
 import pytest
 
 import mrcore as mr
-from mrcore.dataflow import small_jobs, starting
+from mrcore.dataflow import starting
+from mrcore.dataflow.display import small_jobs
 from mrcore.runtime.progress import notebook_bar
 
 

@@ -16,7 +16,7 @@ from __future__ import annotations
 import operator
 import re
 
-from mrcore.dataflow.expressions import Expr, col, lit
+from mrcore.dataflow.expr.expressions import Expr, col, lit
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.tuples import NamedTuple

@@ -61,8 +61,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         if skipped := result.counters.get("records_skipped", 0):
             note(f"{skipped:,} malformed {'row was' if skipped == 1 else 'rows were'} skipped")
     if needs_escapes(1) and not arguments.raw_control_chars:
-        from mrcore.dataflow.preview import fit_rows
-        from mrcore.dataflow.terminal_table import terminal_width
+        from mrcore.dataflow.display.preview import fit_rows
+        from mrcore.dataflow.display.terminal_table import terminal_width
 
         write_out(*fit_rows(table.columns, rows, terminal_width() or 80))
         return 0

@@ -83,7 +83,7 @@ def _sink_of(arguments: argparse.Namespace) -> Sink:
     from types import FunctionType
 
     from mrcore.cli.jobs.run import make_job
-    from mrcore.dataflow.followed_tables import stream_state
+    from mrcore.dataflow.readers.followed_tables import stream_state
 
     def is_default(value: object) -> bool:
         return isinstance(value, FunctionType) and not value.__name__.startswith("_")

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from mrcore.dataflow.dataset import Dataset
-    from mrcore.dataflow.view_ends import ViewResult
+    from mrcore.dataflow.unbounded.view_ends import ViewResult
 
 PLACES = (".", "views")
 """Where a view is looked for by its name."""
@@ -140,7 +140,7 @@ def _dataset_of_file(arguments: argparse.Namespace, folder: bytes) -> Dataset[An
 
     from mrcore.cli.jobs.run import make_job
     from mrcore.dataflow.dataset import Dataset
-    from mrcore.dataflow.followed_tables import stream_state
+    from mrcore.dataflow.readers.followed_tables import stream_state
     from mrcore.dataflow.sink import Sink
 
     def is_default(value: object) -> bool:

@@ -87,7 +87,7 @@ def follow(keys: KeyExtraction, arguments: argparse.Namespace) -> int:
 
 def _text_of(keys: KeyExtraction, arguments: argparse.Namespace, spool: bytes) -> Scan:
     from mrcore.cli.jobs.graph_run import text_of
-    from mrcore.dataflow.listening import listen
+    from mrcore.dataflow.readers.listening import listen
     from mrcore.formats.json.json_words import are_words, note_json_names
     from mrcore.plan.nodes import FollowedScan
 

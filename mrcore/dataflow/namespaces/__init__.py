@@ -6,11 +6,11 @@ import functools
 from typing import Any
 
 from mrcore.dataflow.arguments import explains_methods, missing_name, refuse_uncalled
-from mrcore.dataflow.operands import call
+from mrcore.dataflow.expr.operands import call
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.dataflow.expressions import Expr
+    from mrcore.dataflow.expr.expressions import Expr
 
 _SPELLED = {"StringMethods": ".str", "TimeMethods": ".dt", "ListMethods": ".list"}
 
@@ -30,7 +30,7 @@ class _Method(functools.partial[Any]):
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
             return getattr(self.func, name)
-        from mrcore.dataflow.guesses import UnknownNameError
+        from mrcore.dataflow.diagnostics.guesses import UnknownNameError
 
         raise UnknownNameError(f"{self.func.__name__} is a method: write {self.func.__name__}()")
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Any, NoReturn, get_args
 
+from mrcore.dataflow.expr.operands import Operand, call
 from mrcore.dataflow.namespaces import Namespace
-from mrcore.dataflow.operands import Operand, call
 from mrcore.engine.expr.expressions import INT_MAX, Col
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.dataflow.expressions import Expr
+    from mrcore.dataflow.expr.expressions import Expr
 
 _ELEMENTS = {
     "str": "string", "string": "string", "int": "int", "uint": "int", "float": "float", "bool": "bool",

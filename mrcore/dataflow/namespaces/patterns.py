@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import warnings
 
+from mrcore.dataflow.expr.operands import Operand
 from mrcore.dataflow.namespaces import Namespace
-from mrcore.dataflow.operands import Operand
 from mrcore.engine.regex.syntax import Invalid, Unsupported, escaped, polars_pattern
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.dataflow.expressions import Expr
+    from mrcore.dataflow.expr.expressions import Expr
 
 _SHOWN_MAX = 80  # characters of a pattern in a message
 

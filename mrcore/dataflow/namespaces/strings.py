@@ -7,17 +7,17 @@ from typing import Any
 
 import msgspec
 
+from mrcore.dataflow.expr.numbers import cast_operation, value_or_column
+from mrcore.dataflow.expr.operands import Operand, call
 from mrcore.dataflow.namespaces.lists import SplittingMethods
 from mrcore.dataflow.namespaces.patterns import PatternMethods
 from mrcore.dataflow.namespaces.times import ParsingMethods
-from mrcore.dataflow.numbers import cast_operation, value_or_column
-from mrcore.dataflow.operands import Operand, call
 from mrcore.engine.expr.expressions import INT_MAX, Call, Col, Lit
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.dataflow.expressions import Expr
+    from mrcore.dataflow.expr.expressions import Expr
 
 MOVES_MAX = 1 << 21  # of the automaton of contains_any(), which has 4 bytes for each
 PADDED_MAX = 4096  # characters, so that the padding of a batch takes at most 16 MiB

@@ -9,8 +9,8 @@ from __future__ import annotations
 import datetime
 from typing import Any
 
+from mrcore.dataflow.expr.operands import Operand, call
 from mrcore.dataflow.namespaces import Namespace
-from mrcore.dataflow.operands import Operand, call
 from mrcore.engine.expr.time_zones import check_zone
 from mrcore.errors import UsageError
 from mrcore.formats.schemas.polars_formats import has_offset, reading_format, writing_pattern
@@ -20,7 +20,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.dataflow.expressions import Expr
+    from mrcore.dataflow.expr.expressions import Expr
 
 _UNITS = ("ns", "us", "ms")
 

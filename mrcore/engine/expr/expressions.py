@@ -4,7 +4,7 @@
 code compute the same for whole batches. What each operation does with nulls, zeros and NaN is in
 ``docs/reference/expressions.md``.
 
-Operations that are not here, such as ``between``, are made of these by :mod:`mrcore.dataflow.expressions`.
+Operations that are not here, such as ``between``, are made of these by :mod:`mrcore.dataflow.expr.expressions`.
 
 A loop easily makes an expression that is thousands of calls deep, or one whose tree doubles in each round. So plans and
 specs hold only what :func:`compact` returns: a small tree, or a :data:`LET` that lists each call once. Comparing,

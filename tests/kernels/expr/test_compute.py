@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mrcore.dataflow.expressions import expression_of
+from mrcore.dataflow.expr.expressions import expression_of
 from mrcore.engine.expr.expression_types import type_of, typed
 from mrcore.engine.expr.expressions import OPERATIONS, Call, Col, Expression, Lit, function_of
 from mrcore.engine.functions.row_functions import json_row

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 import mrcore as mr
-from mrcore.dataflow.expressions import expression_of
+from mrcore.dataflow.expr.expressions import expression_of
 from mrcore.engine.expr.expression_types import type_of, typed
 from mrcore.engine.expr.expressions import TIME_PARTS, function_of
 from mrcore.engine.functions.row_functions import json_line

@@ -8,7 +8,7 @@ from datetime import UTC, date, datetime, timedelta
 import pytest
 
 import mrcore as mr
-from mrcore.dataflow.time_functions import from_epoch
+from mrcore.dataflow.expr.time_functions import from_epoch
 from mrcore.engine.expr.expressions import function_of
 from mrcore.engine.functions.row_functions import json_line
 from mrcore.engine.row_spec import Select

@@ -4,7 +4,7 @@ import pytest
 
 import mrcore as mr
 from mrcore import col
-from mrcore.dataflow.expressions import expression_of
+from mrcore.dataflow.expr.expressions import expression_of
 from mrcore.plan.rewrite.build_sides import selectivity
 from mrcore.runtime.stages import table_steps
 

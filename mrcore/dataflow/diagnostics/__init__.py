@@ -1,0 +1,1 @@
+"""Finds common mistakes in users' programs, and says what to write instead."""

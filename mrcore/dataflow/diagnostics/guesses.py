@@ -1,0 +1,77 @@
+"""Answers a name or an argument that mrcore lacks with what to write instead."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from typing import Any
+
+from mrcore.dataflow.diagnostics.remedies import ARGUMENTS, NAMES
+from mrcore.errors import UsageError, did_you_mean
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+
+class CallError(UsageError, TypeError):
+    """A call has arguments that its function does not take, or an operator does not apply."""
+
+
+class UnknownNameError(UsageError, AttributeError):
+    """An object has no such attribute."""
+
+
+def unknown_name(kind: str, name: str, known: Iterable[str]) -> UnknownNameError:
+    """Returns the error for a name that an object lacks.
+
+    Args:
+        kind: what the message calls the object, and its key in :data:`mrcore.dataflow.diagnostics.remedies.NAMES`.
+        known: the names that it has.
+    """
+    public = [one for one in known if not one.startswith("_")]
+    remedy = _looked_up(NAMES[kind], name)
+    snake = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
+    if remedy is None and (same := [one for one in public if one.replace("_", "") == snake.replace("_", "")]):
+        remedy = f"write {same[0]}"
+    if remedy is None:
+        remedy = _looked_up(NAMES[kind], snake)
+    ending = f": {remedy}" if remedy else did_you_mean(name, public, NAMES[kind]["*"])
+    error = UnknownNameError(f"{kind} has no attribute {name!r}{ending}")
+    error.obj = kind  # or Python adds a suggestion of its own
+    return error
+
+
+def _looked_up(remedies: Mapping[str, str], name: str) -> str | None:
+    """Returns the remedy for a name from a table whose keys are lists of names."""
+    return next((remedy.replace("NAME", name) for names, remedy in remedies.items() if name in names.split()), None)
+
+
+def wrong_call(
+    function: Callable[..., Any], keywords: Mapping[str, Any], remedies: Mapping[str, str], error: TypeError
+) -> CallError:
+    """Returns the error for arguments that do not fit a function's parameters."""
+    parameters = [one for one in inspect.signature(function).parameters.values() if one.name != "self"]
+    names = [one.name for one in parameters if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
+    takes_any = any(one.kind == one.VAR_KEYWORD for one in parameters)
+    usage = f"the call is {function.__name__}{inspect.Signature([p.replace(annotation=p.empty) for p in parameters])}"
+    for name in [] if takes_any else [name for name in keywords if name not in names]:
+        remedy = remedies.get(name) or argument_remedy(function.__name__, name)
+        ending = f": {remedy}" if remedy else did_you_mean(name, names) or f": {usage}"
+        return CallError(f"{function.__name__}() has no argument {name!r}{ending}")
+    return CallError(f"{error}: {usage}")
+
+
+def unknown_argument(function: Callable[..., Any], name: str, options: Iterable[str]) -> CallError:
+    """Returns the error for a keyword that is neither a parameter of a function nor one of its further options."""
+    parameters = list(inspect.signature(function).parameters.values())
+    names = [one.name for one in parameters if one.name != "self" and one.kind != one.VAR_KEYWORD]
+    names += options
+    remedy = argument_remedy(function.__name__, name)
+    ending = f": {remedy}" if remedy else did_you_mean(name, names, f"it takes {', '.join(names)}")
+    return CallError(f"{function.__name__}() has no argument {name!r}{ending}")
+
+
+def argument_remedy(function: str, name: str) -> str | None:
+    """Returns what to write instead of a well-known keyword that a function lacks."""
+    return _looked_up(ARGUMENTS, f"{function}.{name}") or _looked_up(ARGUMENTS, name)

@@ -1,0 +1,1 @@
+"""Shows datasets in terminals and notebooks."""

@@ -1,0 +1,86 @@
+"""Expressions that combine several columns of a row. They have the names and results of Polars."""
+
+from __future__ import annotations
+
+import functools
+import operator
+from typing import Any
+
+from mrcore.dataflow.arguments import explains_calls
+from mrcore.dataflow.expr.expressions import Expr, col, expression_of
+from mrcore.dataflow.expr.operands import call
+from mrcore.dataflow.expr.placeholders import Across
+from mrcore.dataflow.expr.selection import flattened, selectors_in
+from mrcore.errors import UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.dataflow.arguments import FunctionT
+
+
+def _horizontal(function: FunctionT) -> FunctionT:
+    """Decorates a function of expressions: it gets a flat list, in which ``mr.all()`` has become the columns."""
+
+    @functools.wraps(function)
+    def call_with_columns(*given: Any, **options: Any) -> Expr:
+        found = [col(one) if isinstance(one, str) else expression_of(one) for one in flattened(given)]
+        if not found:
+            raise UsageError(f"{function.__name__}() needs at least one column or expression")
+        if not any(selectors_in(one.unresolved) for one in found):
+            return checked(*found, **options)  # type: ignore[no-any-return]
+        arguments, later = tuple([one.unresolved for one in found]), functools.partial(checked, **options)
+        return Expr(Across(f"{function.__name__}()", function.__name__, arguments, later), found[0].output_name)
+
+    checked = explains_calls()(function)
+    return call_with_columns  # type: ignore[return-value]
+
+
+@_horizontal
+def concat_str(exprs: Any, *more_exprs: Any, separator: str = "", ignore_nulls: bool = False) -> Expr:
+    """Joins values into one string: ``mr.concat_str("year", "country", separator="-")``.
+
+    Args:
+        exprs: expressions or names of columns, or a list of them. Other types are converted as by ``cast(str)``.
+        ignore_nulls: leave nulls out, with their separators. By default, a null makes the result null.
+    """
+    if not isinstance(separator, str):
+        raise UsageError(f"concat_str() needs a str as separator, got {separator!r}")
+    operation = "str.join_present" if ignore_nulls else "str.join"
+    texts = [call("to_text", one) for one in (exprs, *more_exprs)]
+    made = functools.reduce(lambda a, b: call(operation, a, b, separator), texts)
+    return made.fill_null("") if ignore_nulls else made
+
+
+@_horizontal
+def min_horizontal(*exprs: Any) -> Expr:
+    """The least of several values of a row: expressions, or names of columns. Nulls and NaN are left out."""
+    return functools.reduce(functools.partial(call, "math.least"), exprs)  # type: ignore[no-any-return]
+
+
+@_horizontal
+def max_horizontal(*exprs: Any) -> Expr:
+    """The greatest of several values of a row: expressions, or names of columns. Nulls and NaN are left out."""
+    return functools.reduce(functools.partial(call, "math.greatest"), exprs)  # type: ignore[no-any-return]
+
+
+@_horizontal
+def sum_horizontal(*exprs: Any, ignore_nulls: bool = True) -> Expr:
+    """The sum of several values of a row: expressions, or names of columns. True counts as 1.
+
+    Args:
+        ignore_nulls: a null counts as 0; otherwise it makes the result null.
+    """
+    numbers = [call("math.addend", one) for one in exprs]
+    return functools.reduce(operator.add, [one.fill_null(0) for one in numbers] if ignore_nulls else numbers)
+
+
+@_horizontal
+def any_horizontal(*exprs: Any) -> Expr:
+    """Whether one of several conditions is true: ``mr.any_horizontal(mr.all().is_null())``."""
+    return functools.reduce(operator.or_, exprs)  # type: ignore[no-any-return]
+
+
+@_horizontal
+def all_horizontal(*exprs: Any) -> Expr:
+    """Whether all of several conditions are true."""
+    return functools.reduce(operator.and_, exprs)  # type: ignore[no-any-return]

@@ -1,0 +1,187 @@
+"""The methods of expressions that compute with numbers and convert types. They have the names of Polars."""
+
+from __future__ import annotations
+
+import math
+from typing import Any
+
+from mrcore.dataflow.arguments import explains_methods
+from mrcore.dataflow.expr.operands import Operand, call
+from mrcore.engine.expr.expressions import INT_MAX, Col
+from mrcore.errors import UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.dataflow.expr.expressions import Expr
+
+_TYPES = {
+    "to_int": "int integer long bigint int8 int16 int32 int64 uint8 uint16 uint32 uint64",
+    "to_float": "float double float32 float64",
+    "to_text": "str string utf8 categorical",
+    "to_binary": "bytes binary",
+    "math.to_bool": "bool boolean",
+    "to_date": "date",
+    "to_timestamp": "datetime timestamp",
+}
+_CASTS = {name: operation for operation, names in _TYPES.items() for name in names.split()}
+_INT_RANGES = {
+    **{f"int{bits}": (-(1 << bits - 1), (1 << bits - 1) - 1) for bits in (8, 16, 32)},
+    **{f"uint{bits}": (0, min((1 << bits) - 1, INT_MAX)) for bits in (8, 16, 32, 64)},
+}
+
+
+@explains_methods
+class NumberMethods(Operand):
+    """A base of :class:`mrcore.dataflow.expr.expressions.Expr`. As an argument, a ``str`` names a column."""
+
+    __slots__ = ()
+
+    def __pow__(self, exponent: Any) -> Expr:
+        return self.pow(exponent)
+
+    def __rpow__(self, base: Any) -> Expr:
+        return call("math.pow", base, self)
+
+    def pow(self, exponent: Any) -> Expr:
+        """The value to a power, as ``**``. Of two ints it is an int, unless the exponent is a negative literal."""
+        is_negative = type(exponent) is int and exponent < 0
+        return call("math.pow", self, float(exponent) if is_negative else value_or_column(exponent))
+
+    def sqrt(self) -> Expr:
+        """The square root; NaN for a negative number."""
+        return call("math.sqrt", self)
+
+    def exp(self) -> Expr:
+        """e to the power of the value."""
+        return call("math.exp", self)
+
+    def log(self, base: Any = math.e) -> Expr:
+        """The logarithm; minus infinity for 0, and NaN for a negative number."""
+        return call("math.log", self, value_or_column(base))
+
+    def log10(self) -> Expr:
+        """The logarithm to base 10, which is exact for powers of 10."""
+        return call("math.log10", self)
+
+    def log1p(self) -> Expr:
+        """The natural logarithm of 1 plus the value."""
+        return call("math.log1p", self)
+
+    def floor(self) -> Expr:
+        """Rounds down to a whole number, and keeps the type."""
+        return call("math.floor", self)
+
+    def ceil(self) -> Expr:
+        """Rounds up to a whole number, and keeps the type."""
+        return call("math.ceil", self)
+
+    def sign(self) -> Expr:
+        """-1, 0 or 1, in the type of the value; NaN for NaN."""
+        return call("math.sign", self)
+
+    def clip(self, lower_bound: Any = None, upper_bound: Any = None) -> Expr:
+        """The value, or the bound that it is beyond. A null is no bound, and NaN stays."""
+        return call("math.clip", self, value_or_column(lower_bound), value_or_column(upper_bound))
+
+    def is_nan(self) -> Expr:
+        """Whether the number is NaN; null for null."""
+        return call("math.is_nan", self)
+
+    def is_not_nan(self) -> Expr:
+        """Whether the number is not NaN; null for null."""
+        return ~self.is_nan()
+
+    def is_finite(self) -> Expr:
+        """Whether the number is neither infinite nor NaN."""
+        return call("math.is_finite", self)
+
+    def is_infinite(self) -> Expr:
+        """Whether the number is plus or minus infinity."""
+        return call("math.is_infinite", self)
+
+    def fill_nan(self, value: Any) -> Expr:
+        """Replaces NaN by a number, or by null if ``value`` is None."""
+        return call("choose", self.is_nan(), value, self)
+
+    def hash(self, seed: int = 0) -> Expr:
+        """An int from 0 to 2**63 - 1, also for null: ``col("id").hash() % 10 == 0`` selects a tenth of the ids.
+
+        It is the same on every machine and in every release, but not that of Polars. Equal numbers have the same hash,
+        whatever their types. It is not cryptographic.
+        """
+        if type(seed) is not int or not 0 <= seed <= INT_MAX:
+            raise UsageError(f"hash({seed!r}): the seed must be an int from 0 to 2**63 - 1")
+        return call("math.hash", self, seed)
+
+    def cast(self, kind: Any, *, strict: bool = False, narrow: bool = False) -> Expr:
+        """Converts the value to ``int`` (dropping the fraction), ``float``, ``str``, ``bool``, ``bytes`` or a time.
+
+        Args:
+            kind: such a type, ``datetime.date``, ``datetime.datetime``, a type of Polars such as ``pl.Int64``, or a
+                name such as ``"int64"``. ``list[int]`` and the like convert the elements of lists, and always fail on
+                one that cannot be converted.
+            strict: fail on a value that cannot be converted, such as a string that is not a number, or bytes that are
+                not UTF-8. By default, and unlike in Polars, it becomes null, and a note says so. An int beyond the
+                range of a type such as ``mr.Int8`` fails too; by default it is kept, with a note.
+            narrow: give Parquet and Arrow output the width of a type such as ``mr.Int8`` or ``mr.Float32``. Floats are
+                rounded to it, and ints beyond its range cannot be converted. By default, numbers have 64 bits.
+        """
+        if _family_of(kind) == "list":
+            from mrcore.dataflow.namespaces.lists import cast_elements
+
+            if narrow:
+                raise UsageError("cast(narrow=True) does not take lists: explode() them first, or remove narrow=")
+            return cast_elements(self, kind)
+        made = call(cast_operation(kind), self)
+        if getattr(kind, "time_unit", "") == "ms":
+            made = made.dt.truncate("1ms")
+        if strict:
+            made = call("math.required", made, self)
+        return with_width(made, kind, strict=strict, narrow=narrow)
+
+
+def with_width(numbers: Expr, kind: Any, *, strict: bool, narrow: bool = False) -> Expr:
+    """Applies the range or precision of a type, if it is a narrow one, to numbers of 64 bits; see ``cast``."""
+    name = _name_of(kind).lower()
+    is_float32 = name == "float32" or (name == "float" and hasattr(kind, "bit_width"))  # as pyarrow calls it
+    if narrow and is_float32:
+        return call("math.float32", numbers)
+    if name not in _INT_RANGES:
+        return numbers
+    least, most = _INT_RANGES[name]
+    if strict:
+        numbers = call("math.check_range", numbers, least, most)
+    if narrow:
+        return call("math.narrow", numbers, least, most)
+    if strict:
+        return numbers
+    # in_range() counts the values that do not fit and makes them null, for which greatest() takes the original.
+    return call("math.greatest", call("math.in_range", numbers, least, most), numbers)
+
+
+def _name_of(kind: Any) -> str:
+    """Returns the name of a type of Python, mrcore, Polars, NumPy or Arrow."""
+    return str(getattr(kind, "width", "") or getattr(kind, "__name__", "") or kind)
+
+
+def _family_of(kind: Any) -> str:
+    """Returns the name of a type without its parameters, in lower case."""
+    return str(getattr(kind, "family", "") or getattr(kind, "__name__", type(kind).__name__)).lower()
+
+
+def cast_operation(kind: Any) -> str:
+    """Returns the operation that converts to a type. Those of Polars, NumPy and Arrow are known by their names."""
+    name = _name_of(kind)
+    if hasattr(kind, "time_unit") and getattr(kind, "time_zone", "") in (None, "UTC"):
+        name = "datetime"
+    if name.lower() not in _CASTS:
+        remedy = "use int, float, str, bool or bytes; for times use date() or timestamp()"
+        if name.lower().startswith("decimal"):
+            remedy = "expressions make no decimals: read the column with types={'column': 'decimal(2)'}, or use float"
+        raise UsageError(f"cast({name}): {remedy}")
+    return _CASTS[name.lower()]
+
+
+def value_or_column(given: Any) -> Any:
+    """Returns an argument as it is, or the column that a ``str`` names."""
+    return Col(given) if isinstance(given, str) else given

@@ -1,0 +1,77 @@
+"""``dataset["name"]``: an expression that knows its dataset, so that its aggregates are values."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.dataflow.arguments import explains_methods
+from mrcore.dataflow.diagnostics.guesses import CallError
+from mrcore.dataflow.expr.expressions import Expr, row_count
+from mrcore.dataflow.expr.placeholders import Reshaped
+from mrcore.dataflow.methods.row_methods import column
+from mrcore.errors import UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.engine.expr.expressions import Expression
+
+
+@explains_methods
+class Series(Expr):
+    """A column of a dataset. It is an expression, except that an aggregate runs a job and returns the value."""
+
+    __slots__ = ("_rows",)
+    _rows: Dataset[Any]
+
+    def _like(self, made: Expression, name: str, parts: Sequence[Expr] = ()) -> Expr:
+        if any(one._rows is not None and one._rows != self._rows for one in parts):
+            raise UsageError(f"{name}: columns of two datasets cannot be combined: join the datasets first")
+        found = Series(made, name)
+        found._rows = self._rows
+        return found
+
+    def _aggregate(self, method: str, option: Any = None) -> Any:
+        rows, values = self._rows, Expr(self._calls, self._name)
+        if isinstance(self._calls, Reshaped):
+            rows, values = rows.select(values), column(self._name)
+        return rows.select(values._aggregate(method, option)).collect()[0][self._name]
+
+    def __repr__(self) -> str:
+        return repr(self.to_frame())
+
+    def _repr_html_(self) -> str | None:
+        return self.to_frame()._repr_html_()
+
+    def to_frame(self) -> Dataset[dict[str, Any]]:
+        """Returns a dataset of this one column."""
+        return self._rows.select(self)
+
+    def to_list(self) -> list[Any]:
+        """Runs a job and returns the values."""
+        return [row[self._name] for row in self.to_frame().collect()]
+
+    def value_counts(self, *, sort: bool = False, name: str = "count") -> Dataset[dict[str, Any]]:
+        """Returns each distinct value with its count; with ``sort``, the most frequent first."""
+        counts = self.to_frame().group_by(column(self._name)).agg(row_count().alias(name))
+        return counts.sort(name, descending=True) if sort else counts
+
+
+def item_of(rows: Dataset[Any], key: Any) -> Any:
+    """Implements ``dataset[key]``."""
+    if isinstance(key, str):
+        rows.select(column(key))  # which checks the name
+        found = Series(column(key).made)
+        found._rows = rows
+        return found
+    if isinstance(key, Expr):
+        return rows.filter(key)
+    if isinstance(key, list | tuple) and key and all(isinstance(one, str) for one in key):
+        return rows.select(key)
+    if isinstance(key, slice) and key.step is None and key.stop is None:
+        return rows.slice(key.start or 0)
+    if isinstance(key, slice) and key.step is None and 0 <= (key.start or 0) <= key.stop:
+        return rows.slice(key.start or 0, key.stop - (key.start or 0))
+    raise CallError(f"a dataset has no item {key!r}: take(n) returns its first elements, and slice() keeps a part")

@@ -1,0 +1,43 @@
+"""Checks the arguments with which ``words()`` and ``ngrams()`` take a column of rows."""
+
+from __future__ import annotations
+
+from mrcore.dataflow.methods.grouped import check_column, check_keys_of, types_of
+from mrcore.engine.functions.implied_rows import WORD
+from mrcore.errors import UsageError
+from mrcore.plan.properties import columns_of, element_type, fields_of
+from mrcore.plan.word_rows import Documents
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.spec import KeyExtraction
+    from mrcore.plan.nodes import Node
+
+
+def words_of_rows(name: str, rows: Node, column: object, by: object, keys: KeyExtraction) -> Node:
+    """Returns the plan of the method ``name``.
+
+    Raises:
+        UsageError: the elements are no rows, a column does not exist, or ``column`` has no text.
+    """
+    example = "words('text', by='id')" if name == "words" else "ngrams(2, column='text', by='id')"
+    if (kind := element_type(rows)) is not None:
+        remedy = "pass a tokenizer as tokenizer=, or call index(counts=True) for the counts by file"
+        raise UsageError(f"{name}() takes a column and by= only for rows, got {kind}: {remedy}")
+    known = columns_of(rows)
+    if column is None and known is not None and len(known) == 1:
+        column = known[0].name
+        if name == "ngrams" and column == WORD.name:
+            raise UsageError("ngrams() cannot follow a step on single words: drop words with stop_words=, before it")
+    names = (by,) if isinstance(by, str) else tuple(by) if isinstance(by, list | tuple) else (by,)
+    if not isinstance(column, str) or not all(isinstance(one, str) for one in names):
+        raise UsageError(f"{name}() of rows needs the names of columns, as in {example}")
+    if WORD.name in names or len(set(names)) < len(names):
+        raise UsageError(f"{name}() got a duplicate column name in {(*names, WORD.name)}: rename it, or name it once")
+    types = None if (fields := fields_of(rows)) is None else types_of(fields)
+    check_column(column, types)
+    if types is not None and types[column] != "string":
+        remedy = f"read it with types={{{column!r}: str}}, or convert it with cast(str)"
+        raise UsageError(f"{name}() needs text, but the column {column!r} is {types[column]}: {remedy}")
+    check_keys_of(rows, names)
+    return Documents(rows, column, names, keys).words()

@@ -1,0 +1,359 @@
+"""Grouped rows, and the checks of grouping, sorting and aggregated columns."""
+
+from __future__ import annotations
+
+from typing import Any, Generic, NoReturn, Self, TypeVar
+
+from mrcore.dataflow.arguments import explains_methods, missing_name, whole_number
+from mrcore.engine.aggregates import Count, Min
+from mrcore.engine.aggregates.registry import identify
+from mrcore.engine.column_names import HIDDEN
+from mrcore.engine.expr.expressions import Col
+from mrcore.engine.row_spec import RowAggregate
+from mrcore.errors import UsageError, did_you_mean
+from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
+from mrcore.kernels.values.value import DECIMALS
+from mrcore.plan.nodes import GroupBy
+from mrcore.plan.properties import columns_of, fields_of, schema_of
+from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
+from mrcore.plan.text_numbers import PARSED, fit_aggregates, fit_order, tell_of_keys, why_text_in
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.formats.row_form import Column
+    from mrcore.plan.nodes import Node
+
+DatasetT = TypeVar("DatasetT")
+
+UNSEEN = "unseen"
+_NUMERIC = (*NUMBERS, *DECIMALS, *WIDE_DECIMALS, "uint64")
+
+
+@explains_methods
+class Grouped(Generic[DatasetT]):
+    """The result of :meth:`mrcore.Dataset.group_by`. :meth:`agg` or :meth:`top` turns it into a dataset."""
+
+    __slots__ = ("_by", "_make", "_plan", "_replaced", "_unkeyed")
+
+    def __init__(self, plan: Node, by: tuple[str, ...], make: Callable[[Node], Dataset[Any]]) -> None:
+        self._plan, self._by, self._make = plan, by, make
+        self._unkeyed: tuple[Node, dict[str, Any]] = plan, {}  # the rows before keys were computed, and these
+        self._replaced: dict[str, bool] = {}  # the columns that keys have replaced, and whether by a keyword
+
+    def _keyed(self, columns: Sequence[Any], computed: dict[str, Any]) -> Self:
+        """Takes the arguments of ``group_by()``."""
+        self._by = tuple(columns)
+        if computed or not all(isinstance(one, str) for one in columns) or len(set(columns)) < len(columns):
+            from mrcore.dataflow.expr.expressions import Expr
+            from mrcore.dataflow.expr.selection import named_columns
+
+            found, known = named_columns("group_by", self._plan, columns, computed), schema_of(self._plan)
+            new = {name: one for name, one in found.items() if name in computed or one != Col(name)}
+            made = {name: one if callable(one) else Expr(one) for name, one in new.items()}
+            self._by, self._unkeyed = tuple(found), (self._plan, made)
+            self._replaced = {name: name in computed for name in made if known is None or name in known}
+            self._plan = self._make(self._plan).with_columns(**made).plan if made else self._plan
+        check_keys_of(self._plan, self._by)
+        return self
+
+    def __repr__(self) -> str:
+        from mrcore.plan.explain import show_chain
+
+        calls = f"{show_chain(self._plan)}.group_by({', '.join(map(repr, self._by))})"
+        return f"<{calls}: call len() or agg() to get a dataset>"
+
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name):
+            raise missing_name(self, "a grouped dataset", name)
+
+    def __getitem__(self, column: Any) -> NoReturn:
+        from mrcore.dataflow.diagnostics.guesses import CallError
+
+        name = column if isinstance(column, str) else "column"
+        raise CallError(f"a grouped dataset has no items: write agg(mr.col({name!r}).sum())")
+
+    def agg(self, /, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
+        """Returns one row per group: the key columns, then one column for each aggregate.
+
+        >>> sales.group_by("country").agg(mr.len(), mr.col("amount").sum(), top=mr.col("amount").max())
+
+        Objects such as ``mr.sum("v")`` follow SQL instead of Polars: all of them ignore nulls, and the sum of no values
+        is null. A sum or mean of floats is the float nearest to the exact result.
+
+        Args:
+            aggregates: expressions with aggregates, or lists of them.
+            results: the same by output column.
+
+        Raises:
+            UsageError: an argument is not a column aggregate, or a column does not exist or has the wrong type.
+        """
+        is_plain = not aggregates and are_plain(results) and all(self._replaced.values())
+        if not is_plain:
+            from mrcore.dataflow.expr.selection import named_columns
+
+            results = named_columns("agg", self._plan, aggregates, results, self._by)
+        for name in results:
+            if name in self._by:
+                raise UsageError(f"duplicate column name: {name!r} is a key column: rename the aggregate with alias()")
+        return self._grouped(self._plan, results) if is_plain else self._of_expressions(results)
+
+    def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        from mrcore.dataflow.methods.aggregation import aggregate, before_keys
+
+        def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
+            return self._grouped(rows.plan, objects)
+
+        rows, keys = self._make(self._unkeyed[0]), self._unkeyed[1]
+        copies, results = before_keys(rows, results, self._replaced)
+        rows = rows.with_columns(**keys, **copies) if copies else self._make(self._plan)
+        return aggregate(rows, self._by, results, group, is_whole=type(self) in (Grouped, OrderedGroups))
+
+    def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        """Returns the groups of a plan's rows, with a column for each of some objects such as ``mr.sum("v")``."""
+        tell_of_keys(plan, self._by)
+        rows, aggregates = aggregates_of(plan, results)
+        return self._make(GroupBy(rows, self._by, aggregates))
+
+    def len(self, name: str = "len") -> Dataset[dict[str, Any]]:
+        """Returns the number of rows of each group."""
+        if not isinstance(name, str):
+            raise UsageError(f"len({name!r}): a column name must be a str")
+        return self.agg(**{name: Count()})
+
+    def count(self) -> Dataset[dict[str, Any]]:
+        """The same as ``len("count")``."""
+        return self.len("count")
+
+    def sum(self) -> Dataset[dict[str, Any]]:
+        """Returns the sum of each other column."""
+        return self._of_each("sum")
+
+    def mean(self) -> Dataset[dict[str, Any]]:
+        """Returns the mean of each other column."""
+        return self._of_each("mean")
+
+    def median(self) -> Dataset[dict[str, Any]]:
+        """Returns the median of each other column."""
+        return self._of_each("median")
+
+    def min(self) -> Dataset[dict[str, Any]]:
+        """Returns the minimum of each other column."""
+        return self._of_each("min")
+
+    def max(self) -> Dataset[dict[str, Any]]:
+        """Returns the maximum of each other column."""
+        return self._of_each("max")
+
+    def first(self) -> Dataset[dict[str, Any]]:
+        """Returns the first row of each group."""
+        return self._of_each("first")
+
+    def last(self) -> Dataset[dict[str, Any]]:
+        """Returns the last row of each group."""
+        return self._of_each("last")
+
+    def n_unique(self) -> Dataset[dict[str, Any]]:
+        """Returns the number of distinct values of each other column."""
+        return self._of_each("n_unique")
+
+    def _of_each(self, method: str) -> Dataset[dict[str, Any]]:
+        from mrcore.dataflow.expr.expressions import all_columns
+        from mrcore.dataflow.methods.summary import is_number
+
+        others = [one for one in columns_of(self._plan) or () if one.name not in self._by and one.type != "bool"]
+        texts = [one.name for one in others if not is_number(one) and not _is_timedelta(self._plan, one.name)]
+        if method in ("sum", "mean", "median") and texts:
+            remedy = f"write agg(mr.col(mr.Int64, mr.Float64).{method}())"
+            if why := why_text_in(self._plan, texts[0]):
+                remedy = f"{why}; or {remedy}"
+            raise UsageError(f"{method}() needs numbers, and column {texts[0]!r} is not numeric: {remedy}")
+        rows, is_ordered = self._make(self._plan), type(self) is OrderedGroups
+        is_one_row = (type(self) is Grouped and method in ("first", "last")) or (is_ordered and method == "first")
+        if is_one_row and self._plan.is_bounded and any(one.type == "json" for one in others):
+            kept = rows.unique(self._by, keep=method, maintain_order=is_ordered)  # which takes lists and objects
+            return kept.select(*self._by, all_columns().exclude(*self._by))
+        return self.agg(getattr(all_columns(), method)())
+
+    def head(self, n: int = 5) -> Dataset[dict[str, Any]]:
+        """Returns the first ``n`` rows of each group, with the keys as the first columns."""
+        from mrcore.dataflow.expr.selection import column_names
+        from mrcore.dataflow.methods.row_methods import restored
+
+        others = [name for name in column_names("head", self._plan) if name not in self._by]
+        return restored(self.top(n, self._by[0]), [*self._by, *others])
+
+    def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> Dataset[dict[str, Any]]:
+        """Returns the top-N rows of each group, largest first. Groups are sorted by key.
+
+        >>> mr.read_csv("sales.csv").group_by("country").top(3, "amount").collect()
+
+        Ties keep their input order, so ``top(1, "time")`` gives the first of the latest rows. Null is less than all
+        values, and NaN is the largest number. The ``count`` rows of one group must fit in memory.
+
+        Args:
+            count: the number of rows per group.
+            columns: the sort key, most significant first.
+            descending: False for the smallest values first; or one value for each column.
+
+        Raises:
+            UsageError: a column does not exist, or has values of several types.
+        """
+        from mrcore.plan.nodes import Best
+
+        order = order_of("top", self._plan, columns, descending)
+        count = whole_number(count, 1, "the count of top()")
+        return self._make(fit_order(self._plan, order, lambda rows, by: Best(rows, self._by, by, count)))
+
+
+class OrderedGroups(Grouped[Any]):
+    """Groups in the order of their first rows: ``group_by(..., maintain_order=True)``."""
+
+    __slots__ = ()
+
+    def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        from mrcore.dataflow.methods.row_methods import column, numbered
+
+        rows, number = numbered(self._make(plan))
+        groups = super()._grouped(rows.plan, {**results, number: Min(number)})
+        return groups.sort_by(number).drop(column(number))
+
+    def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> NoReturn:
+        """Raises an error."""
+        raise UsageError("top() and head() sort the groups by key: remove maintain_order=True")
+
+
+def are_plain(results: dict[str, Any]) -> bool:
+    """Whether all results are objects such as ``mr.sum("v")``, of columns that exist already."""
+    columns = [getattr(one, name, None) for one in results.values() if identify(one) for name in ("column", "other")]
+    return len(columns) == 2 * len(results) and all(isinstance(one, str | None) for one in columns)
+
+
+def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowAggregate, ...]]:
+    """Returns the input node and the checked aggregates. Errors are those of :meth:`Grouped.agg`."""
+    plan, aggregates = fit_aggregates(plan, [_checked(name, aggregate) for name, aggregate in results.items()])
+    types = _key_types(plan)
+    for made, given in zip(aggregates, results.values(), strict=True):
+        for column in [name for name in made.columns if not name.startswith(PARSED)]:
+            is_counted, is_key = made.function == "count", made.definition.takes == "any"
+            if not is_counted:
+                _refuse_arrow_value(plan, column)
+            if made.function in ("var", "corr") and _is_timedelta(plan, column):
+                raise UsageError(f"{made.name}={given!r} does not take timedeltas: apply dt.total_seconds() first")
+            check_column(column, types, is_counted=is_counted, is_key=is_key)
+            if types is not None and types[column] == UNSEEN and not is_key:
+                raise UsageError(f"no value of {column!r} in the first MiB: declare its type {_as_floats(column)}")
+            if types is not None and made.definition.takes == "numbers" and types[column] not in _NUMERIC:
+                why = why_text_in(plan, column)
+                remedy = why or f"read it as numbers {_as_floats(column)}; in Parquet, convert it with cast(float)"
+                raise UsageError(f"{made.name}={given!r} needs a numeric column: {remedy}")
+    return plan, aggregates
+
+
+def _checked(name: str, aggregate: Any) -> RowAggregate:
+    found = identify(aggregate)
+    if found is None:
+        raise UsageError(f"{name}={aggregate!r} is not a column aggregate, such as mr.len() or mr.col('v').sum()")
+    made = RowAggregate(name, found[0], aggregate.column or "", found[1])
+    if not made.column and made.function != "count":
+        remedy = made.definition.usage or f"mr.{made.function}('column')"
+        raise UsageError(f"{name}={aggregate!r} needs a column: use {remedy}")
+    for column in made.columns:
+        check_column(column, None)
+    return made
+
+
+def _as_floats(column: str) -> str:
+    return f"with types={{{column!r}: 'float'}}, or --type {column}=float"
+
+
+def types_of(columns: Iterable[Column]) -> dict[str, str]:
+    """Returns the types of columns by name; :data:`UNSEEN` where schema inference saw no value."""
+    return {one.name: UNSEEN if one.unseen else one.type for one in columns if not one.name.startswith(HIDDEN)}
+
+
+def _key_types(plan: Node) -> dict[str, str] | None:
+    """Returns :func:`types_of` the columns as groups, joins and sorts take them: timedeltas count microseconds."""
+    columns = fields_of(plan)
+    if columns is None:
+        return None
+    timedeltas = [one.name for one in columns if one.type == "json" and _is_timedelta(plan, one.name)]
+    return types_of(columns) | dict.fromkeys(timedeltas, "int")
+
+
+def _is_timedelta(plan: Node, name: str) -> bool:
+    return (schema_of(plan) or NO_COLUMNS).logical_type(name).unit == TIMEDELTA
+
+
+def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = False, is_key: bool = False) -> None:
+    """Checks that a column exists and has values of one type, as far as columns are known.
+
+    Args:
+        is_counted: the values of the column are only counted.
+        is_key: they are only compared for equality, so they may have several types.
+
+    Raises:
+        UsageError: it does not. The error names the columns that there are.
+    """
+    if not isinstance(name, str):
+        raise UsageError(f"a column name must be a str, got {name!r}")
+    if types is None:
+        return
+    if name not in types:
+        known = f"the columns are {', '.join(types)}" if types else "the input has no rows: declare the column types"
+        raise UsageError(f"no column {name!r}{did_you_mean(name, types, known)}")
+    if types[name] == "json" and not is_counted:
+        inner = next((f"use a field, such as {one!r}, or " for one in types if one.startswith(f"{name}.")), "")
+        if is_key and not inner:
+            return
+        raise UsageError(f"column {name!r} is not scalar: {inner}declare a type, such as string, if it is JSON")
+
+
+def check_keys_of(plan: Node, names: Sequence[str]) -> None:
+    """Checks that rows can be grouped or joined by columns. Values of JSON may have several types.
+
+    Raises:
+        UsageError: they cannot.
+    """
+    types = _key_types(plan)
+    for name in names:
+        _refuse_arrow_value(plan, name)
+        check_column(name, types, is_key=True)
+
+
+_KEYS = ("", "list of string", "list of int", "list of float", "list of bool")  # Column.arrow of values that JSON has
+
+
+def _refuse_arrow_value(plan: Node, name: str) -> None:
+    """Refuses a column of Parquet or Arrow that has lists, maps, times of day or the like."""
+    schema = schema_of(plan) or NO_COLUMNS
+    column = schema.get(name) if isinstance(name, str) else None
+    if column is not None and column.type == "json" and column.arrow not in _KEYS and not _is_timedelta(plan, name):
+        inner = next((f"use a field, such as {one!r}, or " for one in schema if one.startswith(f"{name}.")), "")
+        raise UsageError(
+            f"column {name!r} is not scalar: {inner}convert it with a function, as in "
+            f"with_columns(key=key) after: def key(row) -> str: return str(row[{name!r}])"
+        )
+
+
+def order_of(
+    name: str, plan: Node, columns: Sequence[str], descending: bool | Sequence[bool]
+) -> tuple[tuple[str, bool], ...]:
+    """Returns a sort key: pairs of a column and whether it is descending.
+
+    Raises:
+        UsageError: a column does not exist, or ``descending`` has the wrong length.
+    """
+    descends = [descending] * len(columns) if isinstance(descending, bool) else list(descending)
+    if not columns or len(descends) != len(columns):
+        raise UsageError(f"{name}() needs at least one column, and one descending flag for all or for each")
+    types = _key_types(plan)
+    if types is not None:
+        types |= {one.name: one.numbers for one in fields_of(plan) or () if one.numbers}
+    for column in columns:
+        _refuse_arrow_value(plan, column)
+        check_column(column, types)
+    return tuple(zip(columns, descends, strict=True))

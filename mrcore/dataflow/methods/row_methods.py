@@ -1,0 +1,252 @@
+"""Builds the methods on rows that Polars has, such as ``sort()`` and ``unique()``, from the steps of a plan."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.dataflow.arguments import whole_number
+from mrcore.dataflow.expr.expressions import Expr, lit
+from mrcore.dataflow.expr.selection import column_names, existing_names, expressions_of
+from mrcore.engine.expr.expressions import Col, Lit
+from mrcore.errors import UsageError
+from mrcore.plan import nodes
+from mrcore.plan.partition_wise import partition_wise
+from mrcore.plan.properties import columns_of, schema_of
+from mrcore.plan.schemas import NO_COLUMNS, unused_name
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping, Sequence
+
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.formats.row_form import Column
+
+    Rows = Dataset[Any]
+
+NUMBERS = ("int", "uint", "float", "decimal")  # begin the names of types
+KEEPS = ("any", "first", "last", "none")
+_ZEROS: dict[str, Any] = {"string": "", "binary": b"", "bool": False, "date": "1970-01-01", "timestamp": "1970-01-01"}
+
+
+def column(name: str) -> Expr:
+    """Returns the column of exactly this name."""
+    return Expr(Col(name))
+
+
+def as_read(rows: nodes.Node, values: Any) -> Expr:
+    """Returns an expression; of a text column of numbers, such as ``9, NA``, its numbers, which copies would lose."""
+    found = (schema_of(rows) or NO_COLUMNS).get(values.name) if type(values) is Col else None
+    return Expr(values) * 1 if found and found.numbers and (found.markers or found.separators) else Expr(values)
+
+
+def null_of(like: Column) -> Expr:
+    """Returns a null of the type of a column."""
+    return Expr(Lit(None, like.type))
+
+
+def apart_from_nulls(values: Expr, kind: str) -> tuple[Expr, Expr]:
+    """Returns two expressions without nulls that together tell the same as values of a type."""
+    zero = Expr(Lit("", kind)) if kind == "json" else _ZEROS.get(kind, 0)
+    return values.is_null().cast(int), values.fill_null(zero)
+
+
+def new_name(rows: Rows, name: str, *taken: str) -> str:
+    """Returns the name of a temporary column."""
+    return unused_name(name, (*(schema_of(rows.plan) or ()), *taken))
+
+
+def with_only(method: str, rows: Rows, names: Mapping[str, str]) -> Rows:
+    """Returns rows of some columns, by their new names. A note tells of JSON keys that no column has."""
+    from mrcore.plan.json_keys import without_others
+
+    if not names:
+        raise UsageError(f"{method}() would leave no column: keep at least one")
+    known = without_others(rows.plan, columns_of(rows.plan) or ())
+    return type(rows)(nodes.Select(known, tuple([(new, Col(old)) for new, old in names.items()])))
+
+
+def restored(rows: Rows, names: Sequence[str]) -> Rows:
+    """Returns rows without their temporary columns."""
+    return rows if column_names("select", rows.plan) == [*names] else with_only("select", rows, {n: n for n in names})
+
+
+def renamed(rows: Rows, mapping: Mapping[str, str] | Callable[[str], str], *, strict: bool) -> Rows:
+    """Implements :meth:`mrcore.Dataset.rename`."""
+    names = column_names("rename", rows.plan)
+    if not callable(mapping):
+        if not hasattr(mapping, "get"):
+            raise UsageError(f"rename() needs a dict, as in rename({{'old': 'new'}}), or a function, got {mapping!r}")
+        existing_names("rename", rows.plan, [column(name) for name in mapping], strict=strict)
+    made: dict[str, str] = {}
+    for old in names:
+        new = mapping(old) if callable(mapping) else mapping.get(old, old)
+        if not isinstance(new, str) or new in made:
+            raise UsageError(f"rename() of {old!r} to {new!r}: each column needs a str that no other column has")
+        made[new] = old
+    return with_only("rename", rows, made)
+
+
+def sorted_rows(rows: Rows, keys: Sequence[Any], descending: Any, nulls_last: Any) -> Rows:
+    """Implements :meth:`mrcore.Dataset.sort` for rows."""
+    names, found = column_names("sort", rows.plan), expressions_of("sort", rows.plan, keys)
+    if not found:
+        raise UsageError(f"sort() of rows needs columns, as in sort({''.join(names[:1])!r})")
+    computed, order = dict[str, Expr](), dict[str, bool]()
+    flags = _for_each(descending, len(found), "descending"), _for_each(nulls_last, len(found), "nulls_last")
+    for at, (key, descends, is_last) in enumerate(zip(found, *flags, strict=True), 1):
+        if descends != is_last and not _is_never_null(rows.plan, key):  # sort_by() takes null for the smallest value
+            name = new_name(rows, f"null {at}")
+            computed[name], order[name] = as_read(rows.plan, key).is_null().cast(int), not is_last
+        if type(key) is not Col:
+            computed[name := new_name(rows, f"key {at}")] = Expr(key)
+        order.setdefault(key.name if type(key) is Col else name, descends)
+    rows = rows.with_columns(**computed) if computed else rows
+    return restored(rows.sort_by(*order, descending=[*order.values()]), names)
+
+
+def _for_each(flags: Any, count: int, name: str) -> list[bool]:
+    found = [flags] * count if isinstance(flags, bool) else flags
+    if not isinstance(found, list | tuple) or len(found) != count:
+        raise UsageError(f"{name}={flags!r}: write True or False, or a list with one of them for each of {count} keys")
+    return [bool(one) for one in found]
+
+
+def _is_never_null(rows: nodes.Node, key: Any) -> bool:
+    """Whether a column is a count of groups."""
+    counts = rows.aggregates if isinstance(rows, nodes.GroupBy) else ()
+    return any(key == Col(one.name) and one.definition.returns == "int" for one in counts)
+
+
+def numbered(rows: Rows) -> tuple[Rows, str]:
+    """Returns rows with a temporary column of their positions, and its name."""
+    name = new_name(rows, "row number")
+    return rows.with_row_index(name), name
+
+
+def per_partition(rows: Rows, keys: Iterable[str], purpose: object, change: Callable[[Rows], Rows]) -> Rows:
+    """Applies steps that treat each partition of rows alone; see :func:`mrcore.plan.partition_wise.partition_wise`."""
+    dataset = type(rows)
+    return dataset(partition_wise(rows.plan, keys, purpose, lambda begin: change(dataset(begin)).plan))
+
+
+def in_input_order(rows: Rows, change: Callable[[Rows, str], Rows]) -> Rows:
+    """Applies steps that keep all columns but not the order of rows, and restores that. They get :func:`numbered`."""
+    rows, number = numbered(rows)
+    return change(rows, number).sort_by(number).drop(column(number))
+
+
+def unique_rows(rows: Rows, subset: Any, keep: str, *, maintain_order: bool) -> Rows:
+    """Implements :meth:`mrcore.Dataset.unique`."""
+    if keep not in KEEPS:
+        raise UsageError(f"unique(keep={keep!r}): use one of {', '.join(map(repr, KEEPS))}")
+    names = column_names("unique", rows.plan)
+    if subset is None and keep != "none" and not maintain_order and _are_scalars(rows):
+        return rows.distinct()
+    keys = names if subset is None else existing_names("unique", rows.plan, [subset])
+    if not keys:
+        raise UsageError("unique() needs at least one column: omit subset for all columns")
+    if not rows.plan.is_bounded:
+        if keep == "none" or maintain_order:
+            raise UsageError("unique() of a stream takes neither keep='none' nor maintain_order: remove that")
+        ends = [column(name).last() if keep == "last" else column(name).first() for name in names if name not in keys]
+        return restored(rows.group_by(*keys).agg(ends), names)
+    purpose = ("unique", tuple(keys), keep, maintain_order)
+    return per_partition(rows, keys, purpose, lambda part: _one_per_key(part, keys, keep, maintain_order))
+
+
+def _one_per_key(rows: Rows, keys: Sequence[str], keep: str, maintain_order: bool) -> Rows:
+    names = column_names("unique", rows.plan)
+    order = keys[0]  # in which the rows of a group tie, so the first one is taken
+    if keep == "last" or maintain_order:
+        rows, order = numbered(rows)
+    groups = rows.group_by(*keys)  # which checks the keys
+    if keep == "none":
+        count = new_name(rows, "rows")
+        once = groups.len(count).where(column(count) == 1)
+        kept = join_equal(rows, once, keys, "semi")
+    else:
+        kept = type(rows)(nodes.Best(rows.plan, tuple(keys), ((order, keep == "last"),), 1))
+    return restored(kept.sort_by(order) if maintain_order else kept, names)
+
+
+def _are_scalars(rows: Rows) -> bool:
+    return all(one.type != "json" for one in columns_of(rows.plan) or ())
+
+
+def join_equal(left: Rows, right: Rows, keys: Sequence[str], how: str = "left") -> Rows:
+    """Joins on keys in which null equals null; without keys, each row with each. The keys appear once."""
+    schema, names = schema_of(right.plan) or NO_COLUMNS, column_names("join", right.plan)
+    parts = [] if keys else [lit(1)]
+    for key in keys:
+        parts += apart_from_nulls(column(key), schema[key].type)
+    on = {new_name(left, f"join key {at}", *names): part for at, part in enumerate(parts, 1)}
+    right = right.select(*[column(name) for name in names if name not in keys], **on)
+    return left.with_columns(**on).join(right, [*on], how).drop([column(name) for name in on])
+
+
+def join_apart(left: Rows, right: Rows, keys: Sequence[Sequence[str]], suffix: str) -> Rows:
+    """Returns an outer join that keeps the keys of both sides; without keys, each row with each."""
+    names = column_names("join", right.plan)
+    on = [new_name(left, f"join key {at + 1}", *names) for at in range(len(keys[0]) or 1)]
+    left, right = [
+        rows.with_columns(**dict(zip(on, [*map(column, own)] or [lit(1)], strict=True)))
+        for rows, own in zip((left, right), keys, strict=True)
+    ]
+    return left.join(right, on, "outer" if keys[0] else "inner", suffix=suffix).drop(map(column, on))
+
+
+def sliced(rows: Rows, offset: int, length: int | None) -> Rows:
+    """Implements :meth:`mrcore.Dataset.slice`."""
+    if type(offset) is not int:
+        raise UsageError(f"the offset of slice() must be an integer, got {offset!r}")
+    if length is not None:
+        length = whole_number(length, 0, "the length of slice()")
+        rows = rows.limit(offset + length) if offset >= 0 else rows
+    if not offset:
+        return rows
+    rows, number = numbered(rows)
+    if offset > 0:
+        return rows.where(column(number) >= offset).drop(column(number))
+    rows = rows.sort_by(number, descending=True).limit(-offset)
+    if length is not None and length < -offset:
+        rows = sliced(rows, -offset - length, None)
+    return rows.sort_by(number).drop(column(number))
+
+
+def reversed_rows(rows: Rows) -> Rows:
+    """Returns rows from the last to the first."""
+    rows, number = numbered(rows)
+    return rows.sort_by(number, descending=True).drop(column(number))
+
+
+def sampled(rows: Rows, count: int, seed: int) -> Rows:
+    """Returns so many rows in random order: those whose positions have the smallest hashes."""
+    column_names("sample", rows.plan)
+    rows, number = numbered(rows)
+    return rows.with_columns(column(number).hash(seed)).sort_by(number).limit(count).drop(column(number))
+
+
+def concatenated(parts: list[Rows], how: str) -> Rows:
+    """Implements :func:`mrcore.concat`."""
+    if how.removesuffix("_relaxed") not in ("vertical", "diagonal"):
+        remedy = "use 'vertical' or 'diagonal'; to add columns, join on the column of with_row_index()"
+        raise UsageError(f"concat(how={how!r}): {remedy}")
+    if how.startswith("diagonal"):
+        wanted = {one.name: one for rows in parts for one in columns_of(rows.plan) or ()}
+        for at, rows in enumerate(parts):
+            names = column_names("concat", rows.plan)
+            missing = {name: null_of(one) for name, one in wanted.items() if name not in names}
+            parts[at] = restored(rows.with_columns(**missing) if missing else rows, [*wanted])
+    return parts[0].union(*parts[1:])
+
+
+def filled(rows: Rows, value: Any) -> Rows:
+    """Implements :meth:`mrcore.Dataset.fill_null`."""
+    kinds = {bool: ("bool",), int: NUMBERS, float: NUMBERS, str: ("string",)}.get(type(value))
+    if kinds is None:
+        remedy = "for anything else write with_columns(mr.col('a').fill_null(...))"
+        raise UsageError(f"fill_null() of rows needs a number, a str or a bool, got {value!r}: {remedy}")
+    column_names("fill_null", rows.plan)
+    names = [one.name for one in columns_of(rows.plan) or () if (one.numbers or one.type).startswith(kinds)]
+    made = [column(name).fill_null(value) for name in names]
+    return rows.with_columns(made) if made else rows

@@ -1,0 +1,157 @@
+"""Rows in windows of event time, which wait for aggregates."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.dataflow.arguments import explains_methods
+from mrcore.dataflow.methods.grouped import Grouped
+from mrcore.engine.column_names import BOUNDS
+from mrcore.engine.row_spec import MonthWindows
+from mrcore.engine.row_spec import Windows as WindowsStep
+from mrcore.errors import UsageError
+from mrcore.plan.nodes import GroupBy, InSessions, InWindows, LateForSessions, Node
+from mrcore.windowing.times import MONDAY
+from mrcore.windowing.windows import Sessions, Sliding, Tumbling, period_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.dataflow.dataset import Dataset
+
+
+@explains_methods
+class Windowed:
+    """A windowed dataset, returned by :meth:`mrcore.Dataset.window`.
+
+    Its aggregates make a row for each window and key that has rows: ``window_start`` and ``window_end``, which are
+    timestamps in UTC, the columns of the key, and the aggregates. Rows are sorted by the window's end, then by key.
+    """
+
+    __slots__ = ("_make", "_plan", "_when", "_windows")
+
+    def __init__(
+        self, plan: Node, windows: Tumbling | Sliding | Sessions, when: tuple[int, int],
+        make: Callable[[Node], Dataset[Any]],
+    ) -> None:  # fmt: skip
+        self._plan, self._windows, self._when, self._make = plan, windows, when, make
+
+    def __repr__(self) -> str:
+        from mrcore.plan.explain import show_chain
+
+        calls = f"{show_chain(self._plan)}.window({self._windows!r})"
+        return f"<Windowed {calls}: call group_by('user').agg(n=mr.count()), or agg(), to get a dataset>"
+
+    def __getattr__(self, name: str) -> Any:
+        from mrcore.dataflow.diagnostics.guesses import UnknownNameError
+
+        remedy = "call group_by('user').agg(n=mr.count()), or agg(), to get a dataset"
+        kind = AttributeError if name.startswith("_") else UnknownNameError
+        raise kind(f"a windowed dataset has no {name!r}: {remedy}")
+
+    def group_by(self, *columns: Any, **computed: Any) -> WindowGroups:
+        """Groups the rows of each window by the values of columns; :meth:`Grouped.agg` then makes a row of each group.
+
+        Args:
+            columns: names of columns, expressions, or lists of them.
+            computed: expressions by the names of new columns; they follow the others.
+
+        Raises:
+            UsageError: there is no such column, or one is named twice.
+        """
+        groups = WindowGroups(self._plan, (), self._make, self._windows, self._when)._keyed(columns, computed)
+        if {*groups._by} & {*BOUNDS}:
+            raise UsageError(f"group_by{groups._by!r}: name each column once, and none of {', '.join(BOUNDS)}")
+        return groups
+
+    def late(self) -> Dataset[Any]:
+        """Returns the late rows: those that arrive after all their windows and the allowed lateness (``grace``).
+
+        They are as they were before :meth:`mrcore.Dataset.window`. So each row that has a time is in a window, or here.
+
+        >>> clicks = events.window(mr.Tumbling("10s"), grace="1m")
+        >>> clicks.late().write_csv("late/")
+
+        Raises:
+            UsageError: the windows are sessions: use :meth:`WindowGroups.late`.
+        """
+        from mrcore.plan.late_rows import late_rows
+
+        if isinstance(self._windows, Sessions):
+            raise UsageError("late() of sessions needs a key: write group_by('user').late()")
+        return self._make(late_rows(self._plan, _step_of(self._windows, self._when), repr(self._windows)))
+
+    def agg(self, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
+        """Returns a row for each window: its start, its end, and the aggregates; see :meth:`Grouped.agg`."""
+        return self.group_by().agg(*aggregates, **results)
+
+    def len(self, name: str = "len") -> Dataset[dict[str, Any]]:
+        """Returns the number of rows of each window."""
+        return self.group_by().len(name)
+
+
+@explains_methods
+class WindowGroups(Grouped[Any]):
+    """The groups of each window."""
+
+    __slots__ = ("_when", "_windows")
+
+    def __init__(
+        self, plan: Node, by: tuple[str, ...], make: Callable[[Node], Dataset[Any]],
+        windows: Tumbling | Sliding | Sessions, when: tuple[int, int],
+    ) -> None:  # fmt: skip
+        super().__init__(plan, by, make)
+        self._windows, self._when = windows, when
+
+    def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        _check_names(results)
+        return super()._of_expressions(results)
+
+    def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        """Returns a row for each window and group; see :class:`Windowed` and :meth:`Grouped.agg`."""
+        windows = self._windows
+        _check_names(results)
+        made = super()._grouped(plan, results).plan
+        assert isinstance(made, GroupBy)
+        if of_bounds := [one for one in made.aggregates if {*one.columns} & {*BOUNDS}]:
+            raise UsageError(f"{of_bounds[0]}: window() adds a column of that name: rename yours first with select()")
+        if isinstance(windows, Sessions):  # those that end first come first, whenever they began
+            rows: Node = InSessions(made.input, made.by, windows.gap, *self._when)
+            return self._make(
+                GroupBy(rows, (*BOUNDS[::-1], *made.by), made.aggregates, shown=(*BOUNDS, *made.by))
+            )  # fmt: skip
+        rows = InWindows(made.input, _step_of(windows, self._when), repr(windows))
+        return self._make(GroupBy(rows, (*BOUNDS, *made.by), made.aggregates))
+
+    def late(self) -> Dataset[Any]:
+        """Returns the rows that arrive too late for the windows of their key; see :meth:`Windowed.late`.
+
+        >>> visits = events.window(mr.Sessions("30m")).group_by("user")
+        >>> visits.late().write_csv("late/")
+
+        For sessions, they are found in Python, which holds all rows of a key in memory.
+        """
+        if isinstance(self._windows, Sessions):
+            return self._make(LateForSessions(self._plan, self._by, self._windows.gap, self._when[0]))
+        return Windowed(self._plan, self._windows, self._when, self._make).late()
+
+    def top(self, count: int, *columns: str, descending: Any = True) -> Any:
+        """Raises an error: ``top()`` is not supported on windows."""
+        raise UsageError("top() is not supported on windows: use agg(best=mr.top_k('column', 10))")
+
+
+def _check_names(results: dict[str, Any]) -> None:
+    if taken := [name for name in BOUNDS if name in results]:
+        raise UsageError(f"duplicate column name: {taken[0]}: choose another name for the aggregate")
+
+
+def _step_of(windows: Tumbling | Sliding, when: tuple[int, int]) -> WindowsStep:
+    distance, zone = (windows.every, "") if isinstance(windows, Sliding) else (windows.size, windows.zone or "")
+    (size, every, offset), (grace, early) = map(period_of, (windows.size, distance, windows.offset)), when
+    if size.months:
+        month = offset.months % every.months
+        return MonthWindows(size.months, every.months, offset.microseconds, grace, zone or "UTC", early, month)
+    start = offset.microseconds + MONDAY * every.are_weeks
+    start = start % every.microseconds if start < 0 or every.are_weeks else start
+    return WindowsStep(size.microseconds, every.microseconds, start, grace, zone, early)

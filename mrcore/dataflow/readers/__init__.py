@@ -1,0 +1,1 @@
+"""The functions that make datasets: of files, data frames, objects of the program and sockets."""

@@ -1,0 +1,116 @@
+"""The sources of datasets that are data frames, Arrow data or dicts; see :mod:`mrcore.dataflow.readers.frame_tables`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from mrcore.dataflow.arguments import explains_calls
+from mrcore.dataflow.dataset import Dataset
+from mrcore.dataflow.readers.frame_tables import (
+    library_of,
+    of_columns,
+    of_frame,
+    of_pandas,
+    of_rows,
+    plan_of_frame,
+    stored,
+)
+from mrcore.errors import UsageError
+
+_CAST = "cast the columns afterwards, as in .with_columns(mr.col('a').cast(float))"
+_REMEDIES = {
+    "schema_overrides": _CAST, "dtype": _CAST, "schema": f"name the columns with the keys of a dict, and {_CAST}",
+    "columns": "name the columns with the keys of a dict, as in mr.from_dict({'a': [1, 2]})",
+    "orient": "pass columns to mr.from_dict({'a': [1, 2]}), or rows to mr.from_dicts([{'a': 1}, {'a': 2}])",
+    "index": "rows have no index: make it a column, or call with_row_index()",
+    "rechunk": "remove it, because the rows are copied anyway",
+    "npartitions": "remove it, because each job divides the rows among its workers",
+}  # fmt: skip
+
+
+@explains_calls(**_REMEDIES)
+def from_arrow(data: Any) -> Dataset[dict[str, Any]]:
+    """Returns a dataset of the rows of Arrow data. It needs the ``arrow`` extra.
+
+    >>> mr.from_arrow(duckdb.sql("select * from range(3)")).collect()
+
+    This call reads all rows, batch by batch, into a file in ``$TMPDIR``. The file is removed with the last dataset
+    derived from this one. Types are those of :func:`mrcore.read_ipc`.
+
+    Args:
+        data: a ``pyarrow.Table``, ``RecordBatch`` or ``RecordBatchReader``, a list of batches, or any object with
+            ``__arrow_c_stream__``, such as a DuckDB relation.
+
+    Raises:
+        UsageError: it is none of these, two columns have one name, or pyarrow is missing.
+        DiskFullError: the file does not fit.
+    """
+    return _dataset_of("from_arrow", data)
+
+
+@explains_calls(**_REMEDIES)
+def from_polars(data: Any) -> Dataset[dict[str, Any]]:
+    """Returns a dataset of the rows of a Polars ``DataFrame``, ``LazyFrame`` or ``Series``; see :func:`from_arrow`."""
+    return _dataset_of("from_polars", data)
+
+
+@explains_calls(**_REMEDIES)
+def from_pandas(data: Any, *, nan_to_null: bool = True, include_index: bool | None = None) -> Dataset[dict[str, Any]]:
+    """Returns a dataset of the rows of a pandas ``DataFrame`` or ``Series``; see :func:`from_arrow`.
+
+    Column names become ``str``, and categoricals become their values.
+
+    Args:
+        nan_to_null: NaN in NumPy columns is null, as pandas means it.
+        include_index: make the index the first columns. None: leave it out, with a note if it has a name.
+
+    Raises:
+        UsageError: the values of a column have no common type, or as for :func:`from_arrow`.
+    """
+    if library_of(data) != "pandas":
+        return _dataset_of("from_pandas", data)
+    return Dataset(stored("from_pandas", of_pandas(data, nan_to_null=nan_to_null, include_index=include_index)))
+
+
+@explains_calls(**_REMEDIES)
+def from_dict(data: Mapping[str, Any]) -> Dataset[dict[str, Any]]:
+    """Returns a dataset of columns, which are lists or arrays by name; see :func:`from_arrow`.
+
+    >>> mr.from_dict({"country": ["DE", "FR"], "amount": [9.5, None]}).collect()
+
+    A single value stands for a column that has it in each row.
+
+    Raises:
+        UsageError: the columns differ in length, or the values of one have no common type.
+    """
+    if not isinstance(data, Mapping):
+        raise UsageError(f"from_dict() needs columns by name, such as {{'a': [1, 2]}}, got {type(data).__name__}")
+    return Dataset(stored("from_dict", of_columns("from_dict", data)))
+
+
+@explains_calls(**_REMEDIES)
+def from_dicts(data: Iterable[Mapping[str, Any]]) -> Dataset[dict[str, Any]]:
+    """Returns a dataset of rows, which are dicts. A key that a row lacks is null; see :func:`from_arrow`.
+
+    Unlike the elements of :func:`mrcore.from_items`, these rows have known columns, so jobs on them are native.
+
+    Raises:
+        UsageError: a row is no dict, or the values of a column have no common type.
+    """
+    return Dataset(stored("from_dicts", of_rows("from_dicts", data)))
+
+
+@explains_calls(**_REMEDIES)
+def DataFrame(data: Any = None) -> Dataset[dict[str, Any]]:  # noqa: N802 - the name that Polars and pandas have
+    """Returns the dataset that :func:`from_dict`, :func:`from_dicts` or :func:`from_arrow` makes of ``data``."""
+    if data is None or isinstance(data, Mapping):
+        return Dataset(stored("from_dict", of_columns("DataFrame", data or {})))
+    if isinstance(data, Dataset):
+        return data
+    return Dataset(plan_of_frame(data) or stored("from_dicts", of_rows("DataFrame", data)))
+
+
+def _dataset_of(call: str, data: Any) -> Dataset[dict[str, Any]]:
+    return data if isinstance(data, Dataset) else Dataset(stored(call, of_frame(call, data)))

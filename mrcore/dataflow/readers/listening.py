@@ -1,0 +1,101 @@
+"""The source of datasets that other programs send: over sockets, or into standard input."""
+
+from __future__ import annotations
+
+import os
+from typing import Any
+
+from mrcore.dataflow.arguments import path_of, types_of, whole_number
+from mrcore.errors import UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.connectors.listen.listener import Listener
+    from mrcore.dataflow.arguments import Path
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.readers.sources import Schema
+    from mrcore.plan.nodes import Node
+    from mrcore.windowing.times import Timedelta
+
+_ENDINGS = {"jsonl": "jsonl", "csv": "csv", "text": "txt"}
+
+
+def listen(
+    address: str, *, spool: Path | None = None, keep: Path | None = None, format: str = "jsonl",  # noqa: A002  as users call it
+    schema: Schema | None = None, anyone: bool = False, line: int | str = "1MiB", connections: int = 100,
+    rate: int | str = "64MiB", silence: str | Timedelta = "1h", backlog: int | str = "1GiB",
+) -> Dataset[Any]:  # fmt: skip
+    """Returns an unbounded dataset of the lines that other programs send, like ``read_*`` with ``follow=True``.
+
+    While the stream runs, it appends incoming data to files in a directory, the *spool*. A line that has reached the
+    spool is processed exactly once, despite stops and crashes. One stream at a time can use a spool.
+
+    A sender connects and writes lines. If its first line is ``mrcore-resume NAME``, it is told how many of its lines
+    the spool has, and can resume after a disconnect: see docs/reference/formats/spool.md. A malformed line is skipped,
+    as is an unterminated last line of a connection. The ``counters`` of the stream's result count both.
+
+    Args:
+        address: ``tcp:127.0.0.1:7000``, ``unix:events.sock``, or ``-`` for standard input, at whose end the stream is
+            drained. With port 0, the system chooses one, which is printed to standard error.
+        spool: the spool directory. Data that the stream no longer needs is deleted.
+        keep: instead of ``spool``, a directory that retains everything, for jobs to read with ``read_*``. They see a
+            part when it is complete: at 64 MiB, after an hour, or when the stream stops.
+        format: ``jsonl``; ``csv``, whose senders send no header, and where each line is a row; or ``text``.
+        schema: the columns of ``jsonl`` and ``csv``, as for :func:`mrcore.read_csv`.
+        anyone: other machines or users may send, too. By default, TCP is for this machine, and a Unix socket for this
+            user.
+        line: the maximum line size; longer lines are skipped.
+        connections: the maximum number of concurrent connections.
+        rate: the rate limit per connection, in bytes per second.
+        silence: the idle timeout, after which a connection is closed.
+        backlog: the amount of unread spool data at which senders are blocked (backpressure).
+
+    Raises:
+        UsageError: an argument is invalid.
+    """
+    from mrcore.connectors.listen.listener import Listener
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.executors import parse_bytes
+    from mrcore.windowing.times import parse_duration
+
+    if (spool is None) == (keep is None):
+        raise UsageError("listen() needs one directory for incoming data: spool=DIR, or keep=DIR to retain everything")
+    if format not in _ENDINGS:
+        raise UsageError(f"format={format!r}: write 'jsonl', 'csv' or 'text'")
+    kind, _, place = str(address).partition(":")
+    if address != "-" and (kind not in ("tcp", "unix") or not place):
+        raise UsageError(f"not an address: {address!r}: write 'tcp:127.0.0.1:7000', 'unix:events.sock' or '-'")
+    sizes = {"line": line, "rate": rate, "backlog": backlog}
+    line_bytes, rate_bytes, unread_bytes = [whole_number(parse_bytes(size), 1, name) for name, size in sizes.items()]
+    path = os.path.abspath(os.fsencode(path_of(keep if spool is None else spool)))  # type: ignore[arg-type]
+    listener = Listener(
+        address, path, _ENDINGS[format], keeps=keep is not None, anyone=anyone, line_bytes=line_bytes,
+        connections=whole_number(connections, 1, "connections"), rate=rate_bytes,
+        silence_s=parse_duration(silence, "silence", least=1) / 1e6, unread_bytes=unread_bytes,
+    )  # fmt: skip
+    return Dataset(_node(listener, format, schema))
+
+
+def _node(listener: Listener, form: str, schema: Schema | None) -> Node:
+    import msgspec
+
+    from mrcore.formats.csv.csv_dialect import CsvOptions
+    from mrcore.formats.csv.csv_header import encode_row
+    from mrcore.plan.nodes import FollowedScan, FollowedTable
+    from mrcore.plan.tables import csv_table, json_table
+
+    paths = (listener.spool,)
+    if form == "text":
+        if schema is not None:
+            raise UsageError("format='text' has no columns: remove schema=, or use another format")
+        return FollowedScan(paths, None, True, listener=listener)
+    if schema is None:
+        raise UsageError("listen() cannot infer columns: give a schema, such as schema={'ts': int, 'user': str}")
+    given: Any = types_of(schema) if isinstance(schema, dict) else schema
+    if form == "csv":
+        table = csv_table(paths, CsvOptions(delimiter=",", detect=False), {}, True, given, may_grow=True)
+        head = encode_row([column.name for column in table.columns])
+        listener = msgspec.structs.replace(listener, head=head, quoting=(b",", b'"'))
+    else:
+        table = json_table(paths, {}, True, given, may_grow=True)
+    return FollowedTable(table.paths, table.form, table.columns, table.raw, table.inner, listener=listener)

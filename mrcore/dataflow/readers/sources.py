@@ -1,0 +1,410 @@
+"""The sources of datasets: text files, and objects of the program.
+
+Where workers start early, they do so before this process loads what makes a dataset.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+from collections.abc import Mapping
+from typing import Any, Literal, TypeVar, overload
+
+from mrcore.dataflow.arguments import Path, explains_calls, paths_of, warn
+from mrcore.errors import MrcoreError, UsageError, short_tracebacks
+from mrcore.executors.job_modules import COLUMNAR, ROWS
+from mrcore.executors.local.early import start_for_native, start_for_objects
+from mrcore.formats.discovery.paths import Paths, table_paths, text_paths
+from mrcore.notes import rewritten_notes
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.formats.discovery.paths import Reader
+    from mrcore.plan.nodes import Node, Table
+
+Schema = Path | Mapping[str, str | type]
+T = TypeVar("T")
+ReaderT = TypeVar("ReaderT", bound="Callable[..., Any]")
+
+
+def _reader(function: ReaderT) -> ReaderT:
+    """Lets a reader take the arguments of Polars, and name its own arguments in messages instead of flags."""
+    own = {"paths", *function.__kwdefaults__}  # type: ignore[misc]
+
+    @functools.wraps(function)
+    def read(*arguments: Any, **keywords: Any) -> Any:
+        if keywords.get("header", True) is None:
+            warn("header=None detects whether there is a header, unlike in pandas: write header=False if there is none")
+        try:
+            with rewritten_notes(_as_arguments):
+                if len(arguments) == 1 and own.issuperset(keywords) and keywords.get("encoding") != "utf8-lossy":
+                    return function(*arguments, **keywords)
+                from mrcore.dataflow.readers.reader_arguments import read_translated
+
+                return read_translated(function, arguments, keywords)
+        except MrcoreError as error:
+            from mrcore.plan.reader_flags import name_arguments
+
+            name_arguments(error)
+            raise
+
+    return short_tracebacks(read)  # type: ignore[return-value]
+
+
+def _as_arguments(text: str) -> str:
+    from mrcore.plan.reader_flags import as_arguments
+
+    return as_arguments(text)
+
+
+@overload
+def read_text(
+    paths: Path | Iterable[Path], *, encoding: None = None, errors: Literal["strict"] = "strict",
+    compression: str = "auto", follow: bool = False, all_files: bool = False,
+) -> Dataset[bytes]: ...
+@overload
+def read_text(
+    paths: Path | Iterable[Path], *, encoding: str, errors: str = "strict", compression: str = "auto",
+    follow: bool = False, all_files: bool = False,
+) -> Dataset[str]: ...
+@overload
+def read_text(
+    paths: Path | Iterable[Path], *, errors: Literal["replace", "ignore"], compression: str = "auto",
+    follow: bool = False, all_files: bool = False,
+) -> Dataset[str]: ...
+@_reader
+def read_text(
+    paths: Path | Iterable[Path], *, encoding: str | None = None, errors: str = "strict", compression: str = "auto",
+    follow: bool = False, all_files: bool = False,
+) -> Dataset[Any]:
+    """Returns a dataset of the lines of text files, without their LF. Nothing is opened before a result is asked for.
+
+    Args:
+        paths: a file, a folder with its subfolders, a glob pattern, ``-`` for standard input, or a list of these.
+        encoding: of the text. With it, lines, words and n-grams are str; without it, they are bytes, which need not be
+            valid UTF-8.
+        errors: what becomes of bytes that are not in the encoding, as for ``bytes.decode``: ``"strict"`` fails the job,
+            ``"replace"`` reads U+FFFD, and ``"ignore"`` drops them. The last two imply UTF-8 if no encoding is given.
+        compression: ``"auto"`` decompresses files, reads text with a byte order mark of UTF-16 or UTF-32 as
+            UTF-8, and refuses formats such as Parquet and PDF; ``"none"`` reads all bytes as they are.
+        follow: follow growing files and new ones: ``words().count().changes()`` emits the updates.
+        all_files: in folders and patterns, also read bookkeeping such as ``.git``, ``_temporary`` and ``*.crc``.
+
+    Raises:
+        UsageError: a path or ``compression`` is invalid, or the encoding is unknown or does not end lines with the byte
+            0A.
+    """
+    decoding = ""
+    if encoding is not None or errors != "strict":
+        from mrcore.formats.text.encodings import check_encoding, decoding_of, is_signed
+
+        encoding = "utf-8" if encoding is None else encoding
+        check_encoding(encoding)
+        if (decoding := decoding_of(encoding, errors)) and not is_signed(encoding):
+            encoding = "utf-8"  # which tasks make of the text before they find its keys
+    from mrcore.formats.codecs.compressed import is_raw
+    from mrcore.plan.nodes import Scan
+
+    if follow:
+        from mrcore.plan.nodes import FollowedScan as Scan
+    found = _held(paths, "text", follow=follow) or text_paths(paths_of(paths), all_files=all_files)
+    found.decoding = decoding
+    return _dataset(Scan(found, encoding, is_raw(compression)))
+
+
+@_reader
+def read_csv(
+    paths: Path | Iterable[Path], *, header: bool | Sequence[str] | None = None, delimiter: str | None = None,
+    quote: str | None = None, nulls: Sequence[str] = (), types: Mapping[str, str | type] | None = None,
+    schema: Schema | None = None, encoding: str = "utf-8", fill: bool = False, skip_lines: int | None = None,
+    escape: str | None = None, comment: str | None = None, lazy_quotes: bool | None = None,
+    skip_spaces: bool | None = None, decimal: str | None = None, thousands: str | None = None,
+    drop_empty_rows: bool = False, detect: bool = True, errors: str = "strict",
+    compression: str = "auto", follow: bool = False,
+    all_files: bool = False, hive_partitioning: bool | None = None,
+) -> Dataset[dict[str, Any]]:  # fmt: skip
+    """Returns a dataset of the rows of CSV files: dicts keyed by column name.
+
+    It immediately samples the first MiB of each file to infer the dialect and the schema. Options that are None are
+    detected, and a line on standard error says what differs from plain CSV. A column is ``int`` if all sampled values
+    are ints, ``float`` if all are numbers, and otherwise ``string``. A later value of another type fails the job, with
+    an error that says what to do.
+
+    Args:
+        paths: a file, a folder with its subfolders, a glob pattern, or a list. All files have the same columns. An open
+            file, such as an ``io.StringIO``, is copied to ``$TMPDIR``.
+        header: whether the first line holds the column names; or the names, for files without a header. None: the first
+            line is a row if it has a number or a time in each column of these, and the columns are ``c1``, ``c2``, ...
+        delimiter: a single ASCII character. A comma, a semicolon, TAB, ``|``, ``^`` and Ctrl-A are detected.
+        quote: a single ASCII character, by default ``"``; empty if quotes have no meaning.
+        nulls: strings that mean null when unquoted, such as ``NA``. An empty field is always null.
+        types: types by column, overriding inference: ``int``, ``float``, ``string``, ``bool``, ``date``,
+            ``timestamp``, ``binary``, or ``decimal(2)`` for numbers with two places.
+        schema: all columns with their types, which disables inference: a dict of types, such
+            as ``{"id": int}``; a file that ``mrcore schema`` has printed; or text, such as ``"id int, amount float"``.
+            Rows have only these columns.
+        encoding: of the files, such as ``cp1252`` or ``utf-16``.
+        errors: as for :func:`read_text`, but not with ``follow``.
+        fill: pad rows that have too few fields with nulls, instead of failing.
+        skip_lines: the number of lines to skip at the start of each file, before the header.
+        escape: the character that escapes a quote in a quoted field, such as a backslash; empty: quotes are doubled.
+        comment: lines that begin with this character are skipped; empty: no comments.
+        lazy_quotes: a quote that does not start a well-formed quoted field is text, as in ``5" disk``.
+        skip_spaces: ignore spaces after a delimiter.
+        decimal: the decimal separator of all columns, ``.`` or ``,``. Detection decides it for each column.
+        thousands: the thousands separator; empty: none.
+        drop_empty_rows: drop rows with only delimiters. Otherwise they are read as nulls, and a note counts them.
+        detect: False: unspecified options follow RFC 4180, with TAB as the delimiter of files called ``.tsv``.
+        compression: as for :func:`read_text`.
+        follow: follow growing files and new ones. The dataset is then an unbounded stream: it needs a ``window()`` and
+            a sink with ``state=``.
+        all_files: in folders and patterns, also read READMEs, and names that begin with ``.`` or ``_``.
+        hive_partitioning: which folders ``name=value`` are columns. None: those below a folder that is named, and those
+            in a pattern; True: all in the paths; False: none.
+
+    Raises:
+        UsageError: an argument is invalid.
+        InputError: a file cannot be read, is empty, or has other columns.
+    """
+    found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    start_for_native(found)
+    from mrcore.formats.codecs.compressed import is_raw
+    from mrcore.formats.csv.csv_dialect import CsvOptions
+    from mrcore.plan.tables import csv_table
+
+    if str(header).isdigit():  # the number of its line, as in pandas
+        remedy = f"header=True, skip_lines={header}" if header else "header=True"
+        raise UsageError(f"header={header}: write {remedy}, or header=False for files without a header line")
+    if not _is_list(nulls) or not (isinstance(header, bool | None) or _is_list(header)):
+        raise UsageError("header and nulls must be lists of str, such as header=['a', 'b'] and nulls=['NA']")
+    if follow and errors != "strict":
+        raise UsageError(f"errors={errors!r} cannot be combined with follow=True for CSV: skip bad rows with skip_bad=")
+    options = CsvOptions(
+        header if header is None or isinstance(header, bool) else tuple(header), delimiter, quote, escape, comment,
+        decimal, thousands, lazy_quotes, skip_spaces, skip_lines, tuple(nulls), encoding, fill, drop_empty_rows, detect,
+        errors,
+    )  # fmt: skip
+    stated, raw = _types(types), is_raw(compression)
+    infer = functools.partial(csv_table, found, options, stated, raw, _given(schema), may_grow=follow)
+    said = {name: value for name, value in options._asdict().items() if value != getattr(CsvOptions(), name)}
+    return _table(found, infer, "csv", stated, said, is_stated=schema is not None, raw=raw)
+
+
+@_reader
+def read_jsonl(
+    paths: Path | Iterable[Path], *, types: Mapping[str, str | type] | None = None, schema: Schema | None = None,
+    duplicates: str = "error", compression: str = "auto", follow: bool = False,
+    all_files: bool = False, hive_partitioning: bool | None = None, nulls: Sequence[str] = (),
+) -> Dataset[dict[str, Any]]:
+    """Returns a dataset of the rows of JSON files: a dict for each object.
+
+    A file holds one object per line, an array of objects, or multi-line objects. Empty lines are skipped.
+
+    It immediately samples the first MiB of each file to infer the schema. Ints and floats together are floats, and
+    a key with values of several types is of type ``json``. A later value of another type fails a job that reads its
+    key, with an error that says what to do. A key that a line lacks is None in its row. A key that is first seen after
+    the first MiB is only in the rows that have it.
+
+    Values inside objects are columns for :meth:`Dataset.group_by`, which names them by their path: ``user.name``.
+
+    Args:
+        paths: a file, a folder with its subfolders, a glob pattern, or a list.
+        types: types by column, overriding inference, as for :func:`read_csv`. Dates and timestamps are
+            strings in JSON, and bytes are base64. A column of type ``string`` takes each value as it is written; one of
+            type ``json`` takes values of any type.
+        schema: as for :func:`read_csv`. ``user.name`` is a value in an object.
+        duplicates: how to handle a duplicate key in an object: ``error``, or ``last`` to keep the last value.
+        nulls: strings, numbers or words that stand for null, such as ``"NA"``, ``"-999"`` or ``"NaN"``.
+        compression: as for :func:`read_text`.
+        follow, all_files, hive_partitioning: as for :func:`read_csv`.
+
+    Raises:
+        UsageError: an argument is invalid.
+        InputError: a file cannot be read.
+    """
+    found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    start_for_native(found)
+    from mrcore.formats.codecs.compressed import is_raw
+    from mrcore.plan.tables import json_table
+
+    stated, raw, nulls = _types(types), is_raw(compression), (nulls,) if isinstance(nulls, str) else tuple(nulls)
+    infer = functools.partial(
+        json_table, found, stated, raw, _given(schema), may_grow=follow, duplicates=duplicates, nulls=nulls
+    )
+    said = {"duplicates": duplicates, "nulls": nulls}
+    return _table(found, infer, "jsonl", stated, said, is_stated=schema is not None, raw=raw)
+
+
+@_reader
+def read_parquet(
+    paths: Path | Iterable[Path], *, schema: Schema | None = None, follow: bool = False,
+    all_files: bool = False, hive_partitioning: bool | None = None, pandas_index: bool = True,
+    clip_dates: bool = False, use_statistics: bool = True, rebase_dates: str = "auto",
+) -> Dataset[dict[str, Any]]:
+    """Returns a dataset of the rows of Parquet files: dicts keyed by column name.
+
+    Only the columns that a native job needs are read. Nested columns, rare types and codecs, and ``follow`` need
+    pyarrow, of the extra ``arrow``.
+
+    Args:
+        paths: a file, a folder with its subfolders, a glob pattern, or a list. Their columns are merged by name.
+        schema: as for :func:`read_csv`; the types are those that the files have. Ints may be ``float`` or ``string``,
+            and ``string`` and ``binary`` may each be the other.
+        follow: read each new file once it is complete. Otherwise as for :func:`read_csv`.
+        all_files, hive_partitioning: as for :func:`read_csv`.
+        pandas_index: a named ``RangeIndex``, which pandas stores only in the metadata, is the last column.
+        clip_dates: read dates and timestamps outside the years 1 to 9999, such as ``infinity``, as the first or the
+            last one of these years, instead of failing.
+        use_statistics: skip row groups by their statistics, where the program that wrote the file is known to get
+            them right. False: ignore all statistics.
+        rebase_dates: for files that Spark wrote in its legacy Julian calendar. ``"auto"`` reads the times that Spark
+            meant, and fails at a timestamp before 1900 unless the file's time zone is UTC; ``"utc"`` assumes that it
+            is; ``"off"`` reads the times as they are stored.
+
+    Raises:
+        UsageError: the files need pyarrow, which is missing.
+        InputError: a file cannot be read, is damaged, or has a type that conflicts with another file's.
+    """
+    found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    return _columnar(
+        found, "parquet", schema, pandas_index=pandas_index, clip_dates=clip_dates, use_statistics=use_statistics,
+        rebase_dates=rebase_dates,
+    )  # fmt: skip
+
+
+@_reader
+def read_ipc(
+    paths: Path | Iterable[Path], *, schema: Schema | None = None, follow: bool = False,
+    all_files: bool = False, hive_partitioning: bool | None = None, pandas_index: bool = True,
+    clip_dates: bool = False,
+) -> Dataset[dict[str, Any]]:
+    """Returns a dataset of the rows of Arrow files, which are also called Feather, and of streams in files.
+
+    Large files are mapped into memory. Arguments and errors are those of :func:`read_parquet`.
+    """
+    found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    return _columnar(found, "arrow", schema, pandas_index=pandas_index, clip_dates=clip_dates)
+
+
+@_reader
+def read_files(
+    paths: Path | Iterable[Path], *, format: str | None = None, schema: Schema | None = None,  # noqa: A002  as --format
+    follow: bool = False, all_files: bool = False, hive_partitioning: bool | None = None, pandas_index: bool = True,
+    clip_dates: bool = False, use_statistics: bool = True, rebase_dates: str = "auto",
+) -> Dataset[dict[str, Any]]:
+    """Returns a dataset of the rows of files in any format.
+
+    ``schema``, ``follow``, ``all_files`` and ``hive_partitioning`` are as in :func:`read_csv`, which has more options.
+    The arguments behind them are those of :func:`read_parquet`, and have no effect on formats that lack them.
+
+    Args:
+        format: a value of ``--format``, such as ``"parquet"``. None: detected by magic bytes and file names.
+    """
+    from mrcore.formats.table_formats import check_format, format_of
+
+    how: dict[str, Any] = {"all_files": all_files, "hive_partitioning": hive_partitioning, "follow": follow}
+    found = _table_paths(paths, **how)
+    found.is_quiet = True
+    start_for_objects(found, ROWS)
+    name = format_of(found, raw=False) if format is None else check_format(format)
+    found.is_quiet = False
+    if name in ("csv", "jsonl"):
+        return read_csv(found, schema=schema, **how) if name == "csv" else read_jsonl(found, schema=schema, **how)
+    return _columnar(
+        _table_paths(found, **how), name, schema, pandas_index=pandas_index, clip_dates=clip_dates,
+        use_statistics=use_statistics, rebase_dates=rebase_dates,
+    )  # fmt: skip
+
+
+# The names that Polars has. All readers are lazy.
+scan_csv, scan_ipc, scan_parquet = read_csv, read_ipc, read_parquet
+read_json = read_ndjson = scan_ndjson = read_jsonl
+
+
+def _is_list(value: object) -> bool:
+    return hasattr(value, "__iter__") and not isinstance(value, str | bytes)
+
+
+def _table_paths(paths: Any, *, all_files: bool, hive_partitioning: bool | None, follow: bool) -> Paths:
+    return _held(paths, "table", follow=follow) or table_paths(
+        paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow
+    )
+
+
+def _held(source: Any, reader: Reader, *, follow: bool) -> Paths | None:
+    """Returns the path of a copy of an open file; None if the source is paths."""
+    if hasattr(source, "folder") and isinstance(source, Paths):  # one reader has called another
+        return source
+    if not hasattr(source, "read") or isinstance(source, os.PathLike):
+        return None
+    if follow:
+        raise UsageError("follow=True needs paths, got an open file: pass its name")
+    from mrcore.formats.discovery.held_files import copy_of
+
+    return copy_of(source, reader)
+
+
+def _columnar(paths: Paths, name: str, schema: Schema | None, **options: Any) -> Dataset[Any]:
+    """Returns the dataset of a columnar format, with the options of :func:`mrcore.formats.row_form.columnar_form`."""
+    from mrcore.executors.local.asking import find_columns
+    from mrcore.formats.row_form import columnar_form
+    from mrcore.plan.tables import columnar_table
+
+    form = columnar_form(name, **options)
+    # A stream's state keeps these arguments, and earlier releases kept none.
+    said = {} if form == columnar_form(name) else options
+    infer = functools.partial(columnar_table, paths, form, find_columns, _given(schema), may_grow=paths.is_followed)
+    return _table(paths, infer, name, {}, said, is_stated=schema is not None)
+
+
+def _table(
+    paths: Paths, infer: Callable[[], Table], form: str, types: Mapping[str, str], said: Mapping[str, object], *,
+    is_stated: bool, raw: bool = False,
+) -> Dataset[dict[str, Any]]:  # fmt: skip
+    """Returns the dataset of a reader. ``said`` has its arguments that say how files hold rows."""
+    if not paths.is_followed:
+        start_for_objects(paths, ROWS if form in ("csv", "jsonl") else COLUMNAR)
+        return _dataset(infer())
+    from mrcore.dataflow.readers.followed_tables import InferredTable, followed
+
+    arguments = repr([*sorted(types.items()), *said.items()])
+    if not is_stated:
+        return InferredTable(paths, infer, form, types, arguments, raw=raw).dataset()
+    table = infer()
+    return followed(table, {column.name: column.type for column in table.columns}, arguments)
+
+
+def _given(schema: Schema | None) -> Any:
+    return schema if isinstance(schema, str | bytes | os.PathLike | None) else _types(schema)
+
+
+def _types(types: Any) -> dict[str, str]:
+    if types is None:
+        return {}
+    from mrcore.dataflow.readers.reader_arguments import types_translated
+
+    return types_translated(types)
+
+
+@explains_calls()
+def from_items(items: Iterable[T]) -> Dataset[T]:
+    """Returns a dataset of in-memory Python objects, in order.
+
+    Objects that cannot be pickled are rejected when the job runs.
+    """
+    try:
+        each = iter(items)
+    except TypeError:
+        raise UsageError(f"from_items() needs an iterable, got {items!r}: pass a list of the items") from None
+    from mrcore.plan.nodes import Items
+
+    return _dataset(Items(tuple(each)))
+
+
+def _dataset(node: Node) -> Dataset[Any]:
+    from mrcore.dataflow.dataset import Dataset
+
+    return Dataset(node)
