@@ -60,7 +60,10 @@ class Output:
     ) -> None:  # fmt: skip
         splits = steps.sizing.splits[index, 0]
         inputs = splits.inputs
-        self._job, self._steps, self._inputs, self._delivery = job, steps, inputs, steps.deliveries[index]
+        self._job = job
+        self._steps = steps
+        self._inputs = inputs
+        self._delivery = steps.deliveries[index]
         self._layout_of = layout_of
         self._sink: Any = self._delivery.sink
         end = job.end if isinstance(job.end, Write) else Write(single=True)
@@ -71,17 +74,16 @@ class Output:
         self.parts = end.reducers or config.reducers(splits.text_bytes)
         self.compressions = [job.compression_of(source) for source in inputs]
         self._names = self._choose_names(end, relative)
-        self._files, self._joined = (
-            stack.enter_context(contextlib.ExitStack()),
-            stack.enter_context(contextlib.ExitStack()),
-        )
+        self._files = stack.enter_context(contextlib.ExitStack())
+        self._joined = stack.enter_context(contextlib.ExitStack())
         self._lists: dict[str, Part] = {}
         self._records: dict[str, int] = {}  # of each file that has been begun
         self._writer: Any = None
         self._numbers = itertools.count()
 
     def _choose_names(self, end: Write, relative: Sequence[str]) -> list[str]:
-        inputs, form = self._inputs, self._job.form
+        inputs = self._inputs
+        form = self._job.form
         changed = [
             one for one, new in zip(inputs, self.compressions, strict=True) if new and new != kind_of(one.packing)
         ]
@@ -151,7 +153,8 @@ class Output:
     def _list(self, name: str, lines: bytes) -> None:
         if self._has_reports:
             if name not in self._lists:
-                self._lists[name], self._records[name] = self._files.enter_context(self._file(name)), 0
+                self._lists[name] = self._files.enter_context(self._file(name))
+                self._records[name] = 0
             self._lists[name].write(lines)
             self._records[name] += lines.count(b"\n")
 

@@ -49,11 +49,14 @@ if TYPE_CHECKING:
     Read = tuple[str, tuple[bytes, ...], int]
 
 NODE_BYTES = 16  # of a document in union-find
-TABLE_SHARE, TABLE_MAX = 4, 16 * config.GIB  # of a task's memory, for union-find or an index
-PARTITION_BYTES, PARTITIONS_MAX = config.GIB, 4096  # of input for each partition of a shuffle
+TABLE_SHARE = 4
+TABLE_MAX = 16 * config.GIB  # of a task's memory, for union-find or an index
+PARTITION_BYTES = config.GIB
+PARTITIONS_MAX = 4096  # of input for each partition of a shuffle
 FEW_PARTITIONS = 4
 PARTITION_LEAST = 256 * config.KIB  # of input for each partition, if there are more than a few
-RUN_LEAST, RUNS_AIM = 8 * config.MIB, 16  # a small job sorts small runs, because fresh memory costs more than a merge
+RUN_LEAST = 8 * config.MIB
+RUNS_AIM = 16  # a small job sorts small runs, because fresh memory costs more than a merge
 FILES_MAX = 256  # that a task of a shuffle keeps open
 _NOTHING = ElementSource(())
 
@@ -86,14 +89,17 @@ class Passes(StageTasks):
             relative_names(one.paths, found.inputs, one.form)
             for one, found in zip(self._sources, self._splits, strict=True)
         ]
-        self._tasks, slots = len(self._splits[0].tasks), steps.sizing.slots
+        self._tasks = len(self._splits[0].tasks)
+        slots = steps.sizing.slots
         slots = min(slots, max(FEW_PARTITIONS, self._input_bytes // PARTITION_LEAST))  # a task has a fixed cost
         self._partitions = min(PARTITIONS_MAX, slots * (1 + self._input_bytes // PARTITION_BYTES // slots))
         self._compress = steps.sizing.compresses_buckets(steps.options)
         self._spans: list[tuple[int, int, bytes]] = []  # for Places
         self._rows: dict[tuple[int, int], int] = {}  # so far, by source and input
         self._places: Read = "places", (), WHOLE
-        self._step, self._logged, self._reference = 0, -1, 0
+        self._step = 0
+        self._logged = -1
+        self._reference = 0
         self._log: Results = ()  # the last pass
         self._verdicts: dict[int, Callable[[int], list[Read]]] = {}  # of a task, by filter
         self._scanned: list[TaskResult] = []  # of all passes
@@ -137,7 +143,9 @@ class Passes(StageTasks):
 
     def _check(self) -> None:
         """Refuses what is known not to work."""
-        job, found, options = self._job, self._splits[0], self.steps.options
+        job = self._job
+        found = self._splits[0]
+        options = self.steps.options
         if not found.inputs and found.places is None:
             raise InputError(f"no input files: {self._paths(0)}: name the files of the corpus")
         if getattr(options.cluster, "verify_tasks", 0):
@@ -209,7 +217,8 @@ class Passes(StageTasks):
     def _run(self, specs: Sequence[TaskSpec], take: Callable[[TaskResult], None] | None = None, **how: Any) -> Results:
         if not specs:
             return []
-        operator, stays = specs[0].operator, not getattr(specs[0].target, "is_list", False)
+        operator = specs[0].operator
+        stays = not getattr(specs[0].target, "is_list", False)
         assert isinstance(operator, CorpusTask)
         step = Step(operator.function, specs, stays=stays, **how)
         results, _ = self.steps.run(self.index, step, take, phase=operator.function)
@@ -241,7 +250,9 @@ class Passes(StageTasks):
             target: None: the output files.
             columns: that some document must have.
         """
-        steps, specs, is_first = self.steps, [], bool(source) or self._logged < 0
+        steps = self.steps
+        specs = []
+        is_first = bool(source) or self._logged < 0
         more |= {"first_task": self._first_task(source), "logged": -1 if source else self._logged}
         arguments = self._arguments(**more)
         for task, spans in enumerate(self._splits[source].tasks):
@@ -267,7 +278,8 @@ class Passes(StageTasks):
             steps.counters.add_row_maps(results)
         self._check_scanned(source, results, columns, is_first=is_first)
         if not source:
-            self._log, self._logged = results, self._step
+            self._log = results
+            self._logged = self._step
         return results
 
     def _check_scanned(self, source: int, results: Results, columns: Sequence[str], *, is_first: bool) -> None:
@@ -298,14 +310,17 @@ class Passes(StageTasks):
         return sum(len(found.tasks) for found in self._splits[:source])
 
     def _spans_of(self, source: int, result: TaskResult) -> list[tuple[int, int, bytes]]:
-        position, spans = (self._first_task(source) + result.task) << POSITION_BITS, []
+        position = (self._first_task(source) + result.task) << POSITION_BITS
+        spans = []
         for span, count in zip(self._splits[source].tasks[result.task], result.sizes, strict=True):
-            before, name = self._rows.get((source, span.document), 0), self._names[source][span.document]
+            before = self._rows.get((source, span.document), 0)
+            name = self._names[source][span.document]
             head = json.dumps(name).encode() + b',"against":true' * (
                 source > 0 and isinstance(self._job.steps[self._step], Dedup)
             )
             spans += [(position, before, head)] * (count > 0)
-            self._rows[source, span.document], position = before + count, position + count
+            self._rows[source, span.document] = before + count
+            position = position + count
         return spans
 
     def _scan_references(self, step: Dedup | Decontaminate, partitions: int, columns: Sequence[str] = ()) -> Results:
@@ -329,7 +344,9 @@ class Passes(StageTasks):
     def _deduplicate(self, step: Dedup) -> None:
         others = self._scan_references(step, self._partitions, [step.within]) if step.against_field else []
         own = self._scan("minhash" if step.near else "hash", self._runs(FIRST + self._partitions), step.columns)
-        keys, name, to_tasks = self._each([*own, *others], FIRST), f"verdicts {self._step}", self._runs(self._tasks)
+        keys = self._each([*own, *others], FIRST)
+        name = f"verdicts {self._step}"
+        to_tasks = self._runs(self._tasks)
         self._share_places()
         if step.near:
             labels = self._components(keys, sum(one.records_in for one in (*own, *others)))
@@ -348,8 +365,10 @@ class Passes(StageTasks):
 
     def _components(self, bands: list[list[Read]], documents: int) -> Results:
         """Returns the roots of the documents that share a band with another, partitioned by their tasks."""
-        to_nodes, to_tasks = self._runs(self._partitions), self._runs(self._first_task(self._reference + 1))
-        edges, most = self._reduce("link", bands, to_nodes, is_interim=True), self._table_bytes() // NODE_BYTES
+        to_nodes = self._runs(self._partitions)
+        to_tasks = self._runs(self._first_task(self._reference + 1))
+        edges = self._reduce("link", bands, to_nodes, is_interim=True)
+        most = self._table_bytes() // NODE_BYTES
         while (nodes := min(documents, sum(one.sizes[0] for one in edges))) > most:
             small = self._reduce("small-star", self._each(edges), to_nodes, is_interim=True)
             edges = self._reduce("large-star", self._each(small), to_nodes, is_interim=True)
@@ -359,7 +378,9 @@ class Passes(StageTasks):
         return self._reduce("union-find", reads, to_tasks, is_interim=True, numbers=(nodes, self._partitions))
 
     def _decontaminate(self, step: Decontaminate) -> None:
-        examples, most, name = self._scan_references(step, 1), self._table_bytes(), f"verdicts {self._step}"
+        examples = self._scan_references(step, 1)
+        most = self._table_bytes()
+        name = f"verdicts {self._step}"
         if not (size := sum(one.payload for one in examples)):
             what = f"no example has {min(8, step.n)} words or more: {self._paths(self._reference)}"
             raise InputError(f"{what}: name more fields with --against-field (against_field=), or lower -n")
@@ -440,7 +461,8 @@ class Passes(StageTasks):
 
     def _shuffle(self) -> None:
         output = self._output
-        parts, layout = output.parts, self._common_layout()
+        parts = output.parts
+        layout = self._common_layout()
         pieces = 1 if output.compressions[0] or layout else -(-self.steps.sizing.slots // parts)
         refers = self.steps.options.cluster is None and self._decided("references", self._can_read_again())
         inputs = tuple([(one.path, one.state) for one in self._splits[0].inputs if refers])
@@ -453,7 +475,9 @@ class Passes(StageTasks):
         )  # fmt: skip
 
     def _write(self) -> None:
-        output, by, is_first = self._output, [self._job.end.by], self._logged < 0
+        output = self._output
+        by = [self._job.end.by]
+        is_first = self._logged < 0
         known = Places(self._spans)
 
         def take(result: TaskResult) -> None:

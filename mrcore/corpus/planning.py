@@ -257,7 +257,8 @@ def _check(job: CorpusJob) -> None:
             raise UsageError("there is an output file for each input file: omit reducers=, or call shuffle() last")
         if job.end.has_report_folder and job.shuffle and not (job.filters or job.end.by):
             raise UsageError("a shuffle alone removes nothing, and has no reports: omit report=")
-        named, kind = job.end.named_format, file_format(job.form)
+        named = job.end.named_format
+        kind = file_format(job.form)
         if named not in ("", kind.name) and (named in COLUMNAR or not isinstance(job.form, TextLines)):
             what = f"the records stay {kind.title}, but the output is named as {named}"
             raise UsageError(f"{what}: rename it, and convert it afterwards with mrcore convert")

@@ -23,7 +23,8 @@ def with_functions(rows: Node, made: tuple[tuple[str, Function | Expression], ..
     made = tuple([(name, one if isinstance(one, Function) else _typed(schema, one)) for name, one in made])
     alike = [(name, Lit(None, one.type) if isinstance(one, Function) else one) for name, one in made]
     stated = Select(rows, tuple(alike), keeps)  # a step that makes columns of these types
-    columns, fields = columns_of(stated) or (), fields_of(stated) or ()
+    columns = columns_of(stated) or ()
+    fields = fields_of(stated) or ()
     return Apply(rows, "map", FunctionColumns(made, keeps, columns, fields[len(columns) :]))
 
 

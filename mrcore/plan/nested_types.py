@@ -64,7 +64,8 @@ def is_json_value(origin: Origin) -> bool:
 
 def _arrow_type_of(origin: Origin, json_types: JsonTypes) -> Any:
     arrow = import_pyarrow()
-    column, path = origin.column, origin.path
+    column = origin.column
+    path = origin.path
     arrow_type: Any
     if origin.source is not None and is_json_value(origin):
         arrow_type = json_types.get(origin.source, {}).get(column.path[0]) if column.guessed else None
@@ -100,7 +101,9 @@ def shape_of_elements(shape: Shape) -> Shape:
 
 
 def _shape_of_origin(origin: Origin) -> Shape | None:
-    column, source, path = origin.column, origin.source, origin.path
+    column = origin.column
+    source = origin.source
+    path = origin.path
     shape: Shape | None
     if column.type != "json":
         shape = column.type
@@ -158,7 +161,8 @@ def _of_json_files(table: Node) -> Shape:
     from mrcore.formats.json.json_text import json_decoder
 
     assert isinstance(table, nodes.Table) and isinstance(table.form, JsonLines)
-    decode, rows = json_decoder(table.form.nulls), list[Any]()
+    decode = json_decoder(table.form.nulls)
+    rows = list[Any]()
     nested = {(column.path or (column.name,))[0] for column in table.columns if column.type == "json"}
     with contextlib.suppress(MrcoreError):
         inputs = sampled(find_inputs(table.paths, raw=table.raw, look=True), from_start=True)

@@ -95,7 +95,8 @@ def _of_batch_function(node: nodes.RowBatches, given: Schema) -> Schema:
     fields = {column.name: _read_field(column) for column in node.code.made}
     for kept in node.code.kept:
         if kept.given.name in given:
-            old, new = given.field(kept.given.name), fields[kept.name]
+            old = given.field(kept.given.name)
+            new = fields[kept.name]
             lineage = old.lineage if new.column.type == "json" else new.lineage
             fields[kept.name] = Field(new.column, old.logical, lineage)
     return Schema(fields.values(), [_part(column, fields[column.path[0]], column.path[1:]) for column in node.inner])

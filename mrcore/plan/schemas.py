@@ -26,7 +26,9 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Items, Table
 
 CHANGES_MAX = 64  # columns by which a schema may differ from the table that it shares with those before it
-DAYS, SECONDS, TIMEDELTA = "days", "seconds", "timedelta"
+DAYS = "days"
+SECONDS = "seconds"
+TIMEDELTA = "timedelta"
 ELEMENTS = None  # in the path of an origin: the elements of a list
 
 

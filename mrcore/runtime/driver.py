@@ -76,7 +76,8 @@ def run_ends(
     Raises:
         MrcoreError: its class says whose fault the failure is.
     """
-    control, earlier = control or JobControl(), earlier_identity(SinkGroup(graph.ends, sinks), options)
+    control = control or JobControl()
+    earlier = earlier_identity(SinkGroup(graph.ends, sinks), options)
     snapshots, slots = (Snapshots(), None) if earlier is None else (Snapshots(earlier.snapshots), earlier.slots)
     uploads = any(sink is not None and sink.is_resumable and sink.is_final for sink in sinks)
     options = _with_skips_of_cuts(graph, options)._replace(uploads=uploads)

@@ -149,7 +149,8 @@ def run_operator_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def _run_part(task: MapTask, target: PartWrite) -> TaskResult:
-    spec, env = task.spec, task.env
+    spec = task.spec
+    env = task.env
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
         output = PythonOutput(part, task.plan.columns)
         sink = output.sink
@@ -159,7 +160,8 @@ def _run_part(task: MapTask, target: PartWrite) -> TaskResult:
             take = writer_to(writing, output)
             ctx = task.ctx if writing.leaves_keys else None
             task.rows = RowTaker(writing, rows, take, env, _tables(task, writing), ctx)
-        bytes_in, records_in = 0, 0
+        bytes_in = 0
+        records_in = 0
         with contextlib.suppress(Enough):
             bytes_in, records_in = _run_source(task, sink)
         output.finish()
@@ -183,7 +185,8 @@ def _held_by_input(spec: TaskSpec) -> int:
 def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
     from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of
 
-    spec, env = task.spec, task.env
+    spec = task.spec
+    env = task.env
     scheme = scheme_of(task.program, target.partitions, spec.memory - _held_by_input(spec))
     store = env.take(PairStore, scheme)
     with RunWriter(
@@ -212,7 +215,9 @@ def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskR
     from mrcore.kernels.shuffle.buckets import BucketWriter
     from mrcore.kernels.shuffle.flat_rows import PairPacker, RowLayout, RowPacker
 
-    spec, env, pairing = task.spec, task.env, task.plan.pairing
+    spec = task.spec
+    env = task.env
+    pairing = task.plan.pairing
     packer: RowPacker | TopPacker | None = None
     tables = () if pairing is None else _tables(task, pairing)
     memory = spec.memory - _held_by_input(spec) - sum(table.memory_bytes for table in tables)
@@ -226,7 +231,8 @@ def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskR
         run.pid = os.getpid()
         writer.begin(run)
         if pairing is not None and (rows := task.native_rows()):
-            layout, limit = RowLayout(*shuffle.layouts[shuffle.own]), min(pairing.first, sys.maxsize)
+            layout = RowLayout(*shuffle.layouts[shuffle.own])
+            limit = min(pairing.first, sys.maxsize)
             if shuffle.best:
                 from mrcore.kernels.groupby import top_rows
 
@@ -258,7 +264,8 @@ def _tables(task: MapTask, doing: RowPairing | RowWriting) -> Sequence[LookupTab
 
 def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
     """Runs everything that the task reads through its functions; returns the bytes and the records that it read."""
-    source, ctx = task.spec.source, task.ctx
+    source = task.spec.source
+    ctx = task.ctx
     if isinstance(source, RowSource) and (feed := _native_feed(task, source, sink)) is not None:
         with contextlib.closing(task.page):
             return _run_rows(task, source, feed)
@@ -318,7 +325,8 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
     on_read = task.progress.on_read_ahead if task.plan.has_batches else task.progress.on_processed
     reader = reader_of(source, task.spec.memory, on_read, task.env.left_out, task.env.folder)
     task.ctx.open(None, lambda: feed.offset)
-    bytes_in, errors = 0, UserErrors(task.where, task.spec.memory, task.page.read)
+    bytes_in = 0
+    errors = UserErrors(task.where, task.spec.memory, task.page.read)
     native = task.rows if isinstance(feed, ElementFeed) else None
     taker = native or (None if task.plan.feeding is None else cast("RowFeed", feed))
     is_filtered = isinstance(source.form, Parquet) and not source.to_table
@@ -329,7 +337,8 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
             is_left = span.document == NO_DOCUMENT
             task.ctx.open(None if is_left else span.path, lambda: feed.offset, continues=span.continues)
             task.page.open(span.path)
-            feed.skip, skipped = offsets_of(span.path, task.env.skip), feed.skipped
+            feed.skip = offsets_of(span.path, task.env.skip)
+            skipped = feed.skipped
             with task.progress.reading(span, on_read), plain(span, source, task.env) as text:
                 bytes_in += text.stop - text.start
                 # Native code is fast enough for the reader's own count.
@@ -349,7 +358,8 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
             if not is_left:
                 task.note_failed(span.path, feed, skipped)
     finally:
-        task.skipped, task.pruned = feed.skipped + reader.skipped, reader.pruned
+        task.skipped = feed.skipped + reader.skipped
+        task.pruned = reader.pruned
     filtered = cast("ParquetReader", reader).filtered if is_filtered else 0
     return bytes_in, feed.records + filtered + (0 if native is None else native.rows)
 

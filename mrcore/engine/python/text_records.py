@@ -48,7 +48,8 @@ def run_text(task: MapTask, source: TextSource, chain: Chain) -> tuple[int, int]
 def _run_span(task: MapTask, feed: RecordFeed | BatchFeed, keys: KeyFeed, span: Span, source: TextSource) -> int:
     task.ctx.open(None if span.document == NO_DOCUMENT else span.path, lambda: feed.offset, continues=span.continues)
     task.page.open(span.path)
-    feed.skip, skipped = offsets_of(span.path, task.env.skip), feed.skipped
+    feed.skip = offsets_of(span.path, task.env.skip)
+    skipped = feed.skipped
     # Text is counted when it is read, and rows after they are processed.
     on_read = task.progress.on_read_ahead if source.rows is None else task.progress.on_processed
     with task.progress.reading(span, on_read), task.guard():
@@ -114,13 +115,17 @@ class RecordSink:
     unit = "record"
 
     def __init__(self, feed: RecordFeed | BatchFeed, memory: int, written_out: bool) -> None:
-        self.records, self.memory, self._written_out = feed, memory, written_out
-        self._path, self._next = b"", 0  # the file at work, and the first offset that none of its keys has yet
+        self.records = feed
+        self.memory = memory
+        self._written_out = written_out
+        self._path = b""
+        self._next = 0  # the file at work, and the first offset that none of its keys has yet
 
     def open(self, path: bytes) -> None:
         """Sets the file of the text that is fed next."""
         if path != self._path:
-            self._path, self._next = path, 0
+            self._path = path
+            self._next = 0
 
     def locate(self, base: int) -> None:
         """Sets the offset in its file at which the text that is fed next begins."""

@@ -75,7 +75,8 @@ class AdaptiveJoin(NamedTuple):
 
     def broadcast(self, build: int) -> tuple[Lookup, tuple[RowStep, ...]]:
         """Returns the lookup in a table of one input, whose side is 0, and the steps from there to the output."""
-        join, held = self.join, self.inputs[build].columns
+        join = self.join
+        held = self.inputs[build].columns
         assert self.after is not None
         if build == RIGHT:
             return join.broadcast(0, held), self.after
@@ -122,7 +123,8 @@ def join_input(stage: Stage, source: Source) -> JoinInput | None:
     if (pairing := pairing_of(stage, source)) is None or (isinstance(read, Rows) and read.sample is not None):
         return None
     made = columns_after(pairing.columns, pairing.steps)
-    columns, is_native = tuple([Column(one.name, one.type, unseen=one.unseen) for one in made]), can_be_left(made)
+    columns = tuple([Column(one.name, one.type, unseen=one.unseen) for one in made])
+    is_native = can_be_left(made)
     if isinstance(read.form, JsonLines) and not read.form.is_closed and scanned(source).is_whole:
         is_native = False  # a row may have keys that no column has
     return JoinInput(pairing.steps, columns, is_native and CARRIED_KEYS not in read.columns)
@@ -142,7 +144,8 @@ def _steps_after(graph: StageGraph, index: int) -> tuple[RowStep, ...] | None:
 
 def may_defer(graph: StageGraph, index: int) -> bool:
     """Whether the readers of a broadcast join, or of a shuffle that joins share, can do its work in their tasks."""
-    stage, readers = graph.stages[index], graph.readers[index]
+    stage = graph.stages[index]
+    readers = graph.readers[index]
     if isinstance(stage.emit, Runs):
         return all((found := adaptive_join(graph, one)) is not None and found.after is not None for one in readers)
     if len(readers) != 1 or index in graph.ends:
@@ -157,7 +160,8 @@ def may_defer(graph: StageGraph, index: int) -> bool:
 
 def show_choices(graph: StageGraph, index: int) -> list[tuple[str, str]]:
     """Returns the lines of ``explain()`` about a join stage, each with its label."""
-    found, lines = adaptive_join(graph, index), []
+    found = adaptive_join(graph, index)
+    lines = []
     if found is None:
         return []
     if found.filters is not None:

@@ -65,7 +65,8 @@ def operators_of(graph: StageGraph, index: int, phase: str = "") -> str:
     unkeyed = [(source.read, *source.operators[: -1 if source.key else None]) for source in sources]
     distinct = dict.fromkeys([tuple(filter(None, _methods(operators))) for operators in unkeyed])
     before = [name for names in distinct for name in names]
-    shuffle, emit = _of_shuffle(stage), _of_emit(stage, is_end=index in graph.ends)
+    shuffle = _of_shuffle(stage)
+    emit = _of_emit(stage, is_end=index in graph.ends)
     after = [shuffle, *_methods(stage.after), *emit]
     if phase == "scan":
         names = before[:1]
@@ -97,7 +98,8 @@ def _of_shuffle(stage: Stage) -> str:
 
 
 def _of_emit(stage: Stage, *, is_end: bool) -> list[str]:
-    emit, lines = stage.emit, stage.lines
+    emit = stage.emit
+    lines = stage.lines
     names = ["top" * isinstance(emit, Top), "limit" * (stage.limit is not None)]
     if lines is not None and lines.grouped is not None:
         return [*names, "group_by"]

@@ -58,7 +58,8 @@ def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
     for (index, number), splits in sizing.splits.items():
         bound = "about" if splits.is_equal else "at most"
         size = f"{bound} {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
-        source, made = graph.stages[index].sources[number], _show_made(graph.stages[index])
+        source = graph.stages[index].sources[number]
+        made = _show_made(graph.stages[index])
         what = "documents" if isinstance(source.read, Documents) else _show_files(source) + made
         lines.append(f"map        {_tasks(len(splits.tasks))}, {size}: {what}")
         if splits.scan is not None:

@@ -39,7 +39,8 @@ SLOW_BYTES = 64 * config.MIB  # of a compressed file that takes seconds to unpac
 DENSITY = 2  # as many bytes of text take as long as one of a compressed column
 STREAM_BYTES = 256 * config.MIB  # what a stream of rows is taken for that does not end soon
 
-PYTHON_SPLIT_MIN, PYTHON_SPLIT_MAX = config.MIB, 64 * config.MIB
+PYTHON_SPLIT_MIN = config.MIB
+PYTHON_SPLIT_MAX = 64 * config.MIB
 """Python takes about a hundred times as long per byte as native code, so its splits are smaller."""
 PYTHON_EQUAL_MIN = 256 * config.KIB  # the smallest of equal splits
 
@@ -145,11 +146,13 @@ def splits_of(inputs: list[Input], files: Text | Rows, *, is_index: bool, where:
         from mrcore.plan.folder_columns import wanted_inputs
 
         if len(wanted := wanted_inputs(inputs, files.columns, where)) < len(inputs):
-            found, inputs = tuple(inputs), wanted
+            found = tuple(inputs)
+            inputs = wanted
     if is_index:
         inputs = sorted(inputs, key=lambda source: shown_name(source.path))
     density = EXPANSION if isinstance(files.form, Columnar) and file_format(files.form).is_compressed else 1
-    size, is_known = sum([source.bytes for source in inputs]), not any(source.is_stream for source in inputs)
+    size = sum([source.bytes for source in inputs])
+    is_known = not any(source.is_stream for source in inputs)
     return Splits(inputs, [], 0, size, is_known, found, density=density)
 
 
@@ -193,7 +196,8 @@ def split_inputs(
     Raises:
         UsageError: the splits would be too many.
     """
-    inputs, total = found.inputs, found.size
+    inputs = found.inputs
+    total = found.size
     density = DENSITY if is_native and isinstance(files.form, Columnar) else 1
     size = split if split is not None else config.split_size(total) // density if is_native else python_split(total)
     if size and total // size > TASKS_MAX:

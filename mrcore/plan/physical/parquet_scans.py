@@ -67,13 +67,15 @@ def plan_scan(source: Source, inputs: Sequence[Input], *, is_fused: bool) -> Par
             return ParquetScan(len(inputs), AS_BATCHES, 0)
     else:
         columns = read.columns
-    columns, reasons = [column for column in columns if not column.in_path], []
+    columns = [column for column in columns if not column.in_path]
+    reasons = []
     most = footer_bytes = rows = 0
     with expect_footers(some := sampled(inputs)):
         for one in some:
             with contextlib.suppress(InputError), open_input(one.path) as fd, reading(one.path):  # a task reports it
                 footer = open_footer(fd, one.path, read.form)
-                found, footer_bytes = _bytes_of(footer, columns), max(footer_bytes, footer.size)
+                found = _bytes_of(footer, columns)
+                footer_bytes = max(footer_bytes, footer.size)
                 rows += sum(group.rows for group in footer.row_groups)
                 if isinstance(found, str):
                     reasons.append(found)
@@ -92,7 +94,8 @@ def _bytes_of(footer: Footer, columns: Sequence[Column]) -> int | str:
         return leaves
     if not footer.row_groups:
         return 0
-    group, total = max(footer.row_groups, key=lambda one: (one.size, one.rows)), 0
+    group = max(footer.row_groups, key=lambda one: (one.size, one.rows))
+    total = 0
     for leaf in filter(None, leaves):
         chunk = footer.chunk(group, leaf)
         if reason := why_unreadable(leaf, chunk):

@@ -17,7 +17,8 @@ RANGES_MAX = 64
 STREAM_RANGES = 16
 PART_BYTES = 16 * config.MIB  # input bytes per partition that does not become a part file, for functions
 ROWS_PART_BYTES = 64 * config.MIB  # the same for native code
-FEW_PARTS, FEW_BYTES = 4, 4 * config.MIB  # the least number of these partitions, and the bytes from which it pays off
+FEW_PARTS = 4
+FEW_BYTES = 4 * config.MIB  # the least number of these partitions, and the bytes from which it pays off
 
 
 def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: bool, density: int = 1) -> int:
@@ -71,7 +72,8 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, slots: int,
         slots: how many tasks run at a time.
         in_process: the job runs in this process, because its input is small.
     """
-    stage, total = graph.stages[index], splits.size
+    stage = graph.stages[index]
+    total = splits.size
     if stage.is_sketched:
         return 1
     maps = graph.stages[graph.maps_of(index)]

@@ -316,7 +316,8 @@ def _splits_of(graph: StageGraph, index: int, splits: dict[tuple[int, int], Spli
 
 def _all_of(splits: dict[tuple[int, int], Splits]) -> Splits:
     density = max([each.density for each in splits.values()], default=1)
-    size, is_known = sum([each.size for each in splits.values()]), all(each.is_known for each in splits.values())
+    size = sum([each.size for each in splits.values()])
+    is_known = all(each.is_known for each in splits.values())
     return Splits([one for each in splits.values() for one in each.inputs], [], 0, size, is_known, density=density)
 
 
@@ -344,13 +345,15 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     memory = available // 2 if options.memory is None else options.memory
     held = INPUT_BYTES * sum(len(splits.inputs) for splits in sizing.splits.values())
     held += max(_read_bytes(graph, index, sizing) for index in range(len(graph.stages)))  # the driver reads files, too
-    (steps, wanted), all_splits = _steps_bytes(graph), _all_of(sizing.splits)
+    (steps, wanted) = _steps_bytes(graph)
+    all_splits = _all_of(sizing.splits)
     parts = config.reducers(sum(splits.text_bytes for splits in sizing.splits.values()))
     least = steps + max(_least(graph, index, sizing, all_splits, parts) for index in range(len(graph.stages)))
     if any(source.copy for source in all_splits.inputs):
         least = with_read_ahead(least)
     least = max(least, UPLOAD_BYTES * options.uploads)
-    workers, is_native = sizing.workers, all(stage.is_fused for stage in graph.stages)
+    workers = sizing.workers
+    is_native = all(stage.is_fused for stage in graph.stages)
     if not workers and options.task.memory is not None and not is_native:
         raise UsageError(
             "a task's memory can be limited only in a worker process: run with workers, or remove memory from resources"
@@ -398,7 +401,8 @@ def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits, pa
     Args:
         all_splits, parts: all inputs of the job, and the part files that they make unless the user says how many.
     """
-    stage, read = graph.stages[index], _read_bytes(graph, index, sizing)
+    stage = graph.stages[index]
+    read = _read_bytes(graph, index, sizing)
     if stage.is_fused:
         least = _fused_least(stage, sizing.splits.get((graph.maps_of(index), 0), all_splits), sizing.partitions[index])
         if stage.lines is not None and stage.lines.grouped is not None:
@@ -454,8 +458,10 @@ def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing) -> int:
     If there are too many runs for one merge, a pass writes them anew before it removes them. Disk space is taken in
     steps, and files have heads and footers.
     """
-    stage, maps = graph.stages[index], graph.maps_of(index)
-    splits, partitions = _splits_of(graph, index, sizing.splits), sizing.partitions[index]
+    stage = graph.stages[index]
+    maps = graph.maps_of(index)
+    splits = _splits_of(graph, index, sizing.splits)
+    partitions = sizing.partitions[index]
     fixed = 2 * STEP * max(1, sizing.workers) + FILE_BYTES * (len(splits.tasks) + partitions + 2)
     assert isinstance(stage.reducer, FusedReducer)
     records = stage.reducer.shuffled_bytes(stage, splits)

@@ -312,7 +312,8 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
             if index in wanted:
                 wanted.update(self.stages[index].reads)
         numbers = {index: number for number, index in enumerate(sorted(wanted))}
-        replace, stages = msgspec.structs.replace, [self.stages[index] for index in numbers]
+        replace = msgspec.structs.replace
+        stages = [self.stages[index] for index in numbers]
         made = tuple([replace(one, sources=tuple([s.renumbered(numbers) for s in one.sources])) for one in stages])
         kept_ends = tuple([numbers[end] for end in self.ends if end in wanted])
         return replace(self, stages=made, ends=kept_ends, writers=sum(index < self.writers for index in numbers))

@@ -13,7 +13,8 @@ if TYPE_CHECKING:
 
 COLUMN_BYTES = 17 << 10  # of a batch
 COLUMNS_FREE = 1000  # that a task may read before their batch counts
-CALL_BYTES, VALUE_BYTES = 2 << 10, 200  # objects for an operation and for a value of a set, in both tiers
+CALL_BYTES = 2 << 10
+VALUE_BYTES = 200  # objects for an operation and for a value of a set, in both tiers
 TEXT_COPIES = 8  # of a set, in messages, specs and programs
 PATTERN_BYTES = 24 << 20  # of a process: RE2 with pyarrow, and the caches of all matchers
 

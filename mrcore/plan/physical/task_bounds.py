@@ -26,7 +26,8 @@ _REPORTS = ("counter", "log", "status")  # attributes of ctx that reveal nothing
 
 def has_visible_splits(graph: StageGraph, index: int) -> bool:
     """Whether a result of the job can depend on how the input of a stage is divided among its map tasks."""
-    pending, seen = [index], {index}
+    pending = [index]
+    seen = {index}
     while pending:
         index = pending.pop()
         stage = graph.stages[index]

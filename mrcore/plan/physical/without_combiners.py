@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 class Late:
     """An aggregate that stores values as they are, and folds them only for its result."""
 
-    native, ones = None, False
+    native = None
+    ones = False
 
     def __init__(self, aggregate: Aggregation) -> None:
         self._aggregate = aggregate

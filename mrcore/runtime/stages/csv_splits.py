@@ -39,7 +39,8 @@ class SplitAligner:
     """
 
     def __init__(self, run: Callable[[Step], Sequence[TaskResult]], memory: int) -> None:
-        self._run, self._memory = run, memory
+        self._run = run
+        self._memory = memory
         self._files: dict[tuple[RowForm, bytes], _Boundaries] = {}
 
     def aligned(self, specs: Sequence[TaskSpec]) -> list[TaskSpec]:

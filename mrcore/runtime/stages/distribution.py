@@ -29,7 +29,8 @@ TASK_BYTES_MIN = 2 * config.MIB  # of the input, for each reduce task
 
 def is_distributed(steps: StageSteps, index: int) -> bool:
     """Whether a stage with map and reduce tasks uses this shuffle. A count needs plain text that can be sampled."""
-    stage, sizing = steps.graph.stages[index], steps.sizing
+    stage = steps.graph.stages[index]
+    sizing = steps.sizing
     if stage.line_order is not None:
         return True
     is_sampled = stage.text.column is None and sizing.splits[index, 0].is_known
@@ -38,10 +39,15 @@ def is_distributed(steps: StageSteps, index: int) -> bool:
 
 def run_distribution(tasks: TextTasks) -> Reduced:
     """Runs the map and reduce tasks of a stage, and joins their pieces."""
-    steps, index, stage = tasks.steps, tasks.index, tasks.stage
-    splits, delivery, take = tasks.splits, tasks.delivery, tasks.joiner.take
+    steps = tasks.steps
+    index = tasks.index
+    stage = tasks.stage
+    splits = tasks.splits
+    delivery = tasks.delivery
+    take = tasks.joiner.take
     (whole,) = tasks.specs_reading(RunSource(), 1)
-    order, has_parts = stage.line_order, _has_parts(steps, index)
+    order = stage.line_order
+    has_parts = _has_parts(steps, index)
     layout = _layout(steps, index, whole.target, has_parts=has_parts)
     if order is None:
         buckets = buckets_of_words(steps.local_inputs(splits), stage.text.keys, layout)
@@ -77,7 +83,8 @@ def run_distribution(tasks: TextTasks) -> Reduced:
 
 def _has_parts(steps: StageSteps, index: int) -> bool:
     """Whether the partitions of the plan must be kept, because they are files or decide an order."""
-    stage, delivery = steps.graph.stages[index], steps.deliveries.get(index)
+    stage = steps.graph.stages[index]
+    delivery = steps.deliveries.get(index)
     if isinstance(stage.emit, Top | Number):
         return False
     assert stage.exchange is not None
@@ -86,7 +93,8 @@ def _has_parts(steps: StageSteps, index: int) -> bool:
 
 def _layout(steps: StageSteps, index: int, target: Target, *, has_parts: bool) -> Layout:
     """Returns the parts, and for each as many tasks as fill all slots."""
-    sizing, exchange = steps.sizing, steps.graph.stages[index].exchange
+    sizing = steps.sizing
+    exchange = steps.graph.stages[index].exchange
     assert exchange is not None
     planned = sizing.partitions[index]
     slots = max(1, min(sizing.slots, sizing.splits[index, 0].size // TASK_BYTES_MIN))

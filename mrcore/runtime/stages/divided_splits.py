@@ -94,16 +94,20 @@ def _counts(sizes: Sequence[int], slots: int, least: int) -> list[int]:
 def _divide(spans: Sequence[Span], count: int) -> Iterator[tuple[Span, ...]]:
     """Yields at most ``count`` consecutive ranges of about equal size. Compressed and small files stay whole."""
     share = -(-_size(spans) // count)
-    taken, room = list[Span](), share
+    taken = list[Span]()
+    room = share
     for span in spans:
         can_cut = not span.packing and span.size >= LOOK_BYTES  # a smaller file may turn out to be compressed
         while can_cut and span.stop - span.start > room:
             yield (*taken, replace(span, stop=span.start + room))
-            span, taken, room = replace(span, start=span.start + room), [], share
+            span = replace(span, start=span.start + room)
+            taken = []
+            room = share
         taken.append(span)
         room -= span.stop - span.start
         if room <= 0:
             yield tuple(taken)
-            taken, room = [], share
+            taken = []
+            room = share
     if taken:
         yield tuple(taken)

@@ -92,13 +92,15 @@ class JoinStrategy:
 
     def _ends_chain(self, joined: Pipeline) -> bool:
         """Whether to write the joined rows, so that the files of the deferred stages before them can be removed."""
-        left, lines = self._steps.left, self._tasks.stage.lines
+        left = self._steps.left
+        lines = self._tasks.stage.lines
         chain = sum(left.deferred(stage) is not None for stage in dict.fromkeys(left.inputs_of(self._index)))
         return lines is not None and lines.grouped is None and chain >= len(joined.scan.sides) + STALE_MAX
 
     def _broadcast(self, join: AdaptiveJoin, inputs: dict[int, Pipeline]) -> Pipeline | None:
         """Returns the joined rows; None if no table fits. It replaces the inputs that it has written."""
-        small, limit = min(inputs, key=lambda at: _size(inputs[at])), self._limit
+        small = min(inputs, key=lambda at: _size(inputs[at]))
+        limit = self._limit
         if _size(inputs[small]) > HOPELESS * limit:
             return None
         build = small if small in join.build_sides else 1 - small
@@ -131,7 +133,8 @@ class JoinStrategy:
 
     def _prepare_shuffle(self, join: AdaptiveJoin, inputs: dict[int, Pipeline]) -> None:
         """Has the map tasks of a shuffle read what is written already, and apply the runtime filter."""
-        sources, left = self._tasks.stage.sources, self._steps.left
+        sources = self._tasks.stage.sources
+        left = self._steps.left
         filters = None
         if join.filters is not None and not join.inputs[join.filters].is_native:
             filters = self._filter_of_keys(join, join.filters, inputs.pop(join.filters))
@@ -165,7 +168,8 @@ class JoinStrategy:
 
     def _pipeline(self, number: int, found: JoinInput) -> Pipeline | None:
         """Returns an input of a stage, up to the columns that are shuffled; None if it is shuffled already."""
-        left, source = self._steps.left, self._tasks.stage.sources[number]
+        left = self._steps.left
+        source = self._tasks.stage.sources[number]
         read = source.read
         if isinstance(read, Shuffled):
             return left.deferred(read.stage)
@@ -176,7 +180,8 @@ class JoinStrategy:
             rows = Pipeline(scan, tuple([one.spans for one in reads]), count)
         else:
             assert isinstance(read, LeftRows)
-            columns, deferred = scanned(source).columns, left.deferred(read.stage)
+            columns = scanned(source).columns
+            deferred = left.deferred(read.stage)
             if deferred is not None:
                 rows = deferred.then((selection_of(columns),))
             elif all(map(_is_selection, found.steps)):
@@ -195,7 +200,8 @@ class JoinStrategy:
         return made._replace(fraction=min(1.0, rows.fraction * made.rows / max(1.0, rows.rows)))
 
     def _write(self, rows: Pipeline, *, is_counted: bool = True) -> list[LeftPart]:
-        steps, target = self._steps, PartWrite(columns=rows.columns)
+        steps = self._steps
+        target = PartWrite(columns=rows.columns)
         specs = [
             TaskSpec(task, source, (WriteRows(),), target, steps.grant.memory, steps.grant.survives)
             for task, source in enumerate(rows.sources(steps.sizing.slots))

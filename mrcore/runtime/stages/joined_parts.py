@@ -52,7 +52,8 @@ def _operator_of(pieces: Sequence[TaskResult]) -> CopyText:
         merged = merged_types(types)
         if not any(differ(one, merged) for one in types):
             types = (merged,) * len(types)
-    records, payload = sum(piece.records_out for piece in pieces), sum(piece.payload for piece in pieces)
+    records = sum(piece.records_out for piece in pieces)
+    payload = sum(piece.payload for piece in pieces)
     return CopyText(is_last=True, records=records, types=types, payload=payload)
 
 

@@ -118,7 +118,8 @@ class PartJoiner:
             self._delivery.take_lines(_best_lines(paths, count))
             return
         self._steps.executor.fetch(paths)
-        limit, lines = self._stage.limit, self._stage.lines
+        limit = self._stage.limit
+        lines = self._stage.lines
         text = b"".join(_best_lines(paths, count if limit is None else min(count, limit)))
         self._steps.executor.remove(paths)
         columns = lines.columns if lines is not None and lines.format == "rows" else None
@@ -162,7 +163,9 @@ class PartJoiner:
 
     def _leave_merged(self, parts: Sequence[TaskResult]) -> None:
         """Keeps one file in key order, and also the parts if a reader needs no order."""
-        left, limit, columns = self._steps.left, self._stage.limit, self._stage.left_columns
+        left = self._steps.left
+        limit = self._stage.limit
+        columns = self._stage.left_columns
         paths = [part.output for part in parts]
         self._steps.executor.fetch(paths)
         if columns is not None:

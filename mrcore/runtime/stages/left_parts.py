@@ -87,7 +87,8 @@ class LeftParts:
     """
 
     def __init__(self, graph: StageGraph, *, is_resumable: bool = False) -> None:
-        self._graph, self._is_resumable = graph, is_resumable
+        self._graph = graph
+        self._is_resumable = is_resumable
         self.executor: Executor
         self._parts: dict[int, Sequence[LeftPart]] = {}
         self._merged: dict[int, LeftPart] = {}
@@ -203,7 +204,8 @@ def remove_file(path: bytes, disk: DiskBudget) -> None:
 
 def ranges_of(files: Iterable[Span], size: int, before: int = 0) -> Iterator[tuple[Span, ...]]:
     """Divides the concatenated files into ranges of ``size`` bytes; the first is ``before`` bytes shorter."""
-    spans, room = list[Span](), size - before
+    spans = list[Span]()
+    room = size - before
     for file in files:
         start = 0
         while start < file.size:
@@ -212,6 +214,7 @@ def ranges_of(files: Iterable[Span], size: int, before: int = 0) -> Iterator[tup
             start, room = stop, room - (stop - start)
             if not room:
                 yield tuple(spans)
-                spans, room = [], size
+                spans = []
+                room = size
     if spans:
         yield tuple(spans)

@@ -40,7 +40,8 @@ SLICE_BYTES = 32 * config.MIB  # about as much as a task of the next stage reads
 
 def sampled_for_merge(steps: StageSteps, index: int, specs: Sequence[TaskSpec]) -> Sequence[TaskSpec]:
     """Returns the specs of a stage's reduce tasks, which sample their keys if tasks may merge their parts."""
-    target, slots = specs[0].target, steps.sizing.slots
+    target = specs[0].target
+    slots = steps.sizing.slots
     if not isinstance(target, PartWrite) or target.form != "keyed lines" or slots < 2:
         return specs
     from mrcore.plan.physical.task_bounds import has_visible_parts
@@ -67,7 +68,8 @@ class PartMerger:
         Raises:
             UserCodeError: the parts have lines of different types.
         """
-        steps, stage = self._steps, self._steps.graph.stages[self._index]
+        steps = self._steps
+        stage = self._steps.graph.stages[self._index]
         samples = [sample for part in parts for sample in part.samples or ()]
         if not samples or len(ranges := choose_ranges(samples, 1, steps.sizing.slots, ALL_COLUMNS)) < 2:
             return None
@@ -165,10 +167,13 @@ class PartMerger:
                 if size >= SLICE_BYTES and number + 1 < slices:
                     file.end(number, records - told)
                     file.begin()
-                    number, size, told = number + 1, 0, records
+                    number = number + 1
+                    size = 0
+                    told = records
                 file.block(memoryview(block))
                 size += len(memoryview(block))
-                records, written = up_to, payload
+                records = up_to
+                written = payload
             file.end(number, records - told)
         return LeftPart(path, file.size, written, number + 1)
 
@@ -184,7 +189,9 @@ def _first(blocks: Iterable[Buffer], limit: int) -> Iterator[tuple[Buffer, int, 
     records = payload = 0
     for block in blocks if limit else ():
         first, found, more_records, more_payload = first_elements(block, limit)
-        records, payload, limit = records + more_records, payload + more_payload, limit - found
+        records = records + more_records
+        payload = payload + more_payload
+        limit = limit - found
         yield first, records, payload
         if not limit:
             return

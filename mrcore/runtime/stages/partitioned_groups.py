@@ -38,7 +38,8 @@ def run_in_place(steps: StageSteps, index: int, rows: Pipeline, reduce: TaskSpec
     assert grouping is not None
     if rows.origin is None or steps.options.retries.skip_bad:
         return None
-    by, parts = steps.graph.stages[rows.origin].partition_by, steps.left.of(rows.origin)
+    by = steps.graph.stages[rows.origin].partition_by
+    parts = steps.left.of(rows.origin)
     if not by or not _scanned_columns(rows.scan, grouping.by).issuperset(by) or len(parts) > FILES_MAX:
         return None
     sizes = [sum(counts) for counts in zip(*[part.sizes for part in parts], strict=True)]

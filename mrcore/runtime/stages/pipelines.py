@@ -68,7 +68,9 @@ class Pipeline(NamedTuple):
 
     def then(self, steps: Sequence[RowStep], tables: Sequence[Table] = ()) -> Pipeline:
         """Returns the pipeline with further steps, whose lookups have these tables by the numbers of their sides."""
-        first, kept, made = len(self.scan.sides), 1.0, [*self.scan.steps]
+        first = len(self.scan.sides)
+        kept = 1.0
+        made = [*self.scan.steps]
         for step in steps:
             if isinstance(step, Where):  # a guess must not outweigh the known sizes of the inputs
                 kept *= selectivity(step.condition) ** 0.5
@@ -92,5 +94,6 @@ class Pipeline(NamedTuple):
 def stored_rows(parts: Sequence[LeftPart], columns: tuple[Column, ...], origin: int | None = None) -> Pipeline:
     """Returns the pipeline that reads some columns of column files."""
     splits = tuple([(span,) for span in spans_of(parts)])
-    rows, raw_bytes = sum(part.rows for part in parts), sum(part.raw_bytes for part in parts)
+    rows = sum(part.rows for part in parts)
+    raw_bytes = sum(part.raw_bytes for part in parts)
     return Pipeline(RowSource((), ColumnFiles(), columns), splits, rows, raw_bytes, origin=origin)

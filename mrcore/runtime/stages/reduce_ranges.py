@@ -41,7 +41,8 @@ if TYPE_CHECKING:
 INPUT_BYTES_MIN = 4 * config.MIB  # of a stage's input, for each reduce task
 RANGE_BYTES_MIN = 512 * config.KIB  # of records in a range: a task also has to open every run file
 SHUFFLE_BYTES_MIN = 4 * config.MIB  # of all records: with fewer, joining pieces costs more than dividing saves
-SAMPLES_MIN, SAMPLES_MAX = 32, 1024  # of a run file
+SAMPLES_MIN = 32
+SAMPLES_MAX = 1024  # of a run file
 ALL_COLUMNS = -1
 
 
@@ -163,14 +164,21 @@ class _Ranges:
         self, steps: StageSteps, index: int, partitions: int, tasks: int, runs: Sequence[LeftPart], target: Target, *,
         is_joined: bool,
     ) -> None:  # fmt: skip
-        self._steps, self._index, self._runs, self._is_joined = steps, index, runs, is_joined
-        self._partitions, self._tasks, self._target = partitions, tasks, target
+        self._steps = steps
+        self._index = index
+        self._runs = runs
+        self._is_joined = is_joined
+        self._partitions = partitions
+        self._tasks = tasks
+        self._target = target
         self._path = steps.execution.work.file(f"ranges-{index}")
         self._scheme = partitions, tasks, _group_columns(steps.graph.stages[index])
         self._chosen = self._stored() if steps.execution.is_resumed else None
 
     def run(self, step: Step, take: Take | None, *, may_guess: bool) -> Reduced:
-        steps, merge, target = self._steps, step.merge, self._target
+        steps = self._steps
+        merge = step.merge
+        target = self._target
         if merge is None:
             step = step._replace(tasks=self._specs(step.tasks, self._choose(())))
         else:
@@ -198,7 +206,8 @@ class _Ranges:
         return Reduced(maps, pieces, pieces)
 
     def _divided(self, merge: Merge) -> Merge:
-        whole, idle = tuple(map(KeyRange, range(self._partitions))), (NO_KEYS,) * self._tasks
+        whole = tuple(map(KeyRange, range(self._partitions)))
+        idle = (NO_KEYS,) * self._tasks
 
         def specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
             made = merge.specs(maps)
@@ -217,7 +226,8 @@ class _Ranges:
 
     def _specs(self, specs: Sequence[TaskSpec], ranges: Sequence[KeyRange]) -> list[TaskSpec]:
         """Returns a spec for each range, from those of the partitions."""
-        are_pieces, made = self._writes_pieces(sum(keys != NO_KEYS for keys in ranges)), []
+        are_pieces = self._writes_pieces(sum(keys != NO_KEYS for keys in ranges))
+        made = []
         for task, keys in enumerate(ranges):
             spec = specs[keys.partition]
             assert isinstance(spec.source, RunSource)
@@ -298,14 +308,16 @@ def choose_ranges(samples: Sequence[KeySample], partitions: int, tasks: int, col
         group = key if columns == ALL_COLUMNS else first_columns(key, columns)
         found = weights[partition if partitions > 1 else 0]  # a single task may merge all partitions of the files
         found[group] = found.get(group, 0) + weight
-    sizes, counts = [sum(one.values()) for one in weights], [1] * partitions
+    sizes = [sum(one.values()) for one in weights]
+    counts = [1] * partitions
     # Each further task goes to the partition whose ranges are the largest.
     largest = sorted([(-size, at) for at, size in enumerate(sizes)]) if sum(sizes) >= SHUFFLE_BYTES_MIN else []
     spare = tasks - partitions
     while spare and largest:
         _, at = heapq.heappop(largest)
         if counts[at] < min(len(weights[at]), sizes[at] // RANGE_BYTES_MIN):
-            counts[at], spare = counts[at] + 1, spare - 1
+            counts[at] = counts[at] + 1
+            spare = spare - 1
             heapq.heappush(largest, (-sizes[at] // counts[at], at))
     return tuple([
         KeyRange(at, start or b"", stop)
@@ -317,12 +329,14 @@ def choose_ranges(samples: Sequence[KeySample], partitions: int, tasks: int, col
 def _splitters(weights: dict[bytes, int], ranges: int) -> list[bytes]:
     """Returns the first key of each range but the first. A heavy key gets a range, and the others share the rest."""
     found: list[bytes] = []
-    left, size = sum(weights.values()), 0  # of this range and the later ones; of this range so far
+    left = sum(weights.values())
+    size = 0  # of this range and the later ones; of this range so far
     for number, (key, weight) in enumerate(sorted(weights.items())):
         later = ranges - 1 - len(found)
         is_full = (2 * size + weight) * (later + 1) > 2 * left  # this key would take it further from the mean
         if size and later and (is_full or len(weights) - number <= later):
             found.append(key)
-            left, size = left - size, 0
+            left = left - size
+            size = 0
         size += weight
     return found

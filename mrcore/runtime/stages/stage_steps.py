@@ -72,13 +72,18 @@ class StageSteps:
         self, graph: StageGraph, options: Options, sizing: Sizing, sinks: Sequence[Sink | None], execution: JobScope,
         clock: Clock,
     ) -> None:  # fmt: skip
-        self.graph, self.options, self.sizing, self.execution, self.clock = graph, options, sizing, execution, clock
+        self.graph = graph
+        self.options = options
+        self.sizing = sizing
+        self.execution = execution
+        self.clock = clock
         self.counters = Counters()
         self.left = LeftParts(graph, is_resumable=execution.is_resumable)
         self.report_sink = sinks[-1] if len(sinks) > len(graph.ends) else None
         sinks = sinks[: len(graph.ends)]
         self.deliveries = {end: Delivery(self, end, sink) for end, sink in zip(graph.ends, sinks, strict=True)}
-        survives, skips = execution.is_resumable and sizing.workers > 0, options.retries.skip_bad
+        survives = execution.is_resumable and sizing.workers > 0
+        skips = options.retries.skip_bad
         self.grant = Grant(sizing.share, survives, skips)
         self.read = set(range(len(graph.stages)))
         self.tokens: dict[int, int] = {}
@@ -235,7 +240,8 @@ class StageSteps:
             return contextlib.nullcontext()
         from mrcore.runtime.stages.unpacker import Unpacker
 
-        scope, ahead = self.execution, 2 * self.executor.workers + 2
+        scope = self.execution
+        ahead = 2 * self.executor.workers + 2
         return Unpacker(step.tasks, scope.work.path, scope.disk, ahead)
 
     def _check_inputs(self, step: Step) -> None:
@@ -249,10 +255,12 @@ class StageSteps:
         Raises:
             BadRecordError: they have.
         """
-        limit, skipped = self.options.retries.skip_bad, sum(result.skipped for result in maps)
+        limit = self.options.retries.skip_bad
+        skipped = sum(result.skipped for result in maps)
         if skipped > limit:
             raise BadRecordError(f"{skipped:,} malformed rows exceed the limit of {limit:,}: raise --skip-bad")
-        rate, rows = self.options.retries.skip_rate, skipped + sum(result.records_in for result in maps)
+        rate = self.options.retries.skip_rate
+        rows = skipped + sum(result.records_in for result in maps)
         if rate and skipped > rate.allowed_among(rows):
             raise BadRecordError(f"{skipped:,} of {rows:,} rows are malformed, more than {rate}: raise --skip-bad")
 
@@ -268,7 +276,8 @@ def _uploading(step: Step, folder: str) -> Step:
 
     if (merge := step.merge) is None:
         return step._replace(tasks=uploading(step.tasks))
-    specs, guess = merge.specs, merge.guess
+    specs = merge.specs
+    guess = merge.guess
     return step._replace(merge=merge._replace(
         specs=lambda maps: uploading(specs(maps)), guess=lambda maps: (made := guess(maps)) and uploading(made)
     ))  # fmt: skip

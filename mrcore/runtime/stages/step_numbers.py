@@ -36,7 +36,9 @@ class StepNumbers:
     """
 
     def __init__(self, stages: int, work: WorkDir | None, is_done: Callable[[int], bool]) -> None:
-        self._stages, self._work, self._is_done = stages, work, is_done
+        self._stages = stages
+        self._work = work
+        self._is_done = is_done
         self._numbers: dict[int, list[int]] = {}
         self._count = 0
 
@@ -102,7 +104,9 @@ class KeptSteps:
     """
 
     def __init__(self, stages: Collection[int], before: int, now: int) -> None:
-        self._stages, self._count, self._steps = stages, now, _NOT_RESUMED if before == now else 1
+        self._stages = stages
+        self._count = now
+        self._steps = _NOT_RESUMED if before == now else 1
 
     def __contains__(self, number: object) -> bool:
         if not isinstance(number, int):

@@ -45,9 +45,11 @@ def table_limit(steps: StageSteps) -> int:
 
     The steps of such a join depend on the limit, so the job records it and a resumed run uses the same.
     """
-    sizing, scope = steps.sizing, steps.execution
+    sizing = steps.sizing
+    scope = steps.execution
     spare = max(0, sizing.memory - sizing.memory_least) // max(1, sizing.workers)
-    limit, path = min(TABLE_BYTES, spare // TABLES_SHARE), scope.work.file("tables")
+    limit = min(TABLE_BYTES, spare // TABLES_SHARE)
+    path = scope.work.file("tables")
     if scope.is_resumed and (stored := (read_own_file(path) or b"")[:20]).isdigit():
         return int(stored)
     if scope.is_resumable:

@@ -52,7 +52,9 @@ class Unpacker:
 
     def __init__(self, specs: Iterable[TaskSpec], folder: bytes, disk: DiskBudget, ahead: int) -> None:
         self._specs = [spec for spec in specs if _is_piece(spec)]
-        self._folder, self._disk, self._ahead = folder, disk, ahead
+        self._folder = folder
+        self._disk = disk
+        self._ahead = ahead
         self._changed = threading.Condition()  # guards what follows
         self._done: set[int] = set()  # tasks
         self._held: dict[int, int] = {}  # by task, the bytes of its piece
@@ -122,7 +124,8 @@ class Unpacker:
 
     def _unpack(self, specs: Sequence[TaskSpec]) -> None:
         """Writes the pieces of one file."""
-        source, span = specs[0].source, specs[0].spans[0]
+        source = specs[0].source
+        span = specs[0].spans[0]
         assert isinstance(source, TextSource | RowSource)
         rows = source.rows if isinstance(source, TextSource) else source
         with self._open(span, "" if rows is None else rows.form.encoding) as read:
