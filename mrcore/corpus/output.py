@@ -85,7 +85,7 @@ class Output:
         inputs = self._inputs
         form = self._job.form
         changed = [
-            one for one, new in zip(inputs, self.compressions, strict=True) if new and new != kind_of(one.packing)
+            file for file, new in zip(inputs, self.compressions, strict=True) if new and new != kind_of(file.packing)
         ]
         if changed and end.compression is None:
             note(
@@ -110,13 +110,13 @@ class Output:
             )
         if self._job.shuffle:
             self.compressions = [next(filter(None, self.compressions), "")] * self.parts
-            found = [names.part_name(number, form, one) for number, one in enumerate(self.compressions)]
+            file_names = [names.part_name(number, form, codec) for number, codec in enumerate(self.compressions)]
         else:
-            found = list(map(names.with_compression, relative, inputs, self.compressions))
-            names.check_distinct(found, inputs)
+            file_names = list(map(names.with_compression, relative, inputs, self.compressions))
+            names.check_distinct(file_names, inputs)
         if isinstance(self._sink, DirectorySink):
-            self._sink.check_free(found)
-        return found
+            self._sink.check_free(file_names)
+        return file_names
 
     def take(self, result: TaskResult, places: Places | None = None, *, are_pieces: bool) -> None:
         """Takes the files of a task."""
@@ -144,9 +144,9 @@ class Output:
                 lines, rest = places.complete(rest + piece)
                 self._list(_REMOVED, lines)
 
-    def list_examples(self, found: TaskResult, unchecked: TaskResult) -> None:
+    def list_examples(self, contaminated: TaskResult, unchecked: TaskResult) -> None:
         """Takes the lists of a decontamination."""
-        for name, result in (_CONTAMINATED, found), (_UNCHECKED, unchecked):
+        for name, result in (_CONTAMINATED, contaminated), (_UNCHECKED, unchecked):
             for piece in itertools.chain([b""], pieces_of_part(result.output)):
                 self._list(name, piece)
 

@@ -1,5 +1,8 @@
 """The driver's side of a corpus stage: the order of its passes over the input and of the shuffles between them.
 
+A *pass* reads the whole input. All passes have the same tasks, so a document is identified by its *position*: the
+number of its task and its row there. A *verdict* is a record that tells a later pass to remove a document or a line.
+
 Every run of a job asks for the same steps, so each can be resumed. ``docs/internals/design/corpus.md`` lists them.
 """
 
@@ -46,23 +49,24 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.runner import StageRunner
 
     Results = Sequence[TaskResult]
-    Read = tuple[str, tuple[bytes, ...], int]
+    Read = tuple[str, tuple[bytes, ...], int]  # an input of a task: the name it asks for, the files, the partition
 
 NODE_BYTES = 16  # of a document in union-find
-TABLE_SHARE = 4
-TABLE_MAX = 16 * config.GIB  # of a task's memory, for union-find or an index
-PARTITION_BYTES = config.GIB
-PARTITIONS_MAX = 4096  # of input for each partition of a shuffle
-FEW_PARTITIONS = 4
+TABLE_SHARE = 4  # union-find or an index may take a quarter of a task's memory
+TABLE_MAX = 16 * config.GIB  # the most bytes for either, however much memory there is
+PARTITION_BYTES = config.GIB  # of input for each partition of a shuffle
+PARTITIONS_MAX = 4096  # of a shuffle
+FEW_PARTITIONS = 4  # even a tiny input gets this many, if there are as many slots
 PARTITION_LEAST = 256 * config.KIB  # of input for each partition, if there are more than a few
-RUN_LEAST = 8 * config.MIB
+RUN_LEAST = 8 * config.MIB  # the lower bound for the size of a sorted run
 RUNS_AIM = 16  # a small job sorts small runs, because fresh memory costs more than a merge
 FILES_MAX = 256  # that a task of a shuffle keeps open
 _NOTHING = ElementSource(())
 
 
 def _read(name: str, results: Results, partition: int) -> Read:
-    return name, tuple([os.path.basename(one.output) for one in results if one.records_out]), partition
+    """Returns the input that consists of one partition of these tasks' outputs, without the empty files."""
+    return name, tuple([os.path.basename(result.output) for result in results if result.records_out]), partition
 
 
 def _partitions_of(name: str, results: Results, partitions: range) -> list[list[Read]]:
@@ -86,22 +90,22 @@ class Passes(StageTasks):
         self._splits = [steps.sizing.splits[index, number] for number in range(len(self._sources))]
         self._input_bytes = sum(splits.size for splits in self._splits)
         self._names = [
-            relative_names(one.paths, found.inputs, one.form)
-            for one, found in zip(self._sources, self._splits, strict=True)
+            relative_names(source.paths, splits.inputs, source.form)
+            for source, splits in zip(self._sources, self._splits, strict=True)
         ]
         self._tasks = len(self._splits[0].tasks)
         slots = steps.sizing.slots
         slots = min(slots, max(FEW_PARTITIONS, self._input_bytes // PARTITION_LEAST))  # a task has a fixed cost
         self._partitions = min(PARTITIONS_MAX, slots * (1 + self._input_bytes // PARTITION_BYTES // slots))
         self._compress = steps.sizing.compresses_buckets(steps.options)
-        self._spans: list[tuple[int, int, bytes]] = []  # for Places
-        self._rows: dict[tuple[int, int], int] = {}  # so far, by source and input
-        self._places: Read = "places", (), WHOLE
-        self._step = 0
-        self._logged = -1
-        self._reference = 0
-        self._log: Results = ()  # the last pass
-        self._verdicts: dict[int, Callable[[int], list[Read]]] = {}  # of a task, by filter
+        self._spans: list[tuple[int, int, bytes]] = []  # for Places: first position, rows before, file name in JSON
+        self._rows: dict[tuple[int, int], int] = {}  # rows counted so far, by source and input file
+        self._places: Read = "places", (), WHOLE  # the file with _spans, which maps positions to files and rows
+        self._step = 0  # the index of the current filter; the number of filters once all have run
+        self._logged = -1  # how many filters the last pass has applied; -1 before the first pass
+        self._reference = 0  # the last source of reference documents that was scanned; source 0 is the corpus
+        self._log: Results = ()  # the results of the last pass, whose outputs list the removals so far
+        self._verdicts: dict[int, Callable[[int], list[Read]]] = {}  # by filter: gives the files of a task's verdicts
         self._scanned: list[TaskResult] = []  # of all passes
         self._unread: list[bytes] = []  # outputs that only this stage reads
         self._report = Report(self._job)
@@ -142,29 +146,31 @@ class Passes(StageTasks):
         return files
 
     def _check(self) -> None:
-        """Refuses what is known not to work."""
+        """Fails early if there is no input, an option is unsupported, or the disk space will not suffice."""
         job = self._job
-        found = self._splits[0]
+        splits = self._splits[0]
         options = self.steps.options
-        if not found.inputs and found.places is None:
+        if not splits.inputs and splits.places is None:
             raise InputError(f"no input files: {self._paths(0)}: name the files of the corpus")
         if getattr(options.cluster, "verify_tasks", 0):
             raise UsageError("the tasks of corpus jobs cannot be verified: remove --verify-tasks")
-        if self.steps.execution.is_resumed or options.cluster is not None or found.places is not None:
+        if self.steps.execution.is_resumed or options.cluster is not None or splits.places is not None:
             return
-        least = job.tmp_bytes(found, job.steps[:1]) // (4 if self._compress else 2)  # it is an estimate
+        # The size is an estimate, so only a fraction of it counts: a job that might fit must not be refused.
+        least = job.tmp_bytes(splits, job.steps[:1]) // (4 if self._compress else 2)
+        # A shuffle alone needs little space if it can send references to lines instead of the lines.
         least *= bool(job.filters) or not self._can_read_again()
         if options.tmp_limit is not None and least > options.tmp_limit:
-            sizes = map(config.show_size, (job.tmp_bytes(found), options.tmp_limit))
+            sizes = map(config.show_size, (job.tmp_bytes(splits), options.tmp_limit))
             raise BudgetError(
                 "intermediate files would take about {}, but the limit is {}: raise --tmp-limit".format(*sizes)
             )
         keeps_all = isinstance(job.end, Write) and (job.mark or not job.filters) and job.end.compression is None
-        output = sum(one.size or 0 for one in found.inputs) if keeps_all and not options.uploads else 0
+        output = sum(file.size or 0 for file in splits.inputs) if keeps_all and not options.uploads else 0
         disk = os.statvfs(self._work.path)
         if disk.f_blocks and least + output > (free := disk.f_bavail * disk.f_frsize):
             what = (
-                f"the job needs about {config.show_size(job.tmp_bytes(found) + output)}, and {config.show_size(free)}"
+                f"the job needs about {config.show_size(job.tmp_bytes(splits) + output)}, and {config.show_size(free)}"
             )
             raise DiskFullError(f"not enough space: {shown(self._work.path)}: {what} are free: write to another disk")
 
@@ -176,7 +182,7 @@ class Passes(StageTasks):
         return f"data-{name}-of-{self.index}" if self.index else f"data-{name}"
 
     def _decided(self, name: str, number: int) -> int:
-        """Returns a number on which the steps depend; in a resumed run, that of the first run."""
+        """Stores a number that decides which steps run, and returns it. A resumed run gets the first run's number."""
         path = self._work.file(self._file_name(name))
         if (data := read_sealed(path)) is None:
             write_sealed(path, data := b"%d" % number)
@@ -191,12 +197,12 @@ class Passes(StageTasks):
         if self._splits[0].places is not None:  # a task gets only the intermediate files that it scans
             return False
         is_plain = not (
-            isinstance(self._job.form, Columnar) or any(one.packing or is_remote(one.path) for one in inputs)
+            isinstance(self._job.form, Columnar) or any(file.packing or is_remote(file.path) for file in inputs)
         )
         return is_plain and not self._compress and len(inputs) <= min(FILES_MAX, resources.descriptors() // 4)
 
     def _share(self, name: str, data: bytes) -> Read:
-        """Writes a file for tasks."""
+        """Writes a file to the job's folder, and returns the input by which tasks read it."""
         write_sealed(path := self._work.file(self._file_name(f"{name}-{self._step}")), data)
         return name, (os.path.basename(path),), WHOLE
 
@@ -211,14 +217,15 @@ class Passes(StageTasks):
 
     def _spec(self, name: str, task: int, source: Any, reads: list[Read], target: Any, arguments: bytes) -> TaskSpec:
         operator = CorpusTask(name, arguments, tuple(reads))
-        is_synced = getattr(target, "is_result", False)  # a resumed run checks the others, and makes them again
+        # Only final output is synced. A resumed run verifies intermediate files, and rewrites damaged ones.
+        is_synced = getattr(target, "is_result", False)
         return TaskSpec(task, source, (operator,), target, self.steps.grant.memory, is_synced)
 
     def _run(self, specs: Sequence[TaskSpec], take: Callable[[TaskResult], None] | None = None, **how: Any) -> Results:
         if not specs:
             return []
         operator = specs[0].operator
-        stays = not getattr(specs[0].target, "is_list", False)
+        stays = not getattr(specs[0].target, "is_list", False)  # the driver reads lists of files; the rest is for tasks
         assert isinstance(operator, CorpusTask)
         step = Step(operator.function, specs, stays=stays, **how)
         results, _ = self.steps.run(self.index, step, take, phase=operator.function)
@@ -238,17 +245,23 @@ class Passes(StageTasks):
         return results
 
     def _each(self, results: Results, first: int = 0) -> list[list[Read]]:
+        """Returns the inputs of one reduce task for each partition of a shuffle, starting at partition ``first``."""
         return _partitions_of("runs", results, range(first, first + self._partitions))
 
     def _scan(
         self, name: str, target: Any, columns: Sequence[str] = (), reads: Sequence[Read] = (), *, source: int = 0,
         take: Callable[[TaskResult], None] | None = None, **more: Any,
     ) -> Results:  # fmt: skip
-        """Runs a pass.
+        """Runs a pass: one task for each split of a source.
 
         Args:
-            target: None: the output files.
-            columns: that some document must have.
+            name: of the function that the tasks run.
+            target: what the tasks write; None for the output files.
+            columns: each of these must occur in at least one document.
+            reads: further inputs of every task.
+            source: 0 for the corpus; later sources are reference documents, which are scanned only once.
+            take: called with the result of each task.
+            more: fields of :class:`Arguments`.
         """
         steps = self.steps
         specs = []
@@ -283,33 +296,43 @@ class Passes(StageTasks):
         return results
 
     def _check_scanned(self, source: int, results: Results, columns: Sequence[str], *, is_first: bool) -> None:
-        self._scanned += [one if is_first else msgspec.structs.replace(one, records_in=-one.skipped) for one in results]
+        """Raises if a pass has skipped too many rows, has found no text, or has never seen one of the columns."""
+        # check_skipped() takes records_in + skipped as the rows read, to which a repeated pass must add nothing.
+        self._scanned += [
+            result if is_first else msgspec.structs.replace(result, records_in=-result.skipped) for result in results
+        ]
         self.steps.check_skipped(self._scanned)
-        if not any(one.records_in for one in results):
-            if source or any(one.skipped for one in results):
+        if not any(result.records_in for result in results):
+            if source or any(result.skipped for result in results):
                 option = "--against-field (against_field=)" if source else "--field (field=)"
                 raise InputError(f"no document has a text: {self._paths(source)}: check the path and {option}")
             return
         for name in columns:
-            if name and not any(name in one.types for one in results):
+            if name and not any(name in result.types for result in results):
                 is_text = source and name in self._job.filters[self._step].against_field  # type: ignore[union-attr]
                 what = "--against-field (against_field=)" if is_text else "the name"
                 how = f"correct {what}; mrcore schema lists the columns"
                 raise InputError(f"no document has the column {name!r}: {self._paths(source)}: {how}")
 
     def _earlier(self, task: int) -> list[Read]:
-        """Returns the removals of the last pass, and the verdicts that are not among them."""
+        """Returns the inputs with which a task replays earlier filters: the last pass's log, and newer verdicts.
+
+        Filters that rewrite texts or mark documents run again in every pass, so their verdicts are always included.
+        """
         reads = [
             read for number, reads_of in self._verdicts.items() for read in reads_of(task)
             if number >= self._logged or self._job.mark or self._job.filters[number].rewrites
         ]  # fmt: skip
         log = [_read("log", [self._log[task]], LOG)] * bool(self._logged or self.steps.options.retries.skip_bad)
+        # A verdict names its cause by position, which the places translate to a file and a row.
         return [*log, *reads, *[self._places] * bool(reads)]
 
     def _first_task(self, source: int) -> int:
-        return sum(len(found.tasks) for found in self._splits[:source])
+        """Returns the number of a source's first task in positions, which count the tasks of all sources."""
+        return sum(len(splits.tasks) for splits in self._splits[:source])
 
     def _spans_of(self, source: int, result: TaskResult) -> list[tuple[int, int, bytes]]:
+        """Returns the entries of :class:`Places` for a task of a first pass. Call it in the order of the tasks."""
         position = (self._first_task(source) + result.task) << POSITION_BITS
         spans = []
         for span, count in zip(self._splits[source].tasks[result.task], result.sizes, strict=True):
@@ -324,6 +347,7 @@ class Passes(StageTasks):
         return spans
 
     def _scan_references(self, step: Dedup | Decontaminate, partitions: int, columns: Sequence[str] = ()) -> Results:
+        """Runs the pass over the reference documents of a filter, which are the next source of the stage."""
         self._reference += 1
         fields = step.against_field
         if len(fields) > 1 and not isinstance(self._sources[self._reference].form, TextLines):
@@ -342,6 +366,7 @@ class Passes(StageTasks):
     # ---- filters
 
     def _deduplicate(self, step: Dedup) -> None:
+        """Finds exact or near duplicates, and registers the verdicts for later passes."""
         others = self._scan_references(step, self._partitions, [step.within]) if step.against_field else []
         own = self._scan("minhash" if step.near else "hash", self._runs(FIRST + self._partitions), step.columns)
         keys = self._each([*own, *others], FIRST)
@@ -349,41 +374,48 @@ class Passes(StageTasks):
         to_tasks = self._runs(self._tasks)
         self._share_places()
         if step.near:
-            labels = self._components(keys, sum(one.records_in for one in (*own, *others)))
+            labels = self._components(keys, sum(result.records_in for result in (*own, *others)))
+            # Join each document's root with its signature, shuffle by root, and compare within each component.
             signed = [*enumerate(own), *enumerate(others, self._first_task(self._reference))]
             roots = _partitions_of("runs", labels, range(self._first_task(self._reference + 1)))
-            reads = [[*roots[task], _read("signatures", [one], OWN)] for task, one in signed]
+            reads = [[*roots[task], _read("signatures", [result], OWN)] for task, result in signed]
             members = self._reduce("gather", reads, self._runs(self._partitions), is_interim=True)
             verdicts = self._reduce("check", self._each(members), to_tasks)
-            counts, largest = zip(*[one.sizes for one in verdicts], strict=True)
+            counts, largest = zip(*[result.sizes for result in verdicts], strict=True)
             self._report.add_components(sum(counts), max(largest), is_checked=bool(step.least))
         else:
             verdicts = self._reduce("compare", keys, to_tasks)
-        repeats = [[_read(f"repeats {self._step}", [one], OWN)] * step.rewrites for one in own]
+        repeats = [[_read(f"repeats {self._step}", [result], OWN)] * step.rewrites for result in own]
         removals = _partitions_of(name, verdicts, range(self._tasks))
         self._verdicts[self._step] = lambda task: [*removals[task], *repeats[task]]
 
     def _components(self, bands: list[list[Read]], documents: int) -> Results:
-        """Returns the roots of the documents that share a band with another, partitioned by their tasks."""
+        """Finds the connected components of the documents that share a MinHash band.
+
+        Returns the root of each such document, partitioned by the task that has read the document.
+        """
         to_nodes = self._runs(self._partitions)
         to_tasks = self._runs(self._first_task(self._reference + 1))
         edges = self._reduce("link", bands, to_nodes, is_interim=True)
         most = self._table_bytes() // NODE_BYTES
-        while (nodes := min(documents, sum(one.sizes[0] for one in edges))) > most:
+        # Union-find runs in one task. While the graph is too large for that, parallel rounds turn it into stars.
+        while (nodes := min(documents, sum(result.sizes[0] for result in edges))) > most:
             small = self._reduce("small-star", self._each(edges), to_nodes, is_interim=True)
             edges = self._reduce("large-star", self._each(small), to_nodes, is_interim=True)
-            if not any(one.sizes[1] for one in (*small, *edges)):
+            if not any(result.sizes[1] for result in (*small, *edges)):  # no edge has moved: each component is a star
                 return self._reduce("label", self._each(edges), to_tasks, is_interim=True)
         reads = [[_read("runs", edges, WHOLE)]]
         return self._reduce("union-find", reads, to_tasks, is_interim=True, numbers=(nodes, self._partitions))
 
     def _decontaminate(self, step: Decontaminate) -> None:
+        """Finds the documents that share an n-gram with an example, and registers the verdicts for later passes."""
         examples = self._scan_references(step, 1)
         most = self._table_bytes()
         name = f"verdicts {self._step}"
-        if not (size := sum(one.payload for one in examples)):
+        if not (size := sum(result.payload for result in examples)):
             what = f"no example has {min(8, step.n)} words or more: {self._paths(self._reference)}"
             raise InputError(f"{what}: name more fields with --against-field (against_field=), or lower -n")
+        # The examples are divided among indexes that fit in memory, and the corpus is searched once for each.
         passes = []
         for index in self._reduce(
             "index", [[_read("runs", examples, OWN)]] * -(-size // most), PartWrite(), numbers=(most,)
@@ -397,14 +429,15 @@ class Passes(StageTasks):
             passes.append(self._scan("search", self._runs(FIRST + 1), reads=reads))
         self._share_places()
         self._verdicts[self._step] = lambda task: [_read(name, [results[task] for results in passes], OWN)]
-        lists = [
-            [_read("runs", some, FIRST), self._places] for some in ([one for each in passes for one in each], examples)
-        ]
-        found, unchecked = self._reduce("list", lists, PartWrite())
-        self._report.add_examples(sum(one.records_in for one in examples), found.records_out, unchecked.records_out)
+        searches = [result for results in passes for result in results]
+        lists = [[_read("runs", results, FIRST), self._places] for results in (searches, examples)]
+        contaminated, unchecked = self._reduce("list", lists, PartWrite())
+        self._report.add_examples(
+            sum(result.records_in for result in examples), contaminated.records_out, unchecked.records_out
+        )
         if isinstance(self._output, Output):  # intermediate files have no reports
-            self.steps.executor.fetch([found.output, unchecked.output])
-            self._output.list_examples(found, unchecked)
+            self.steps.executor.fetch([contaminated.output, unchecked.output])
+            self._output.list_examples(contaminated, unchecked)
 
     # ---- ends
 
@@ -430,7 +463,7 @@ class Passes(StageTasks):
             return open_table(fd, source.path, self._job.form)[1]
 
     def _leave(self, output: IntermediateOutput) -> int:
-        """Keeps the records for later stages, and lets go of all else that the tasks have written."""
+        """Registers the output for later stages, deletes the tasks' other files, and returns the number of files."""
         files = output.finish(self._join_tables)
         self.steps.left.put(self.index, files)
         kept = {file.path for file in files}
@@ -438,6 +471,7 @@ class Passes(StageTasks):
         return len(files)
 
     def _join_tables(self, tables: dict[int, list[bytes]]) -> Results:
+        """Runs a task for each columnar input file, which concatenates the pieces of its output."""
         specs: list[TaskSpec] = []
         for number, pieces in tables.items():
             arguments = self._arguments(layout=msgspec.msgpack.encode(self._layout_of(number)))
@@ -446,6 +480,7 @@ class Passes(StageTasks):
         return self._run(specs)
 
     def _measure(self, step: Stats) -> None:
+        """Runs the pass that computes statistics, and merges those of its tasks into the stage's result."""
         from mrcore.corpus.stats import Statistics
         from mrcore.formats.text.token_counts import definition_of
 
@@ -460,12 +495,14 @@ class Passes(StageTasks):
         delivery.records = len(delivery.elements)
 
     def _shuffle(self) -> None:
+        """Writes the documents in a seeded random order: a pass scatters them, and reduce tasks write the parts."""
         output = self._output
         parts = output.parts
         layout = self._common_layout()
+        # Parts of uncompressed lines are written in several pieces, so that every slot has a task.
         pieces = 1 if output.compressions[0] or layout else -(-self.steps.sizing.slots // parts)
         refers = self.steps.options.cluster is None and self._decided("references", self._can_read_again())
-        inputs = tuple([(one.path, one.state) for one in self._splits[0].inputs if refers])
+        inputs = tuple([(file.path, file.state) for file in self._splits[0].inputs if refers])
         runs = self._scan("scatter", self._runs(FIRST + parts * pieces), layout=layout, inputs=inputs)
         is_piece = pieces > 1 or output.is_single
         self._reduce(
@@ -475,6 +512,7 @@ class Passes(StageTasks):
         )  # fmt: skip
 
     def _write(self) -> None:
+        """Runs the last pass. It writes the output, or only the report if a shuffle has written the documents."""
         output = self._output
         by = [self._job.end.by]
         is_first = self._logged < 0

@@ -110,7 +110,7 @@ class _Cutter:
         end = steps.Write(compression="", is_stored=True)
         chain, sources = _chain_of(last, end)
         is_shuffle = isinstance(last, nodes.Curate) and isinstance(last.step, steps.Shuffle)
-        if is_shuffle and isinstance(sources[0], nodes.Table) and any(one.in_path for one in sources[0].columns):
+        if is_shuffle and isinstance(sources[0], nodes.Table) and any(column.in_path for column in sources[0].columns):
             # A shuffle mixes the files of all folders, so the values of Hive partitions have to go into the rows.
             chain = chain[-1:]
             files = [self._stored(last.inputs[0])]
@@ -233,7 +233,8 @@ def _where(node: nodes.Where, files: Files) -> steps.Where:
     typed = type_expressions(node.reading((files,)))
     assert isinstance(typed, nodes.Where)
     read = columns_in(typed.condition)
-    return steps.Where(typed.condition, tuple([one for one in (*files.columns, *files.inner) if one.name in read]))
+    columns = tuple([column for column in (*files.columns, *files.inner) if column.name in read])
+    return steps.Where(typed.condition, columns)
 
 
 def _check_stored(chain: Sequence[nodes.Node], source: nodes.Node) -> None:
@@ -267,7 +268,7 @@ def _check(job: CorpusJob) -> None:
     rewritten = ""
     for step in job.steps:
         field = getattr(step, "field", "")
-        others = [one.name for one in step.reads] if isinstance(step, steps.Where) else step.columns
+        others = [column.name for column in step.reads] if isinstance(step, steps.Where) else step.columns
         if rewritten and (field not in ("", rewritten) or rewritten in others):
             what = f"{step.name}() of {field or rewritten!r} cannot follow a step that removes lines of {rewritten!r}"
             raise UsageError(f"{what}: call it before that step, or on the output of write_like()")

@@ -15,17 +15,19 @@ if TYPE_CHECKING:
     from mrcore.plan.schemas import Schema
 
 
-def with_functions(rows: Node, made: tuple[tuple[str, Function | Expression], ...], keeps: bool) -> Node:
+def with_functions(rows: Node, computed: tuple[tuple[str, Function | Expression], ...], keeps: bool) -> Node:
     """Returns the node that makes columns, some of them by functions."""
     schema = schema_of(rows)
     if schema is None:
-        return Apply(rows, "map", FunctionColumns(made, keeps, None))
-    made = tuple([(name, one if isinstance(one, Function) else _typed(schema, one)) for name, one in made])
-    alike = [(name, Lit(None, one.type) if isinstance(one, Function) else one) for name, one in made]
+        return Apply(rows, "map", FunctionColumns(computed, keeps, None))
+    computed = tuple(
+        [(name, value if isinstance(value, Function) else _typed(schema, value)) for name, value in computed]
+    )
+    alike = [(name, Lit(None, value.type) if isinstance(value, Function) else value) for name, value in computed]
     stated = Select(rows, tuple(alike), keeps)  # a step that makes columns of these types
     columns = columns_of(stated) or ()
     fields = fields_of(stated) or ()
-    return Apply(rows, "map", FunctionColumns(made, keeps, columns, fields[len(columns) :]))
+    return Apply(rows, "map", FunctionColumns(computed, keeps, columns, fields[len(columns) :]))
 
 
 def _typed(schema: Schema, expression: Expression) -> Expression:

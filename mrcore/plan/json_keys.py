@@ -64,6 +64,6 @@ def distinct_rows(rows: Node, columns: tuple[Column, ...]) -> Node:
     groups = GroupBy(Apply(rows, "map", KeysAsText((*columns, Column(name, "string")))), (*names, name), ())
     # Most rows have no other keys. They get a branch of their own, so that native code goes on with them.
     is_plain = Call("is_null", (Col(name),))
-    plain = Select(Where(groups, is_plain), tuple([(one, Col(one)) for one in names]))
+    plain = Select(Where(groups, is_plain), tuple([(name, Col(name)) for name in names]))
     others = Apply(Where(groups, Call("not", (is_plain,))), "map", KeysOfText(columns, name))
     return Union((plain, others))

@@ -128,28 +128,28 @@ def _shape_of_origin(origin: Origin) -> Shape | None:
 
 def _values_in(items: Iterable[Any], name: str, place: int) -> list[Any]:
     """Returns the values that ``named()`` takes of elements for a column."""
-    found = [one.get(name) for one in items if isinstance(one, dict)]
-    return found + [one[place] for one in items if isinstance(one, tuple) and place < len(one)]
+    by_name = [item.get(name) for item in items if isinstance(item, dict)]
+    return by_name + [item[place] for item in items if isinstance(item, tuple) and place < len(item)]
 
 
 def _common(shapes: Sequence[Shape]) -> Shape:
     """Returns a shape that has the values of all of these."""
-    if all(isinstance(one, list) for one in shapes):
-        return [_common([shape_of_elements(one) for one in shapes])]
-    if objects := [one for one in shapes if isinstance(one, dict)]:
+    if all(isinstance(shape, list) for shape in shapes):
+        return [_common([shape_of_elements(shape) for shape in shapes])]
+    if objects := [shape for shape in shapes if isinstance(shape, dict)]:
         keys = dict.fromkeys(itertools.chain(*objects))
-        return {key: _common([one[key] for one in objects if key in one]) for key in keys}
-    kinds = {type_of_shape(one) for one in shapes}
+        return {key: _common([fields[key] for fields in objects if key in fields]) for key in keys}
+    kinds = {type_of_shape(shape) for shape in shapes}
     return kinds.pop() if len(kinds) == 1 else "float" if kinds == {"int", "float"} else "json"
 
 
-def _of_arrow(found: Any) -> Shape:
+def _of_arrow(arrow_type: Any) -> Shape:
     types = import_pyarrow().types
-    if types.is_list(found) or types.is_large_list(found) or types.is_fixed_size_list(found):
-        return [_of_arrow(found.value_type)]
-    if types.is_struct(found):
-        return {field.name: _of_arrow(field.type) for field in found}
-    return kind if (kind := type_of_array(types, found)) in PLAIN_TYPES else "json"
+    if types.is_list(arrow_type) or types.is_large_list(arrow_type) or types.is_fixed_size_list(arrow_type):
+        return [_of_arrow(arrow_type.value_type)]
+    if types.is_struct(arrow_type):
+        return {field.name: _of_arrow(field.type) for field in arrow_type}
+    return kind if (kind := type_of_array(types, arrow_type)) in PLAIN_TYPES else "json"
 
 
 @nodes.cached_in_nodes(lambda node: ())
@@ -162,7 +162,7 @@ def _of_json_files(table: Node) -> Shape:
 
     assert isinstance(table, nodes.Table) and isinstance(table.form, JsonLines)
     decode = json_decoder(table.form.nulls)
-    rows = list[Any]()
+    rows: list[Any] = []
     nested = {(column.path or (column.name,))[0] for column in table.columns if column.type == "json"}
     with contextlib.suppress(MrcoreError):
         inputs = sampled(find_inputs(table.paths, raw=table.raw, look=True), from_start=True)
@@ -176,17 +176,17 @@ def _of_json_files(table: Node) -> Shape:
 
 def _of_values(values: Sequence[Any], depth: int = 0) -> Shape:
     """Returns the shape of some objects. Lists and dicts count before other values, which are faults among them."""
-    classes = [one for one in dict.fromkeys(map(type, values)) if one is not type(None)]
+    classes = [cls for cls in dict.fromkeys(map(type, values)) if cls is not type(None)]
     if (list in classes or tuple in classes) and depth < DEPTH_MAX and (not depth or dict not in classes):
-        lists = [one for one in values if type(one) in (list, tuple)]
+        lists = [value for value in values if type(value) in (list, tuple)]
         return [_of_values(list(itertools.chain.from_iterable(lists)), depth + 1)]
     if dict in classes and depth < DEPTH_MAX:
         fields: dict[str, list[Any]] = {}
-        for key, value in itertools.chain.from_iterable(one.items() for one in values if type(one) is dict):
+        for key, value in itertools.chain.from_iterable(fields.items() for fields in values if type(fields) is dict):
             if key in fields or (len(fields) < FIELDS_MAX and type(key) is str):
                 fields.setdefault(key, []).append(value)
         return {key: _of_values(some, depth + 1) for key, some in fields.items()}
     largest = 1 << 53 if float in classes else INT_MAX  # beyond which the type does not have all ints
-    if int in classes and any(type(one) is int and not -largest - 1 <= one <= largest for one in values):
+    if int in classes and any(type(value) is int and not -largest - 1 <= value <= largest for value in values):
         return "json"
-    return _common([_TYPES.get(one, "json") for one in classes] or ["json"])
+    return _common([_TYPES.get(cls, "json") for cls in classes] or ["json"])

@@ -111,10 +111,10 @@ def _of_row_maker(node: nodes.Apply, given: Schema) -> Schema | None:
         return None
     if isinstance(node.input, nodes.Items):
         return Schema([_field_of_items(node.input, column, at) for at, column in enumerate(maker.columns)])
-    made = dict(getattr(maker, "made", ()))
+    expressions = dict(getattr(maker, "made", ()))
 
     def field_of(column: Column) -> Field:
-        expression = made.get(column.name, Col(column.name))
+        expression = expressions.get(column.name, Col(column.name))
         if not isinstance(expression, Col | Lit | Call):
             return computed_field(column)
         value = evaluate(given, expression)
@@ -223,16 +223,17 @@ def _of_union(branches: Sequence[Schema]) -> Schema | None:
 
 
 def _of_join(node: nodes.Join, left: Schema, right: Schema) -> Schema:
+    """Returns the left columns and then the right ones under their new names. Semi and anti joins add none."""
     from mrcore.plan.joins import joined_columns, renamed
 
     columns = joined_columns(node, left.columns, right.columns)
-    sources = {field.name: [field] for field in left.fields}
+    sources = {field.name: [field] for field in left.fields}  # by output column: the input fields that fill it
     inner = list(left.inner_fields)
     if node.how not in ("semi", "anti"):
         new_names = {old: new for new, old in renamed(node, sources, [field.name for field in right.fields])}
         sources |= {new_names[field.name]: [field] for field in right.fields if field.name in new_names}
         inner += right.renamed_inner_fields(new_names)
-    if node.how in ("right", "outer"):  # the keys of right rows stand in the left columns
+    if node.how in ("right", "outer"):  # an unmatched right row puts its key into the left key columns
         for left_key, right_key in zip(node.left_on, node.right_on, strict=True):
             sources[left_key].append(right.field(right_key))
     return _with_visible_inner_fields([_merged(column, sources[column.name]) for column in columns], inner)

@@ -162,7 +162,7 @@ def _run_ends(
             if may_rerun and _can_rerun(steps, sinks):
                 raise Rerun("an input with an incomplete last line grew: the job reruns without that line") from error
             raise InputError(str(error)) from None
-        counters = [steps.counters.counted(one.records, one.bytes) for one in steps.deliveries.values()]
+        counters = [steps.counters.counted(delivery.records, delivery.bytes) for delivery in steps.deliveries.values()]
         findings = [*steps.counters.findings.take()]
         if any(stage.grouping is not None or not stage.is_fused for stage in graph.stages):  # else it has no windows
             from mrcore.engine.rows.untimed import check_times, left_out_of_windows
@@ -171,9 +171,9 @@ def _run_ends(
             findings += left_out_of_windows(counters[0])
         if word_inputs:
             json_words.note_json_pipes(findings)
-        for found in findings:
-            if found.kind.is_told:
-                note(found.text())
+        for finding in findings:
+            if finding.kind.is_told:
+                note(finding.text())
         jobs = [
             describe(graph) | {"reducers": part_counts[end]} | describe_folders(graph.stages[end])
             for end in graph.ends
@@ -186,7 +186,8 @@ def _run_ends(
         _fill_caches(steps)  # before the scope ends, because that removes the files
         used = {"memory_peak": steps.counters.memory_peak, "tmp_peak": execution.disk.peak}
         execution.done(steps.counters.counted(
-            sum(one.records for one in steps.deliveries.values()), sum(one.bytes for one in steps.deliveries.values())
+            sum(delivery.records for delivery in steps.deliveries.values()),
+            sum(delivery.bytes for delivery in steps.deliveries.values()),
         ))  # fmt: skip
     clock.lap("commit")
     return JobResults(
@@ -305,17 +306,17 @@ def _known(
 ) -> JobResults:  # fmt: skip
     """Returns the results of a job that an earlier run has completed. Those outside of directories are made again."""
     clock.lap("plan")
-    missing = [end for end, found in zip(graph.ends, finished, strict=True) if found is None]
-    left = [sink for sink, found in zip(sinks, finished, strict=True) if found is None]
-    made = iter(_run_ends(graph.only(missing), options, left, control, None, Snapshots()) if missing else ())
+    missing = [end for end, output in zip(graph.ends, finished, strict=True) if output is None]
+    left = [sink for sink, output in zip(sinks, finished, strict=True) if output is None]
+    rerun = iter(_run_ends(graph.only(missing), options, left, control, None, Snapshots()) if missing else ())
     return JobResults(
-        next(made) if found is None else JobResult(
-            tuple(os.path.join(os.fsdecode(found.path), part.file) for part in found.parts), found.counters,
+        next(rerun) if output is None else JobResult(
+            tuple(os.path.join(os.fsdecode(output.path), part.file) for part in output.parts), output.counters,
             clock.seconds(), {"memory_peak": 0, "tmp_peak": 0}, sizing,
-            readers_of(graph.stages[end], [part.types for part in found.parts]), was_complete=True,
-            skipped=read_skipped(found.path),
+            readers_of(graph.stages[end], [part.types for part in output.parts]), was_complete=True,
+            skipped=read_skipped(output.path),
         )
-        for end, found in zip(graph.ends, finished, strict=True)
+        for end, output in zip(graph.ends, finished, strict=True)
     )  # fmt: skip
 
 
@@ -323,19 +324,19 @@ def _fill_caches(steps: StageSteps) -> None:
     """Moves the output of cached stages into their cells, now that the job is done."""
     if all(stage.cell is None for stage in steps.graph.stages):
         return
-    found = _inputs_of(steps.graph, steps.sizing)
+    inputs = _inputs_of(steps.graph, steps.sizing)
     for index, stage in enumerate(steps.graph.stages):
         if stage.cell is not None:
             columns = () if stage.lines is None else stage.lines.columns
             parser = None if columns else stage.parser
             parts = steps.left.of(index)
             steps.executor.fetch([part.path for part in parts])
-            stage.cell.fill(parts, parser, found, steps.execution.tmp, columns)
+            stage.cell.fill(parts, parser, inputs, steps.execution.tmp, columns)
 
 
 def _inputs_of(graph: StageGraph, sizing: Sizing) -> list[Found]:
     """Returns the inputs of a job, and those of earlier jobs whose cached elements it has read."""
-    found: dict[Found, None] = {}
+    job_inputs: dict[Found, None] = {}
     for index, stage in enumerate(graph.stages):
         for number, source in enumerate(stage.sources):
             if isinstance(source.read, Files) and source.files_of is None:
@@ -345,10 +346,10 @@ def _inputs_of(graph: StageGraph, sizing: Sizing) -> list[Found]:
                     from mrcore.runtime.spooled_inputs import as_pipes
 
                     inputs = as_pipes(inputs)
-                found[Found(source.read.paths, source.read.raw, inputs)] = None
+                job_inputs[Found(source.read.paths, source.read.raw, inputs)] = None
             elif isinstance(source.read, Stored):
-                found.update(dict.fromkeys(source.read.found))
-    return list(found)
+                job_inputs.update(dict.fromkeys(source.read.found))
+    return list(job_inputs)
 
 
 def _located(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRecordError | None:
@@ -364,9 +365,9 @@ def _located(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRec
         from mrcore.formats.text.encodings import find_undecodable
 
         assert text.encoding is not None
-        found = find_undecodable([source for source in splits.inputs if source.state], text.encoding)
-        if found is not None:
-            return BadRecordError(f"not {text.encoding}: {shown(found[0])}, byte {found[1]}: {OTHER_ENCODING}")
+        location = find_undecodable([source for source in splits.inputs if source.state], text.encoding)
+        if location is not None:
+            return BadRecordError(f"not {text.encoding}: {shown(location[0])}, byte {location[1]}: {OTHER_ENCODING}")
     return None
 
 

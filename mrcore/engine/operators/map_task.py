@@ -1,7 +1,7 @@
 """A map task of a stage that is not fused: runs what it reads through operators, and writes runs or a part file.
 
-The row kernels take what the plan gives them. Everything else goes through a chain of Python functions, which the task
-builds when the first element needs it.
+The row kernels run the operators that the plan has fused. Everything else goes through a chain of Python functions,
+which the task builds when the first element needs it.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ TOP_BYTES = 192 << 20  # most memory for the groups of a top-N, of which only th
 
 
 class _OwnRunWriter(RunWriter):
-    """Ends a process that a function has forked, before it writes into the task's file."""
+    """A run writer that ends a child process forked by a user function before it can write to the task's file."""
 
     pid: int
 
@@ -87,7 +87,7 @@ class MapTask:
         self.page = env.page or RecordPage.private()
         self.skipped = 0
         self.pruned = 0
-        self.rows: RowTaker | None = None  # takes rows in place of the functions
+        self.rows: RowTaker | None = None  # runs the operators natively, in place of the Python functions
         self.progress = RecordProgress(env, spec, has_batches=self.plan.has_batches)
 
     @functools.cached_property
@@ -96,13 +96,13 @@ class MapTask:
         return self.plan.compile()
 
     def native_rows(self) -> RowSource | None:
-        """Returns what describes the rows that native code may take: those of files, or those that batches make."""
+        """Returns the source of the rows for native code: files, or the output of a function on batches; else None."""
         if self.plan.row_batches is not None:
             return RowSource((), Csv(), self.plan.row_batches.columns)
         return self.spec.source if isinstance(self.spec.source, RowSource) else None
 
     def where(self) -> str:
-        """Names the record at work, for an error message."""
+        """Names the current record, for an error message."""
         at = self.ctx.input
         place = "no record yet" if at.file is None else f"{shown(at.file)}, byte {at.offset}"
         if self.spec.spans and self.spec.spans[0].document == NO_DOCUMENT:
@@ -114,7 +114,7 @@ class MapTask:
         return f"{place}, map task {self.spec.task}"
 
     def position(self) -> str:
-        """Names the record at work without the task, if the record comes from an input file."""
+        """Names the current record without the task, if the record comes from an input file."""
         at = self.ctx.input
         return self.where() if at.file is None else f"{shown(at.file)}, byte {at.offset}"
 
@@ -134,7 +134,7 @@ class MapTask:
 
 
 def run_operator_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Runs a map task with users' functions; see :func:`mrcore.engine.task.run_task`."""
+    """Runs a map task from its plan file; see :func:`mrcore.engine.task.run_task`."""
     task = MapTask(spec, env)
     try:
         if isinstance(spec.target, PartWrite):
@@ -149,6 +149,7 @@ def run_operator_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def _run_part(task: MapTask, target: PartWrite) -> TaskResult:
+    """Runs a task of a stage without a shuffle, which writes a part file."""
     spec = task.spec
     env = task.env
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
@@ -183,6 +184,7 @@ def _held_by_input(spec: TaskSpec) -> int:
 
 
 def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
+    """Collects the key-value pairs that Python functions produce, and writes them to a run file."""
     from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of
 
     spec = task.spec
@@ -209,7 +211,7 @@ def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
 
 
 def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskResult:
-    """Distributes the rows of a sort, a top-N or a join to buckets."""
+    """Packs the rows of a sort, a top-N or a join into shuffle records, and writes them to a run file by partition."""
     from mrcore.engine.rows.row_output import RowTaker
     from mrcore.kernels.python.codec import ValueCodec
     from mrcore.kernels.shuffle.buckets import BucketWriter
@@ -240,6 +242,7 @@ def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskR
             else:
                 packer = RowPacker(writer, layout, limit)
             task.rows = RowTaker(pairing, rows, packer.add, env, tables)
+        # Rows that fall back to Python reach the same writer through the PairPacker.
         bytes_in, records_in = _run_source(task, PairPacker(writer, ValueCodec(dumps, loads), packer))
         if packer is not None:
             packer.trim()
@@ -254,6 +257,7 @@ def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskR
 
 
 def _tables(task: MapTask, doing: RowPairing | RowWriting) -> Sequence[LookupTable]:
+    """Returns the hash tables of the broadcast joins and runtime filters among the native steps."""
     source = task.spec.source
     if not isinstance(source, RowSource) or not source.sides:
         return ()
@@ -286,9 +290,9 @@ def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
         task.page.close()
     if program.teardown is not None:
         with UserCode(task.where, task.spec.memory):
-            made = program.teardown(ctx)
-            if made is not None:
-                Chain((), sink, ctx).push_all(made, "teardown")  # its elements go to the sink, not through map()
+            last_elements = program.teardown(ctx)
+            if last_elements is not None:
+                Chain((), sink, ctx).push_all(last_elements, "teardown")  # straight to the sink, not through map()
     return read
 
 

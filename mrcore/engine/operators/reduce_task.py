@@ -38,16 +38,17 @@ if TYPE_CHECKING:
     from mrcore.engine.python.program_input import ProgramInput
     from mrcore.engine.spec import TaskSpec
 
-GROUPS_A_CALL = 1000
+GROUPS_A_CALL = 1000  # groups that are reduced between two reports of progress
 
 
 def run_operator_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Runs a reduce task with users' functions; see :func:`mrcore.engine.task.run_task`."""
-    env.drop()
+    """Runs a reduce task from its plan file; see :func:`mrcore.engine.task.run_task`."""
+    env.drop()  # frees the buffers that were kept for map tasks
     assert spec.code is not None and isinstance(spec.target, PartWrite)
     plan = read_plan(spec.code, env.file(spec.code.name), env.definitions)
-    env.contain(spec.code)
+    env.contain(spec.code)  # limits the memory of user functions
     if plan.merging is not None and spec.target.form == "lines" and not env.skip:
+        # Try the kernels first. If they meet a record that only Python can decode, the task starts over in Python.
         with contextlib.suppress(NotRows):
             return write_rows(spec, spec.target, plan, env)
     return write_rows(spec, spec.target, replace(plan, merging=None), env)
@@ -56,13 +57,13 @@ def run_operator_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 def write_rows(
     spec: TaskSpec, target: PartWrite, plan: TaskPlan, env: TaskEnv, path: bytes | None = None
 ) -> TaskResult:
-    """Runs native code, if the plan says how, else the functions of its operators.
+    """Reduces the partition and writes a part: natively if the plan has ``merging``, else with Python functions.
 
     Args:
-        path: of the file to write; None: that of the attempt.
+        path: of the file to write; by default the output of this task attempt.
 
     Raises:
-        NotRows: functions must run, from the beginning.
+        NotRows: the kernels have met a record that only Python can decode. Call it again without ``merging``.
     """
     ctx = Context(spec.task, "reduce", env.note, env.traceparent)
     with (
@@ -129,9 +130,9 @@ def _reduce(
                 if row.folder:
                     output.end_folder(row.folder)
             if program.teardown is not None:
-                made = program.teardown(ctx)
-                if made is not None:
-                    chain.push_all(made, "teardown")
+                last_elements = program.teardown(ctx)
+                if last_elements is not None:
+                    chain.push_all(last_elements, "teardown")
     finally:
         page.close()
     return reducer.skipped
@@ -140,7 +141,7 @@ def _reduce(
 def _trying(
     shuffle: Shuffle, fold: Callable[[Any], Any] | None, ctx: Context, key_at_work: Callable[[], Any]
 ) -> tuple[Callable[[Any], Any] | None, Callable[..., Any] | None]:
-    """Returns the fold and the reducer, each of which first tests the values of several map tasks together."""
+    """Wraps the fold, or else the reducer, so that it first verifies the combiner on values of several map tasks."""
     own = shuffle.reduce
     if fold is not None:
         finish = fold

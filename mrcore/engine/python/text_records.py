@@ -118,8 +118,8 @@ class RecordSink:
         self.records = feed
         self.memory = memory
         self._written_out = written_out
-        self._path = b""
-        self._next = 0  # the file at work, and the first offset that none of its keys has yet
+        self._path = b""  # of the current file
+        self._next = 0  # the first offset that no key of this file has yet
 
     def open(self, path: bytes) -> None:
         """Sets the file of the text that is fed next."""

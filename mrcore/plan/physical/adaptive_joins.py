@@ -83,10 +83,10 @@ class AdaptiveJoin(NamedTuple):
         types = {column.name: column.type for column in held}
         probed = {a: b for a, b in join.on if types[a] != "float"}  # equal floats may differ in the sign of a zero
         taken = tuple([(_HELD + name, name) for name in types if name not in probed])
-        made = [(name, Col(probed.get(name, _HELD + name))) for name in types]
-        made += [(new, Col(old)) for new, old in join.taken]
+        selected = [(name, Col(probed.get(name, _HELD + name))) for name in types]
+        selected += [(new, Col(old)) for new, old in join.taken]
         how = "left" if join.how == "right" else "inner"
-        return Lookup(0, held, self._on(LEFT), how, taken), (Select(tuple(made)), *self.after)
+        return Lookup(0, held, self._on(LEFT), how, taken), (Select(tuple(selected)), *self.after)
 
     def _on(self, held: int) -> tuple[tuple[str, str], ...]:
         return self.join.on if held == RIGHT else tuple([(b, a) for a, b in self.join.on])
@@ -101,16 +101,16 @@ def adaptive_join(graph: StageGraph, index: int) -> AdaptiveJoin | None:
     right, left = [join_input(stage, source) for source in stage.sources]
     if right is None or left is None:
         return None
-    types = [{column.name: column.type for column in one.columns} for one in (left, right)]
+    types = [{column.name: column.type for column in side.columns} for side in (left, right)]
     if any(types[0][a] != types[1][b] for a, b in join.on):
         return None  # ints are compared with floats
     has_floats = join.how == "right" and any(types[0][a] == "float" for a, _ in join.on)
     is_free = join.is_unordered and join.how in BUILD_SIDES and left.is_native and right.is_native and not has_floats
-    made = AdaptiveJoin(join, (right, left), _steps_after(graph, index) if is_free else None, None)
+    adaptive = AdaptiveJoin(join, (right, left), _steps_after(graph, index) if is_free else None, None)
     is_shared = any(isinstance(source.read, Shuffled) for source in stage.sources)
-    if join.build and not is_shared and made.can_filter(JOIN_INPUTS.index(join.build)):
-        made = made._replace(filters=JOIN_INPUTS.index(join.build))
-    return None if made.after is None and made.filters is None else made
+    if join.build and not is_shared and adaptive.can_filter(JOIN_INPUTS.index(join.build)):
+        adaptive = adaptive._replace(filters=JOIN_INPUTS.index(join.build))
+    return None if adaptive.after is None and adaptive.filters is None else adaptive
 
 
 def join_input(stage: Stage, source: Source) -> JoinInput | None:
@@ -122,9 +122,9 @@ def join_input(stage: Stage, source: Source) -> JoinInput | None:
         return None
     if (pairing := pairing_of(stage, source)) is None or (isinstance(read, Rows) and read.sample is not None):
         return None
-    made = columns_after(pairing.columns, pairing.steps)
-    columns = tuple([Column(one.name, one.type, unseen=one.unseen) for one in made])
-    is_native = can_be_left(made)
+    shuffled = columns_after(pairing.columns, pairing.steps)
+    columns = tuple([Column(column.name, column.type, unseen=column.unseen) for column in shuffled])
+    is_native = can_be_left(shuffled)
     if isinstance(read.form, JsonLines) and not read.form.is_closed and scanned(source).is_whole:
         is_native = False  # a row may have keys that no column has
     return JoinInput(pairing.steps, columns, is_native and CARRIED_KEYS not in read.columns)
@@ -147,28 +147,28 @@ def may_defer(graph: StageGraph, index: int) -> bool:
     stage = graph.stages[index]
     readers = graph.readers[index]
     if isinstance(stage.emit, Runs):
-        return all((found := adaptive_join(graph, one)) is not None and found.after is not None for one in readers)
+        return all((join := adaptive_join(graph, reader)) is not None and join.after is not None for reader in readers)
     if len(readers) != 1 or index in graph.ends:
         return False
     reader = graph.stages[readers[0]]
-    if reader.reads.count(index) != 1 or any(side.stage == index for one in reader.sources for side in one.sides):
+    if reader.reads.count(index) != 1 or any(side.stage == index for source in reader.sources for side in source.sides):
         return False
     if reader.grouping is not None:
         return True
-    return (found := adaptive_join(graph, readers[0])) is not None and found.after is not None
+    return (join := adaptive_join(graph, readers[0])) is not None and join.after is not None
 
 
 def show_choices(graph: StageGraph, index: int) -> list[tuple[str, str]]:
     """Returns the lines of ``explain()`` about a join stage, each with its label."""
-    found = adaptive_join(graph, index)
+    join = adaptive_join(graph, index)
     lines = []
-    if found is None:
+    if join is None:
         return []
-    if found.filters is not None:
-        side = JOIN_INPUTS[found.filters]
+    if join.filters is not None:
+        side = JOIN_INPUTS[join.filters]
         lines.append(("filter", f"the keys of the {side} input filter the other before its shuffle"))
-    if found.build_sides:
-        side = "smaller" if len(found.build_sides) > 1 else JOIN_INPUTS[found.build_sides[0]]
+    if join.build_sides:
+        side = "smaller" if len(join.build_sides) > 1 else JOIN_INPUTS[join.build_sides[0]]
         text = f"broadcast hash join if its build side, the {side} input, fits in memory at run time"
         lines.append(("or", text + (f"; stage {graph.readers[index][0]} probes" if may_defer(graph, index) else "")))
     return lines

@@ -25,8 +25,8 @@ def with_buckets(
     Args:
         columns: of the rows before the steps.
     """
-    counted = {one.buckets: _bucket_of(one.column) for one in groups.aggregates if one.buckets}
-    used = columns_used(groups.by, tuple([one for one in groups.aggregates if not one.buckets]))
+    counted = {aggregate.buckets: _bucket_of(aggregate.column) for aggregate in groups.aggregates if aggregate.buckets}
+    used = columns_used(groups.by, tuple([aggregate for aggregate in groups.aggregates if not aggregate.buckets]))
     if not counted:
         return steps, used
     is_last = bool(steps) and isinstance(steps[-1], Windows | Sessions)  # groups follow these directly

@@ -54,13 +54,13 @@ def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
         more = f", {streams} stream{'s' * (streams != 1)}" if streams else ""
         lines.append(f"input      {files:,} file{'s' * (files != 1)}, {sizing.input_bytes:,} bytes{more}")
     items = [source.read for stage in graph.stages for source in stage.sources if isinstance(source.read, Objects)]
-    lines += [f"input      {len(found.items):,} in-memory items" for found in items]
+    lines += [f"input      {len(read.items):,} in-memory items" for read in items]
     for (index, number), splits in sizing.splits.items():
         bound = "about" if splits.is_equal else "at most"
         size = f"{bound} {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
         source = graph.stages[index].sources[number]
-        made = _show_made(graph.stages[index])
-        what = "documents" if isinstance(source.read, Documents) else _show_files(source) + made
+        map_output = _show_made(graph.stages[index])
+        what = "documents" if isinstance(source.read, Documents) else _show_files(source) + map_output
         lines.append(f"map        {_tasks(len(splits.tasks))}, {size}: {what}")
         if splits.scan is not None:
             lines.append(f"scan       {_show_scan(splits.scan, len(splits.inputs))}")

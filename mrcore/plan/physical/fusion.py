@@ -1,13 +1,13 @@
 """Operator fusion: finds the operators of a stage that the row kernels run in one pass over each batch.
 
-The kernels take a map task's operators in one of three ways, or not at all:
+The kernels run a map task's operators in one of three ways, or not at all:
 
 - *writing*: all of them, up to the rows in the task's output;
 - *pairing*: all of them, up to the shuffle records of a sort, top-N or join;
 - *feeding*: the first ones, whose rows then become Python objects for the rest.
 
-They take a reduce task's operators if they can merge the shuffled rows and write the result. In each case the task
-keeps the Python steps, for batches that the kernels turn down; see :mod:`mrcore.engine.rows.row_output`.
+They run a reduce task's operators if they can merge the shuffled rows and write the result. In each case the task
+keeps the Python steps as a fallback for batches that the kernels reject; see :mod:`mrcore.engine.rows.row_output`.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class Scanned(NamedTuple):
     """What the operators of a source need of the rows that it scans."""
 
     columns: Columns
-    is_whole: bool  # they need whole rows, with any keys of JSON that no column has
+    is_whole: bool  # they need whole rows, including JSON keys that are not in the schema
 
 
 class NativeSteps(NamedTuple):
@@ -86,7 +86,7 @@ def _columns_with(read: Rows | LeftRows, names: Collection[str]) -> Columns:
 
 
 def native_prefix(operators: Sequence[Operator], columns: Columns) -> NativeSteps:
-    """Returns the native steps of as many first operators as have one, for rows of these columns."""
+    """Returns the native steps for the longest prefix of the operators that the kernels can run on these columns."""
     known = {column.name: column for column in columns}
     steps = []
     for operator in operators:
@@ -102,7 +102,7 @@ def native_steps(operators: Sequence[Operator], columns: Columns, *, are_written
     """Returns the native steps of all operators; None if one has none, or if the kernels cannot hold the result.
 
     Args:
-        are_written: the rows go to an output. It takes lists that the steps have made, unless these may have NaN.
+        are_written: the rows go to an output, which also accepts computed lists, except of floats, which may be NaN.
     """
     steps, results = native_prefix(operators, columns)
     if len(steps) < len(operators):
@@ -127,7 +127,10 @@ def steps_without_fallback(source: Source) -> tuple[RowStep, ...] | None:
 
 
 def native_map(stage: Stage, source: Source) -> RowWriting | RowPairing | None:
-    """Returns how the kernels run all operators of a source, or all behind its function of batches; else None."""
+    """Returns the kernels' arguments for the map tasks of a source; None if some operator needs Python.
+
+    If the source has a user function on batches, the kernels run only the operators after it.
+    """
     operators = source.operators
     if (batches := source.row_batches) is not None:
         columns = batches.columns
@@ -138,6 +141,7 @@ def native_map(stage: Stage, source: Source) -> RowWriting | RowPairing | None:
         return None
     if stage.exchange is None:
         return _writing(operators, columns, stage.emit)
+    # Before a shuffle, the last operator is the key. It packs the rows that the others produce.
     if (key := source.key) is None or (native := native_steps(operators[:-1], columns)) is None:
         return None
     return key.pairing(columns, native.steps, native.columns)
@@ -153,7 +157,7 @@ def feeding(source: Source) -> RowFeeding | None:
     fields = _fields_read(source, columns)
     steps = []
     for operator, step in zip(source.operators, native_prefix(source.operators, (*columns, *fields)).steps):  # noqa: B905
-        # A feed gives each row the place of the scanned row, and does not look for packed keys.
+        # A feed reports each row at its position in the input, so no step may add rows. Nor does it unpack JSON keys.
         if isinstance(operator, Lookup | Explode | RestoreOtherKeys) or _replaces(operator, fields):
             break
         steps.append(step)
@@ -180,7 +184,7 @@ def _replaces(operator: Operator, fields: Columns) -> bool:
 
 
 def _writing(operators: Sequence[Operator], columns: Columns, emit: Emit) -> RowWriting | None:
-    """Returns how the kernels run operators that end with encoding rows; None if they cannot."""
+    """Returns the kernels' arguments for operators of which the last encodes the output; None if they need Python."""
     if not isinstance(emit, Lines) or not operators or not isinstance(operators[-1], EncodeRows):
         return None
     if emit.format == "jsonl" and not emit.columns:  # any elements, whose bytes are written as text
@@ -200,22 +204,23 @@ def _typed_names(columns: Columns) -> list[tuple[str, str]]:
 
 
 def native_reduce(stage: Stage) -> tuple[RowMerging, RowWriting] | None:
-    """Returns how the kernels merge the shuffled rows of a stage and write the result; None if they cannot."""
+    """Returns the kernels' arguments for merging a stage's shuffled rows and for writing them; None if Python must."""
     if (merged := _merged(stage)) is None:
         return None
     merging, columns = merged
-    writing = _writing(stage.after[1:], columns, stage.emit)
+    writing = _writing(stage.after[1:], columns, stage.emit)  # after[0] is the merge itself
     return None if writing is None else (merging, writing)
 
 
 def reduced_columns(stage: Stage) -> Columns:
-    """Returns the columns behind the operators of a stage's reduce tasks; none if the kernels cannot run these."""
+    """Returns the output columns of a stage's reduce tasks; empty if the kernels cannot run their operators."""
     merged = _merged(stage)
     native = None if merged is None else native_steps(stage.after[1:], merged[1])
     return () if native is None else native.columns
 
 
 def _merged(stage: Stage) -> tuple[RowMerging, Columns] | None:
+    """Returns the native form of a stage's join, sort or top-N, and its output columns; None if there is none."""
     if stage.merge is None:
         return None
     inputs = []

@@ -70,11 +70,11 @@ class Splits(NamedTuple):
     @property
     def packings(self) -> dict[str, bytes]:
         """The packings of the inputs, each with the path of one that has it. Of a stream, also that of its bytes."""
-        found = {source.packing: source.path for source in self.inputs}
-        for source in self.inputs if STREAM in found else ():
+        paths = {source.packing: source.path for source in self.inputs}
+        for source in self.inputs if STREAM in paths else ():
             if source.packing == STREAM and not source.raw:
-                found[packing_of_rows(source.path, streams.first_bytes(source.path, HEAD_BYTES))] = source.path
-        return found
+                paths[packing_of_rows(source.path, streams.first_bytes(source.path, HEAD_BYTES))] = source.path
+        return paths
 
 
 def python_split(input_bytes: int) -> int:
@@ -141,46 +141,46 @@ def find_source(
 
 def splits_of(inputs: list[Input], files: Text | Rows, *, is_index: bool, where: tuple[Expression, ...]) -> Splits:
     """Does what :func:`find_source` does, for inputs that are known."""
-    found: tuple[Input, ...] = ()
+    unpruned: tuple[Input, ...] = ()
     if isinstance(files, Rows) and where and any(column.in_path for column in files.columns):
         from mrcore.plan.folder_columns import wanted_inputs
 
         if len(wanted := wanted_inputs(inputs, files.columns, where)) < len(inputs):
-            found = tuple(inputs)
+            unpruned = tuple(inputs)
             inputs = wanted
     if is_index:
         inputs = sorted(inputs, key=lambda source: shown_name(source.path))
     density = EXPANSION if isinstance(files.form, Columnar) and file_format(files.form).is_compressed else 1
     size = sum([source.bytes for source in inputs])
     is_known = not any(source.is_stream for source in inputs)
-    return Splits(inputs, [], 0, size, is_known, found, density=density)
+    return Splits(inputs, [], 0, size, is_known, unpruned, density=density)
 
 
-def with_scan(found: Splits, stage: Stage, source: Source) -> Splits:
+def with_scan(splits: Splits, stage: Stage, source: Source) -> Splits:
     """Adds to the inputs of a source how they are read, if they are columnar."""
     assert isinstance(source.read, Text | Rows)
     if isinstance(source.read, Documents) or not isinstance(source.read.form, Parquet):
-        return found._replace(needs_pyarrow=isinstance(source.read.form, Columnar))
+        return splits._replace(needs_pyarrow=isinstance(source.read.form, Columnar))
     from mrcore.plan.physical.parquet_scans import plan_scan
 
-    scan = plan_scan(source, found.inputs, is_fused=stage.is_fused)
-    return found._replace(scan=scan, needs_pyarrow=scan.by_pyarrow > 0)
+    scan = plan_scan(source, splits.inputs, is_fused=stage.is_fused)
+    return splits._replace(scan=scan, needs_pyarrow=scan.by_pyarrow > 0)
 
 
-def with_scan_memory(found: Splits, most: int) -> Splits:
+def with_scan_memory(splits: Splits, most: int) -> Splits:
     """Tells the tasks of a Parquet source whether their splits are balanced, and how many bytes their scan may hold."""
-    if found.scan is None:
-        return found
-    held = 0 if found.needs_pyarrow else min(found.scan.bytes, most) + found.scan.footer_bytes
-    balanced = found.split_bytes if found.is_equal else 0
+    if splits.scan is None:
+        return splits
+    held = 0 if splits.needs_pyarrow else min(splits.scan.bytes, most) + splits.scan.footer_bytes
+    balanced = splits.split_bytes if splits.is_equal else 0
     tasks = [
-        tuple([replace(span, balanced_bytes=balanced, reader_bytes=held) for span in spans]) for spans in found.tasks
+        tuple([replace(span, balanced_bytes=balanced, reader_bytes=held) for span in spans]) for spans in splits.tasks
     ]
-    return found._replace(tasks=tasks)
+    return splits._replace(tasks=tasks)
 
 
 def split_inputs(
-    found: Splits, files: Text | Rows, split: int | None, slots: int | None, *, is_native: bool, is_index: bool,
+    splits: Splits, files: Text | Rows, split: int | None, slots: int | None, *, is_native: bool, is_index: bool,
     in_order: bool = False, order: LineOrder | None = None, is_grouped: bool = False,
 ) -> Splits:  # fmt: skip
     """Divides the inputs that :func:`find_source` found among map tasks.
@@ -196,14 +196,14 @@ def split_inputs(
     Raises:
         UsageError: the splits would be too many.
     """
-    inputs = found.inputs
-    total = found.size
+    inputs = splits.inputs
+    total = splits.size
     density = DENSITY if is_native and isinstance(files.form, Columnar) else 1
     size = split if split is not None else config.split_size(total) // density if is_native else python_split(total)
     if size and total // size > TASKS_MAX:
         raise UsageError(f"too many map tasks: {total // size:,} splits of {size:,} bytes: write a larger --split")
     whole = in_order or (isinstance(files, Text) and files.keys.cross_lines)
-    continuing = _continuing(inputs, found.logs) if in_order and found.logs and not is_index else ()
+    continuing = _continuing(inputs, splits.logs) if in_order and splits.logs and not is_index else ()
     uncut = () if order is None else _uncut(inputs, order)
 
     def has_entries(source: Input) -> bool:
@@ -216,7 +216,7 @@ def split_inputs(
 
         return find_entries(source) if has_entries(source) else ()
 
-    is_fixed = slots is None or split is not None or bool(continuing) or any(one.packing == STREAM for one in inputs)
+    is_fixed = slots is None or split is not None or bool(continuing) or any(file.packing == STREAM for file in inputs)
     if slots is None or is_fixed:
         tasks = plan_splits(
             inputs, size or 1, per_file=size == 0, taper=split is None, whole=whole, entries_of=entries_of,
@@ -236,7 +236,7 @@ def split_inputs(
     serial = {spans[0].document for spans in tasks if spans[0].needs_unpacker and not spans[0].is_growing}
     large = [inputs[at] for at in sorted(serial) if (inputs[at].size or 0) >= SLOW_BYTES]
     slow = [source.path for source in large if not source.is_stream and has_entries(source)]
-    return found._replace(tasks=tasks, split_bytes=size, slow=tuple(slow), is_equal=not is_fixed)
+    return splits._replace(tasks=tasks, split_bytes=size, slow=tuple(slow), is_equal=not is_fixed)
 
 
 def _check_records(inputs: list[Input], record_size: int) -> None:

@@ -57,13 +57,13 @@ def in_order(nodes: Sequence[Node]) -> set[bytes]:
     Args:
         nodes: inputs stand before the nodes that read them.
     """
-    found: set[bytes] = set()
+    ordered: set[bytes] = set()
     for node in reversed(nodes):
         if _is_ordered(node):
-            found.add(node.digest)
-        if node.digest in found and not isinstance(node, SHUFFLES):
-            found.update(one.digest for one in node.inputs)
-    return found
+            ordered.add(node.digest)
+        if node.digest in ordered and not isinstance(node, SHUFFLES):
+            ordered.update(child.digest for child in node.inputs)
+    return ordered
 
 
 def part_orders(plan: Node) -> Node:
@@ -72,18 +72,18 @@ def part_orders(plan: Node) -> Node:
     uses = _uses(nodes)
     if not any(isinstance(node, SHUFFLES) and len(uses[node.digest]) > 1 for node in nodes):
         return plan
-    made: dict[tuple[bytes, _Use | None], Node] = {}
+    rebuilt: dict[tuple[bytes, _Use | None], Node] = {}
     for node in nodes:
         here = list(uses[node.digest])
         # One kind has the shuffle as it is, and so have readers of no kind.
         first = min((use for use in here if not use.ordered), key=lambda use: use.parts or 0, default=None)
         for use in (None, *here):
             takes = _passed_on(node, use)
-            new = node.reading(tuple([made[one.digest, takes] for one in node.inputs]))
+            new = node.reading(tuple([rebuilt[child.digest, takes] for child in node.inputs]))
             if isinstance(node, SHUFFLES) and len(here) > 1 and use is not None and use != first:
                 new = InOrder(new) if use.ordered else _in_parts(new, use.parts)
-            made[node.digest, use] = new
-    return made[plan.digest, None]
+            rebuilt[node.digest, use] = new
+    return rebuilt[plan.digest, None]
 
 
 def _in_parts(shuffle: Node, parts: int | None) -> Node:
@@ -102,13 +102,13 @@ def _is_ordered(node: Node) -> bool:
 
 def _uses(nodes: Sequence[Node]) -> dict[bytes, dict[_Use, None]]:
     """Returns for each node what its readers want of it, without another shuffle in between."""
-    found: dict[bytes, dict[_Use, None]] = {node.digest: {} for node in nodes}
+    uses: dict[bytes, dict[_Use, None]] = {node.digest: {} for node in nodes}
     for node in reversed(nodes):
-        for use in (None, *found[node.digest]):
+        for use in (None, *uses[node.digest]):
             if (takes := _passed_on(node, use)) is not None:
-                for one in node.inputs:
-                    found[one.digest][takes] = None
-    return found
+                for child in node.inputs:
+                    uses[child.digest][takes] = None
+    return uses
 
 
 def _passed_on(node: Node, use: _Use | None) -> _Use | None:
@@ -127,9 +127,9 @@ def below_clocks(nodes: list[Node]) -> set[bytes]:
 
     Each of their readers reads the files again, instead of rows that a stage has left.
     """
-    found = set[bytes]()
+    digests: set[bytes] = set()
     for node in nodes:
         step = operator_of(node) if isinstance(node, Clocked | Operate) else None
         if isinstance(step, Clock) and step.is_ordered:
-            found |= {below.digest for below in walk(node)[:-1]}
-    return found
+            digests |= {below.digest for below in walk(node)[:-1]}
+    return digests

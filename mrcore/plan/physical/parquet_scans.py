@@ -71,18 +71,18 @@ def plan_scan(source: Source, inputs: Sequence[Input], *, is_fused: bool) -> Par
     reasons = []
     most = footer_bytes = rows = 0
     with expect_footers(some := sampled(inputs)):
-        for one in some:
-            with contextlib.suppress(InputError), open_input(one.path) as fd, reading(one.path):  # a task reports it
-                footer = open_footer(fd, one.path, read.form)
-                found = _bytes_of(footer, columns)
+        for file in some:
+            with contextlib.suppress(InputError), open_input(file.path) as fd, reading(file.path):  # a task reports it
+                footer = open_footer(fd, file.path, read.form)
+                bytes_or_reason = _bytes_of(footer, columns)
                 footer_bytes = max(footer_bytes, footer.size)
                 rows += sum(group.rows for group in footer.row_groups)
-                if isinstance(found, str):
-                    reasons.append(found)
+                if isinstance(bytes_or_reason, str):
+                    reasons.append(bytes_or_reason)
                 else:
-                    most = max(most, found)
+                    most = max(most, bytes_or_reason)
     if len(some) < len(inputs):
-        rows = rows * sum(one.bytes for one in inputs) // max(1, sum(one.bytes for one in some))
+        rows = rows * sum(file.bytes for file in inputs) // max(1, sum(file.bytes for file in some))
     most += COLUMN_BYTES * (len(columns) + 1)
     return ParquetScan(len(reasons), reasons[0] if reasons else "", most, footer_bytes, rows)
 
@@ -94,7 +94,7 @@ def _bytes_of(footer: Footer, columns: Sequence[Column]) -> int | str:
         return leaves
     if not footer.row_groups:
         return 0
-    group = max(footer.row_groups, key=lambda one: (one.size, one.rows))
+    group = max(footer.row_groups, key=lambda row_group: (row_group.size, row_group.rows))
     total = 0
     for leaf in filter(None, leaves):
         chunk = footer.chunk(group, leaf)

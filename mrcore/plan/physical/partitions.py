@@ -17,8 +17,8 @@ RANGES_MAX = 64
 STREAM_RANGES = 16
 PART_BYTES = 16 * config.MIB  # input bytes per partition that does not become a part file, for functions
 ROWS_PART_BYTES = 64 * config.MIB  # the same for native code
-FEW_PARTS = 4
-FEW_BYTES = 4 * config.MIB  # the least number of these partitions, and the bytes from which it pays off
+FEW_PARTS = 4  # the least number of these partitions, for an input of FEW_BYTES or more
+FEW_BYTES = 4 * config.MIB  # input bytes from which several partitions pay off
 
 
 def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: bool, density: int = 1) -> int:
@@ -118,7 +118,7 @@ def _inner_parts(size: int, part_bytes: int) -> int:
 
 def parts_of(files: list[Lines]) -> int | None:
     """Returns the number of part files that one of these ends asks for, if any does."""
-    return next((one.parts for one in files if one.parts is not None), None)
+    return next((lines.parts for lines in files if lines.parts is not None), None)
 
 
 def shuffle_of(stage: Stage, partitions: int) -> tuple[int, tuple[bytes, ...] | None]:

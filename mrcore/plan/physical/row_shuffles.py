@@ -20,10 +20,10 @@ if TYPE_CHECKING:
 
 
 def plan_row_shuffle(node: Join | Order | Best, mixed: Collection[str]) -> Node:
-    """Returns the nodes that replace one.
+    """Returns the physical nodes that replace a logical join, sort or top-N.
 
     Args:
-        mixed: see :func:`mixed_keys`.
+        mixed: the keys that may hold both ints and floats; see :func:`mixed_keys`.
     """
 
     def key_of(name: str, descends: bool = False) -> KeyColumn:
@@ -33,9 +33,10 @@ def plan_row_shuffle(node: Join | Order | Best, mixed: Collection[str]) -> Node:
         keys = zip(node.floats, node.left_on, node.right_on, strict=True)
         floats = tuple([is_float or left in mixed or right in mixed for is_float, left, right in keys])
         join = hash_join_of(msgspec.structs.replace(node, floats=floats))
+        # The right side comes first, because the reducer holds a key's right rows while its left rows stream past.
         records = Union((Operate(node.right, join.right), Operate(node.left, join.left)))
         return Operate(Group(records), join)
-    limit = min(node.limit, sys.maxsize) if isinstance(node, Best | FirstOfOrder) else None  # as the kernels count
+    limit = min(node.limit, sys.maxsize) if isinstance(node, Best | FirstOfOrder) else None  # must fit a C integer
     if isinstance(node, Best):
         order = tuple([key_of(*column) for column in node.order])
         key = ShuffleKey("grouped", tuple(map(key_of, node.by)), node.names, node.columns, order, limit)
@@ -59,7 +60,7 @@ def hash_join_of(node: Join) -> HashJoin:
 
 
 def mixed_keys(plan: Node) -> set[str]:
-    """Returns the names of the keys that are floats inside of JSON objects. Python finds ints among these."""
+    """Returns the shuffle keys that are float fields of JSON objects, where Python may parse some values as ints."""
     mixed: set[str] = set()
     for node in walk(plan):
         for rows, names in zip(node.inputs, _key_names(node), strict=False):

@@ -15,7 +15,7 @@ def conditions_on(stage: Stage, source: Source) -> tuple[Expression, ...]:
     """Returns conditions that all wanted rows of a source meet; none if its reader can make no use of them."""
     read = source.read
     has_ranges = isinstance(read, Rows) and isinstance(read.form, Columnar) and file_format(read.form).has_statistics
-    if not isinstance(read, Rows) or not (has_ranges or any(one.in_path for one in read.columns)):
+    if not isinstance(read, Rows) or not (has_ranges or any(column.in_path for column in read.columns)):
         return ()
     from mrcore.engine.expr.pruning import conditions_of
 

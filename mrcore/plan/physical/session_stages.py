@@ -25,8 +25,8 @@ def find_sessions(graph: StageGraph) -> StageGraph:
     """Returns the graph in which stages of their own find sessions."""
     if not any(map(_has_sessions, graph.stages)):
         return graph
-    stages = list[Stage]()
-    moved = list[int]()  # new index of each stage
+    stages: list[Stage] = []
+    moved: list[int] = []  # new index of each stage
     for stage in graph.stages:
         stage = msgspec.structs.replace(stage, sources=tuple([source.renumbered(moved) for source in stage.sources]))
         if _has_sessions(stage):

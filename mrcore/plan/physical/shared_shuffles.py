@@ -34,22 +34,22 @@ class _Shuffle(NamedTuple):
 def share_shuffles(graph: StageGraph) -> StageGraph:
     """Returns the graph in which stages that shuffle a source alike share one shuffle of it."""
     fused = dict(_of_fused(graph))
-    found = [
+    candidates = [
         [fused[index]] if index in fused else list(_of_pairs(graph, index)) for index in range(len(graph.stages))
     ]
-    many = Counter(shuffle.digest for shuffles in found for shuffle in shuffles)
-    chosen = [next((one for one in shuffles if many[one.digest] > 1), None) for shuffles in found]
-    uses = Counter(one.digest for one in chosen if one is not None)
-    made: dict[bytes, int] = {}  # index of each stage that is added
+    many = Counter(shuffle.digest for shuffles in candidates for shuffle in shuffles)
+    chosen = [next((shuffle for shuffle in shuffles if many[shuffle.digest] > 1), None) for shuffles in candidates]
+    uses = Counter(shuffle.digest for shuffle in chosen if shuffle is not None)
+    added: dict[bytes, int] = {}  # index of each stage that is added
     moved: list[int] = []  # new index of each stage
     stages: list[Stage] = []
     for stage, shared in zip(graph.stages, chosen, strict=True):
         sources = [source.renumbered(moved) for source in stage.sources]
         if shared is not None and uses[shared.digest] > 1:
-            if shared.digest not in made:
-                made[shared.digest] = len(stages)
+            if shared.digest not in added:
+                added[shared.digest] = len(stages)
                 stages.append(msgspec.structs.replace(shared.stage, sources=(sources[shared.source],)))
-            sources[shared.source] = Source(Shuffled(made[shared.digest], sources[shared.source]))
+            sources[shared.source] = Source(Shuffled(added[shared.digest], sources[shared.source]))
         moved.append(len(stages))
         stages.append(msgspec.structs.replace(stage, sources=tuple(sources)))
     return msgspec.structs.replace(graph, stages=tuple(stages), ends=tuple(moved[end] for end in graph.ends))
@@ -95,15 +95,15 @@ def _parted(graph: StageGraph, alike: Sequence[int]) -> list[tuple[int, _Shuffle
     """
     if all(graph.stages[index].exchange is None for index in alike):
         return []
-    files = {index: found[0].parts for index in alike if (found := graph.files_of(index))}
+    files = {index: outputs[0].parts for index in alike if (outputs := graph.files_of(index))}
     is_range = any(graph.stages[index].exchange == Exchange("range") for index in alike)
     others = Exchange("hash", next(iter(files.values()))) if files else Exchange("range" if is_range else "hash")
     is_index = isinstance(graph.stages[alike[0]].reducer, Index)
     reducer = Index() if is_index else Count()
-    made = []
+    shuffles = []
     for index in alike:
         stage = graph.stages[index]
         exchange = Exchange("hash", files[index]) if index in files else others
         shuffled = Stage(stage.sources, exchange, reducer, emit=Runs())
-        made.append((index, _Shuffle(digest_of((stage.text, is_index, exchange)), shuffled)))
-    return made
+        shuffles.append((index, _Shuffle(digest_of((stage.text, is_index, exchange)), shuffled)))
+    return shuffles

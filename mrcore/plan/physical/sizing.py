@@ -150,17 +150,19 @@ def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int
     partitions: dict[int, int] = {}
     for index, stage in enumerate(graph.stages):
         if stage.is_fused:
-            found = _splits_of(graph, index, splits)
-            partitions[index] = native_partitions(graph, index, found, slots, in_process=in_process)
+            stage_splits = _splits_of(graph, index, splits)
+            partitions[index] = native_partitions(graph, index, stage_splits, slots, in_process=in_process)
     samples = frozenset(index for index in partitions if (index, 0) in splits and _samples(graph, index, splits))
-    made = Sizing(splits, partitions, samples, workers, 0, 0, 0, options.tmp_limit, None, 0)
-    made = made._replace(slots=max(1, slots), is_legacy=slots == LEGACY)
-    made = _divide(graph, options, made)
-    scan_bytes = SCAN_LEAST + (made.memory - made.memory_least) // max(1, made.workers) // SCAN_SHARE
-    return made._replace(splits={at: with_scan_memory(found, scan_bytes) for at, found in splits.items()})
+    sizing = Sizing(splits, partitions, samples, workers, 0, 0, 0, options.tmp_limit, None, 0)
+    sizing = sizing._replace(slots=max(1, slots), is_legacy=slots == LEGACY)
+    sizing = _divide(graph, options, sizing)
+    scan_bytes = SCAN_LEAST + (sizing.memory - sizing.memory_least) // max(1, sizing.workers) // SCAN_SHARE
+    return sizing._replace(
+        splits={at: with_scan_memory(source_splits, scan_bytes) for at, source_splits in splits.items()}
+    )
 
 
-def _split(graph: StageGraph, at: tuple[int, int], found: Splits, options: Options, slots: int) -> Splits:
+def _split(graph: StageGraph, at: tuple[int, int], source_splits: Splits, options: Options, slots: int) -> Splits:
     """Divides the files of a source, given by its stage and its number there, among map tasks."""
     stage = graph.stages[at[0]]
     source = stage.sources[at[1]]
@@ -168,10 +170,10 @@ def _split(graph: StageGraph, at: tuple[int, int], found: Splits, options: Optio
     assert isinstance(read, Files)
     if isinstance(stage.reducer, MultiPass):
         assert read.form is not None
-        return stage.reducer.split(found, read.form, options.split, max(1, slots))
+        return stage.reducer.split(source_splits, read.form, options.split, max(1, slots))
     is_fixed = slots == LEGACY or _has_visible_splits(graph, at[0])
     return split_inputs(
-        found, read, options.split, None if is_fixed else slots, is_native=is_read_natively(stage, source),
+        source_splits, read, options.split, None if is_fixed else slots, is_native=is_read_natively(stage, source),
         is_index=is_index(stage), in_order=source.is_in_order, order=stage.line_order,
         is_grouped=stage.grouping is not None,
     )  # fmt: skip
@@ -187,8 +189,8 @@ def size_intermediate(
     stage = graph.stages[index]
     source = stage.sources[number]
     assert isinstance(source.read, Files)
-    found = splits_of(inputs, source.read, is_index=is_index(stage), where=conditions_on(stage, source))
-    splits = _split(graph, (index, number), found._replace(places={}), options, sizing.slots)
+    undivided = splits_of(inputs, source.read, is_index=is_index(stage), where=conditions_on(stage, source))
+    splits = _split(graph, (index, number), undivided._replace(places={}), options, sizing.slots)
     partitions = dict(sizing.partitions)
     for fused in partitions:
         if graph.maps_of(fused) == index:
@@ -248,8 +250,8 @@ def _file_sources(graph: StageGraph) -> Iterator[tuple[tuple[int, int], Stage, S
 def _check_streams(splits: dict[tuple[int, int], Splits]) -> None:
     """Refuses a stream that several stages would read."""
     read: dict[bytes, tuple[int, int]] = {}
-    for at, found in splits.items():
-        for source in found.inputs:
+    for at, source_splits in splits.items():
+        for source in source_splits.inputs:
             if source.is_stream and read.setdefault(source.path, at) != at:
                 raise UsageError(
                     f"a pipe can be read only once: {shown(source.path)}: save it as a file, or call checkpoint() on "
@@ -261,7 +263,7 @@ def _workers(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: 
     """Returns the number that the user asks for; else one per core, or none for a small job."""
     if options.workers is not None:
         return options.workers
-    is_one_stream = sum(len(found.tasks) for found in splits.values()) == 1 and not _all_of(splits).size
+    is_one_stream = sum(len(source_splits.tasks) for source_splits in splits.values()) == 1 and not _all_of(splits).size
     if _is_small(graph, splits, options) or (is_one_stream and all(stage.is_fused for stage in graph.stages)):
         return 0  # a stream that turns out to be long gets workers later; see size_reduce()
     return min(resources.cores(), WORKERS_MAX)
@@ -284,7 +286,7 @@ def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options:
 
     Functions of the user's always get workers: they may be slow, crash, or change the state of their process.
     """
-    if graph.calls_user or not all(found.is_known for found in splits.values()):
+    if graph.calls_user or not all(source_splits.is_known for source_splits in splits.values()):
         return False
     work_bytes = 0
     for index, stage in enumerate(graph.stages):
@@ -310,15 +312,15 @@ def _is_small_input(splits: dict[tuple[int, int], Splits]) -> bool:
 
 def _splits_of(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits]) -> Splits:
     """Returns what a native stage reads; if functions leave it, that is as much as all inputs."""
-    found = splits.get((graph.maps_of(index), 0))
-    return _all_of(splits) if found is None else found
+    stage_splits = splits.get((graph.maps_of(index), 0))
+    return _all_of(splits) if stage_splits is None else stage_splits
 
 
 def _all_of(splits: dict[tuple[int, int], Splits]) -> Splits:
     density = max([each.density for each in splits.values()], default=1)
     size = sum([each.size for each in splits.values()])
     is_known = all(each.is_known for each in splits.values())
-    return Splits([one for each in splits.values() for one in each.inputs], [], 0, size, is_known, density=density)
+    return Splits([file for each in splits.values() for file in each.inputs], [], 0, size, is_known, density=density)
 
 
 def _samples(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits]) -> bool:

@@ -299,11 +299,11 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
     @functools.cached_property
     def readers(self) -> list[list[int]]:
         """For each stage, the later stages that read it."""
-        found: list[list[int]] = [[] for _ in self.stages]
+        readers: list[list[int]] = [[] for _ in self.stages]
         for index, stage in enumerate(self.stages):
             for read in dict.fromkeys(stage.reads):
-                found[read].append(index)
-        return found
+                readers[read].append(index)
+        return readers
 
     def only(self, ends: Collection[int]) -> StageGraph:
         """Returns the graph of some of the ends, without the stages that only other ends need."""
@@ -314,9 +314,11 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
         numbers = {index: number for number, index in enumerate(sorted(wanted))}
         replace = msgspec.structs.replace
         stages = [self.stages[index] for index in numbers]
-        made = tuple([replace(one, sources=tuple([s.renumbered(numbers) for s in one.sources])) for one in stages])
+        renumbered = tuple([
+            replace(stage, sources=tuple([source.renumbered(numbers) for source in stage.sources])) for stage in stages
+        ])  # fmt: skip
         kept_ends = tuple([numbers[end] for end in self.ends if end in wanted])
-        return replace(self, stages=made, ends=kept_ends, writers=sum(index < self.writers for index in numbers))
+        return replace(self, stages=renumbered, ends=kept_ends, writers=sum(index < self.writers for index in numbers))
 
     def maps_of(self, index: int) -> int:
         """Returns the stage whose map tasks read a fused stage's text: itself, or the one whose shuffle it shares."""
@@ -330,15 +332,15 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
 
     @functools.cached_property
     def _files(self) -> list[list[Lines]]:
-        found: list[list[Lines]] = [[] for _ in self.stages]
+        outputs: list[list[Lines]] = [[] for _ in self.stages]
         for index in range(len(self.stages) - 1, -1, -1):
             stage = self.stages[index]
             if stage.cell is not None:  # later jobs read the same parts, so no end can choose their number
                 continue
             if index in self.ends and isinstance(stage.emit, Lines) and not stage.ordered:
-                found[index].append(stage.emit)
+                outputs[index].append(stage.emit)
             for reader in self.readers[index]:
                 follows = len(self.stages[reader].sources) == 1 and self.stages[reader].exchange is None
                 if follows or isinstance(stage.emit, Runs):
-                    found[index] += found[reader]
-        return found
+                    outputs[index] += outputs[reader]
+        return outputs

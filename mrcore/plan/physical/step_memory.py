@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 
 COLUMN_BYTES = 17 << 10  # of a batch
 COLUMNS_FREE = 1000  # that a task may read before their batch counts
-CALL_BYTES = 2 << 10
-VALUE_BYTES = 200  # objects for an operation and for a value of a set, in both tiers
+CALL_BYTES = 2 << 10  # of the objects for one operation, in both tiers
+VALUE_BYTES = 200  # of the objects for one value of a set, in both tiers
 TEXT_COPIES = 8  # of a set, in messages, specs and programs
 PATTERN_BYTES = 24 << 20  # of a process: RE2 with pyarrow, and the caches of all matchers
 
@@ -24,13 +24,13 @@ def bytes_of_steps(stage: Stage) -> int:
     most = 0
     for source in stage.sources:
         named, conditions = _expressions(stage, source)
-        made: list[Expression] = [one for _, one in named if not isinstance(one, Col)]
-        columns = min(len(made), len(dict(named)))
+        computed: list[Expression] = [expression for _, expression in named if not isinstance(expression, Col)]
+        columns = min(len(computed), len(dict(named)))
         if isinstance(source.read, Rows | LeftRows) and len(source.read.columns) > COLUMNS_FREE:
             from mrcore.plan.physical.fusion import scanned
 
             columns += max(0, len(scanned(source).columns) - COLUMNS_FREE)
-        most = max(most, COLUMN_BYTES * columns + sum(map(_bytes_of, (*made, *conditions))))
+        most = max(most, COLUMN_BYTES * columns + sum(map(_bytes_of, (*computed, *conditions))))
     return most
 
 
@@ -39,10 +39,10 @@ def bytes_of_patterns(stage: Stage) -> tuple[int, int]:
 
     ``extract()`` does not need any, because release 0.9.0 ran it under the smallest budgets.
     """
-    operations = set[str]()
+    operations: set[str] = set()
     for source in stage.sources:
         named, left = _expressions(stage, source)
-        left += [one for _, one in named]
+        left += [expression for _, expression in named]
         while left:
             if isinstance(call := left.pop(), Call):
                 operations.add(call.operation.partition(".")[0])

@@ -21,13 +21,13 @@ _TEXT_NODES = nodes.Scan | nodes.Tokens | nodes.Group | nodes.Distinct | nodes.S
 
 
 def prepare(plan: Node, memory: int | None = None) -> Node:
-    """Returns the plan as it is to be lowered.
+    """Returns the optimized logical plan, from which the physical plan is built.
 
-    First come the rules on rows that look at a whole plan, each of which needs what those before it have found: which
-    rows and columns are wanted, which types they have, and which sides of joins are small.
+    The rules on rows run first. Each looks at the whole plan and depends on the results of those before it: which rows
+    and columns are needed, which types they have, and which sides of joins are small.
 
     Args:
-        memory: bytes that the user allows the job; None: the user did not say.
+        memory: the job's memory budget in bytes, or None if the user has set none.
     """
     plan = keep_types(plan)
     if all(isinstance(node, _TEXT_NODES) for node in walk(plan)):
@@ -40,13 +40,13 @@ def prepare(plan: Node, memory: int | None = None) -> Node:
 
 
 def _normalize_rows(plan: Node) -> Node:
-    """Expresses what it can by typed steps on rows, which the optimizer understands."""
+    """Rewrites nodes as typed row steps where possible, because the optimizer understands only those."""
     from mrcore.plan.rewrite.column_values import group_values
     from mrcore.plan.rewrite.json_columns import key_json_values
     from mrcore.plan.rewrite.row_columns import type_expressions
 
     kinds = set(map(type, walk(plan)))
-    if nodes.Scan in kinds and plan.is_bounded:  # the state of a stream has a say; see code_like()
+    if nodes.Scan in kinds and plan.is_bounded:  # for a stream it depends on the stored state; see code_like()
         from mrcore.plan.rewrite.line_tables import read_line_tables
 
         plan = read_line_tables(plan)
@@ -80,8 +80,8 @@ def _optimize_rows(plan: Node, memory: int | None) -> Node:
         from mrcore.plan.rewrite.broadcast_joins import choose_broadcast_joins
 
         plan = choose_broadcast_joins(plan, memory)
-    # Part files show which joins are broadcast, so further pushdown must wait for that choice.
-    if plan.is_bounded:  # a stream's state has its steps as they are
+    # A broadcast changes which rows go to which part file, so further pushdown, which could sway it, comes afterwards.
+    if plan.is_bounded:  # the stored state of a stream depends on its steps, so these must not move
         plan = push_predicates(plan)
     if nodes.Join not in kinds:
         return plan
@@ -89,7 +89,7 @@ def _optimize_rows(plan: Node, memory: int | None) -> Node:
 
     plan = choose_build_sides(plan)
     joined = [below.digest for node in walk(plan) if isinstance(node, nodes.Join) for below in node.inputs]
-    if len(set(joined)) == len(joined):
+    if len(set(joined)) == len(joined):  # no node is an input of several joins
         return plan
     from mrcore.plan.rewrite.loop_inputs import partition_loop_inputs
 

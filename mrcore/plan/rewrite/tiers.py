@@ -85,21 +85,21 @@ def _materialize_shared(plan: Node) -> Node:
     nodes = walk(plan)
     readers = Counter(below.digest for node in nodes for below in node.inputs)
     shared = {node.digest for node in nodes if readers[node.digest] > 1 and isinstance(node, _MAKES_ROWS)}
-    branches = [one for node in nodes if isinstance(node, Union) and columns_of(node) for one in node.branches]
-    shared |= {one.digest for one in branches if isinstance(before_steps(one), Join | Order | Best)}
+    branches = [branch for node in nodes if isinstance(node, Union) and columns_of(node) for branch in node.branches]
+    shared |= {branch.digest for branch in branches if isinstance(before_steps(branch), Join | Order | Best)}
     limits = {node.digest for node in nodes if isinstance(node, Limit | RowIndex)}
     if not (shared or limits) or any(isinstance(node, Clocked) for node in nodes):  # event time needs the rows' files
         return plan
-    made: dict[bytes, Node] = {}
+    rebuilt: dict[bytes, Node] = {}
     for node in nodes:
-        new = node.reading(tuple([made[one.digest] for one in node.inputs]))
+        new = node.reading(tuple([rebuilt[child.digest] for child in node.inputs]))
         is_left = (node.digest in shared or node.digest in limits) and has_all_columns(node) and not _is_filtered(node)
         if isinstance(new, Limit | RowIndex) and not has_all_columns(node):
             new = _with_other_keys(new, node.inputs[0])
         elif is_left and not isinstance(new, RowIndex) and (columns := columns_of(node)) and can_be_left(columns):
             new = Limit(new.input, new.limit, columns) if isinstance(new, Limit) else Materialized(new, columns)
-        made[node.digest] = new
-    return made[plan.digest]
+        rebuilt[node.digest] = new
+    return rebuilt[plan.digest]
 
 
 def _with_other_keys(node: Limit | RowIndex, rows: Node) -> Node:

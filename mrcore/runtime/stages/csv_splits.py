@@ -88,7 +88,9 @@ class SplitAligner:
 
         if (rows := spec.unaligned_rows) is None:
             return spec
-        spans = tuple([self._files[rows.form, one.path].aligned(one) if is_cut(one) else one for one in spec.spans])
+        spans = tuple(
+            [self._files[rows.form, span.path].aligned(span) if is_cut(span) else span for span in spec.spans]
+        )
         if isinstance(spec.source, TextSource):
             return replace(spec, source=TextSource(spans, spec.source.keys, replace(rows, certain=True)))
         return replace(spec, source=replace(rows, spans=spans, certain=True))
@@ -121,20 +123,20 @@ class _Boundaries:
 
     def verify(self) -> list[Span]:
         """Chains the scanned ranges together; returns the spans that were not scanned from their likely first row."""
-        found = []
+        to_rescan = []
         for span in self.unverified():
             first = self._verified.get(span.start, self._likely.get(span.start))
             if first is None:
                 continue
             end = first if first >= span.stop else self._ends.get((span.stop, first))
             if end is None:
-                found.append(replace(span, start=first))
+                to_rescan.append(replace(span, start=first))
             elif span.start in self._verified:
                 self._verified[span.stop] = end
                 del self._spans[span.stop]
             else:
                 self._likely[span.stop] = end
-        return found
+        return to_rescan
 
     def rest(self) -> tuple[Span, ...]:
         """Returns the spans that the scans so far leave unverified; the first begins with a verified row."""
@@ -169,8 +171,8 @@ def confirmed(spec: TaskSpec, result: TaskResult) -> TaskSpec:
     from mrcore.engine.scan.row_boundaries import is_cut
 
     assert isinstance(spec.source, RowSource)
-    found = dict(zip(filter(is_cut, spec.spans), result.row_ranges, strict=False))
-    spans = tuple([replace(span, start=found[span].first) if span in found else span for span in spec.spans])
+    row_ranges = dict(zip(filter(is_cut, spec.spans), result.row_ranges, strict=False))
+    spans = tuple([replace(span, start=row_ranges[span].first) if span in row_ranges else span for span in spec.spans])
     return replace(spec, task=0, source=replace(spec.source, spans=spans, certain=True))
 
 

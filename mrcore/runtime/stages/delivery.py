@@ -133,14 +133,14 @@ class Delivery:
         from mrcore.engine.parts.folder_parts import check_folder_count
 
         assert self.sink is not None
-        for path, one in listed_parts(part):
-            self.types.append(() if one.folder else part.types)
+        for path, entry in listed_parts(part):
+            self.types.append(() if entry.folder else part.types)
             self.sink.take(replace(
-                part, output=path, bytes_out=one.size, records_out=one.records, check=one.check, folder=one.folder,
-                types=self.types[-1],
+                part, output=path, bytes_out=entry.size, records_out=entry.records, check=entry.check,
+                folder=entry.folder, types=self.types[-1],
             ))  # fmt: skip
-            self.records += one.records
-            self.bytes += one.size
+            self.records += entry.records
+            self.bytes += entry.size
         if self._lines is not None and self._lines.folders:
             check_folder_count(len(self.types))
 

@@ -63,7 +63,7 @@ def run_distribution(tasks: TextTasks) -> Reduced:
     def reduce_specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
         targets: Sequence[Target] = [spec.target] * count
         if is_placed and delivery is not None and isinstance(spec.target, PartWrite):
-            targets = delivery.place(spec.target, [sum(one.sizes[task] for one in maps) for task in range(count)])
+            targets = delivery.place(spec.target, [sum(result.sizes[task] for result in maps) for task in range(count)])
         return [replace(spec, task=task, target=target) for task, target in enumerate(targets)]
 
     # Blocks that stay in the page cache are not compressed.

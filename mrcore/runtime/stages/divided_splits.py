@@ -58,7 +58,7 @@ def _is_divisible(steps: StageSteps, index: int) -> bool:
     stage = steps.graph.stages[index]
     if index not in steps.deliveries or steps.graph.readers[index] or not isinstance(stage.emit, Lines):
         return False
-    is_equal = any(found.is_equal for (reader, _), found in steps.sizing.splits.items() if reader == index)
+    is_equal = any(splits.is_equal for (reader, _), splits in steps.sizing.splits.items() if reader == index)
     if is_equal or steps.options.split is not None:
         return False
     reads_whole_files = any(
@@ -94,7 +94,7 @@ def _counts(sizes: Sequence[int], slots: int, least: int) -> list[int]:
 def _divide(spans: Sequence[Span], count: int) -> Iterator[tuple[Span, ...]]:
     """Yields at most ``count`` consecutive ranges of about equal size. Compressed and small files stay whole."""
     share = -(-_size(spans) // count)
-    taken = list[Span]()
+    taken: list[Span] = []
     room = share
     for span in spans:
         can_cut = not span.packing and span.size >= LOOK_BYTES  # a smaller file may turn out to be compressed

@@ -2,8 +2,8 @@
 
 That input is written to column files first. If its table fits in memory, the join is a broadcast hash join, which the
 next join or aggregation runs in its own map tasks. Otherwise both inputs are shuffled, and the keys of the written one
-filter the other. A semi, anti or left join can hold only its right input, so a smaller left input first reduces that to
-the rows with its keys.
+filter the other. A semi, anti or left join can build its table only from the right input. If the left one is smaller,
+its keys first filter the right one.
 
 Every choice follows from the plan, the results of steps and :func:`table_limit`, so a resumed job has the same steps.
 """
@@ -42,13 +42,13 @@ HOPELESS = 8  # an input whose estimated size is so many times the limit is not 
 REDUCTION = 4  # a build side in column files is written again, with fewer rows, if it is so many times the other
 SHUFFLE_COST = 3  # of a row, about, in units of adding it to a table
 TEXT_COST = 6  # of adding a row whose key is text or has several columns, in the same units
-FEW_ROWS = 2_000_000  # whose table is built in about the time that a shuffle takes to start
+FEW_ROWS = 2_000_000  # a table of so many rows is built in about the time that a shuffle takes to start
 FILTER_SHARE = 4  # a runtime filter may take a quarter of the limit
-STREAM_ROWS = 1e15  # assumed of a pipe
+STREAM_ROWS = 1e15  # the row count assumed for a pipe, whose size is unknown
 
 
 class JoinStrategy:
-    """Runs the part of a join stage that comes before its shuffle, or replaces it. So of a shuffle that joins share."""
+    """Replaces the shuffle of a join stage by a broadcast, or prepares it. Defers a shuffle that joins share."""
 
     def __init__(self, tasks: OperatorTasks) -> None:
         self._tasks = tasks
@@ -57,7 +57,7 @@ class JoinStrategy:
         self._index = tasks.index
 
     def run(self) -> int | None:
-        """Returns how many parts the stage has made; None if its shuffle has to run."""
+        """Returns the number of parts written, which is 0 for a deferred stage; None if the shuffle has to run."""
         stage = self._tasks.stage
         left = self._steps.left
         if isinstance(stage.emit, Runs) and may_defer(self._graph, self._index):  # perhaps no join needs the shuffle
@@ -80,7 +80,7 @@ class JoinStrategy:
             return None
         self._steps.counters.add_own({"adaptive_broadcasts": 1})
         if may_defer(self._graph, self._index) and not self._ends_chain(joined):
-            left.defer(self._index, joined)
+            left.defer(self._index, joined)  # the next stage probes the table in its own map tasks
             return 0
         parts = self._write(joined)
         left.put(self._index, parts)
@@ -98,7 +98,10 @@ class JoinStrategy:
         return lines is not None and lines.grouped is None and chain >= len(joined.scan.sides) + STALE_MAX
 
     def _broadcast(self, join: AdaptiveJoin, inputs: dict[int, Pipeline]) -> Pipeline | None:
-        """Returns the joined rows; None if no table fits. It replaces the inputs that it has written."""
+        """Returns the pipeline of a broadcast hash join; None if no table fits in memory or a shuffle is faster.
+
+        An input that it writes to column files is replaced in ``inputs``, so that a shuffle need not compute it again.
+        """
         small = min(inputs, key=lambda at: _size(inputs[at]))
         limit = self._limit
         if _size(inputs[small]) > HOPELESS * limit:
@@ -106,6 +109,7 @@ class JoinStrategy:
         build = small if small in join.build_sides else 1 - small
         factor = REDUCTION if inputs[build].is_plain else 1
         if build != small and factor * _size(inputs[small]) < _size(inputs[build]):
+            # The join's kind rules out the smaller input as the build side, but its keys can shrink the other.
             inputs[small] = self._written(inputs[small])
             runtime_filter, table = self._filter(join, small, inputs[small])
             inputs[build] = inputs[build].then((runtime_filter,), (table,))
@@ -123,7 +127,7 @@ class JoinStrategy:
             return None
         probe = inputs[1 - build]
         if probe.scan.sides and (probe.table_bytes + held.size > limit or len(probe.scan.sides) >= CHAIN_MAX):
-            probe = self._written(probe)
+            probe = self._written(probe)  # ends the chain of joins, whose tables a task holds all at once
         return probe.then((lookup, *after), (held,))
 
     def _pays(self, join: AdaptiveJoin, build: Pipeline, probe: Pipeline) -> bool:
@@ -132,7 +136,7 @@ class JoinStrategy:
         return build.rows <= max(FEW_ROWS, cost * (build.rows + probe.rows) / self._steps.sizing.slots)
 
     def _prepare_shuffle(self, join: AdaptiveJoin, inputs: dict[int, Pipeline]) -> None:
-        """Has the map tasks of a shuffle read what is written already, and apply the runtime filter."""
+        """Points the shuffle's map tasks at the inputs that are written already, and adds the runtime filter."""
         sources = self._tasks.stage.sources
         left = self._steps.left
         filters = None
@@ -152,13 +156,17 @@ class JoinStrategy:
             self._tasks.add_filter(1 - join.filters, *filters)
 
     def _filter(self, join: AdaptiveJoin, number: int, rows: Pipeline) -> tuple[Lookup, Table]:
+        """Builds a runtime filter from the keys of an input; returns the step that applies it, and its table."""
         lookup = join.runtime_filter(number)
         table = build_table(self._steps, self._index, rows, lookup, self._limit // FILTER_SHARE)
         assert table is not None  # a filter shrinks to any limit
         return lookup, table
 
     def _filter_of_keys(self, join: AdaptiveJoin, number: int, rows: Pipeline) -> tuple[Lookup, Table] | None:
-        """Returns the filter of an input whose rows column files cannot hold. The shuffle will read it again."""
+        """Builds a runtime filter from an input that cannot be stored in column files, by writing only its keys.
+
+        The shuffle then reads the input a second time, so there is no filter if it may come from a pipe.
+        """
         if rows.reads_input and self._steps.sizing.has_streams:
             return None
         names = {name for _, name in join.runtime_filter(number).on}
@@ -166,7 +174,7 @@ class JoinStrategy:
         rows = rows._replace(scan=replace(rows.scan, whole=False)).then((keys,))
         return self._filter(join, number, self._written(rows, is_counted=False))
 
-    def _pipeline(self, number: int, found: JoinInput) -> Pipeline | None:
+    def _pipeline(self, number: int, side: JoinInput) -> Pipeline | None:
         """Returns an input of a stage, up to the columns that are shuffled; None if it is shuffled already."""
         left = self._steps.left
         source = self._tasks.stage.sources[number]
@@ -177,18 +185,18 @@ class JoinStrategy:
             reads = row_sources(self._steps, self._index, number)
             count = _rows_in(self._steps.sizing.splits[self._index, number], read)
             scan = replace(reads[0], spans=(), sides=()) if reads else RowSource((), read.form, scanned(source).columns)
-            rows = Pipeline(scan, tuple([one.spans for one in reads]), count)
+            rows = Pipeline(scan, tuple([task_source.spans for task_source in reads]), count)
         else:
             assert isinstance(read, LeftRows)
             columns = scanned(source).columns
             deferred = left.deferred(read.stage)
             if deferred is not None:
                 rows = deferred.then((selection_of(columns),))
-            elif all(map(_is_selection, found.steps)):
-                return stored_rows(left.read_by(self._index, read.stage), found.columns, read.stage)
+            elif all(map(_is_selection, side.steps)):
+                return stored_rows(left.read_by(self._index, read.stage), side.columns, read.stage)
             else:
                 rows = stored_rows(left.read_by(self._index, read.stage), columns, read.stage)
-        return rows.then(found.steps, left.tables.get((self._index, number), ()))
+        return rows.then(side.steps, left.tables.get((self._index, number), ()))
 
     def _written(self, rows: Pipeline, *, is_counted: bool = True) -> Pipeline:
         """Returns the same rows in column files, which last as long as the stage."""
@@ -196,8 +204,8 @@ class JoinStrategy:
             return rows
         parts = self._write(rows, is_counted=is_counted)
         self._steps.left.hold(self._index, [part.path for part in parts])
-        made = stored_rows(parts, rows.columns)
-        return made._replace(fraction=min(1.0, rows.fraction * made.rows / max(1.0, rows.rows)))
+        stored = stored_rows(parts, rows.columns)
+        return stored._replace(fraction=min(1.0, rows.fraction * stored.rows / max(1.0, rows.rows)))
 
     def _write(self, rows: Pipeline, *, is_counted: bool = True) -> list[LeftPart]:
         steps = self._steps
@@ -221,7 +229,7 @@ def _rows_in(splits: Splits, read: Rows) -> float:
 
 def _is_selection(step: RowStep) -> bool:
     """Whether a step only leaves out columns, or changes their order."""
-    return isinstance(step, Select) and all(one == Col(name) for name, one in step.columns)
+    return isinstance(step, Select) and all(expression == Col(name) for name, expression in step.columns)
 
 
 def _size(rows: Pipeline) -> float:

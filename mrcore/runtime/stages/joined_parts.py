@@ -35,7 +35,10 @@ def join_parts(
     operators = [_operator_of(pieces) for pieces in parts]
     if _is_compressed_in_ranges(parts, target, operators, steps.sizing.slots):
         parts = _compress(steps, stage, parts, target)
-        operators = [replace(one, types=one.types[:1] * len(some)) for one, some in zip(operators, parts, strict=True)]
+        operators = [
+            replace(operator, types=operator.types[:1] * len(pieces))
+            for operator, pieces in zip(operators, parts, strict=True)
+        ]
         target = replace(target, head=b"", text=None)
     specs = [
         TaskSpec(task, TextSource(spans_of_pieces(pieces)), (operator,), target, steps.grant.memory, target.is_result)
@@ -50,7 +53,7 @@ def _operator_of(pieces: Sequence[TaskResult]) -> CopyText:
         from mrcore.engine.python.column_types import differ, merged_types
 
         merged = merged_types(types)
-        if not any(differ(one, merged) for one in types):
+        if not any(differ(piece_types, merged) for piece_types in types):
             types = (merged,) * len(types)
     records = sum(piece.records_out for piece in pieces)
     payload = sum(piece.payload for piece in pieces)

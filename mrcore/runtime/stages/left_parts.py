@@ -122,10 +122,10 @@ class LeftParts:
 
     def inputs_of(self, stage: int) -> list[int]:
         """Returns the stages whose files the tasks of a stage may read, also through those that are deferred."""
-        found = [*self._graph.stages[stage].reads]
-        for read in found:  # which grows
-            found += self._graph.stages[read].reads if read in self._deferred else ()
-        return found
+        inputs = [*self._graph.stages[stage].reads]
+        for read in inputs:  # which grows
+            inputs += self._graph.stages[read].reads if read in self._deferred else ()
+        return inputs
 
     def hold(self, stage: int, paths: Sequence[bytes]) -> None:
         """Keeps files that a stage has written for its own later steps, until it is finished."""
@@ -169,11 +169,11 @@ class LeftParts:
     def let_go(self, done: int) -> None:
         """Removes the output of a stage that is done, and of those that it read, if no later stage reads it."""
         finished = [] if done in self._deferred else [done]
-        for one in finished:  # which grows
-            self._finished.add(one)
-            if held := self._held.pop(one, None):
-                self.drop(one, held)
-            for stage in dict.fromkeys((one, *self._graph.stages[one].reads)):
+        for index in finished:  # which grows
+            self._finished.add(index)
+            if held := self._held.pop(index, None):
+                self.drop(index, held)
+            for stage in dict.fromkeys((index, *self._graph.stages[index].reads)):
                 if self._graph.stages[stage].kept or not self._finished.issuperset(self._graph.readers[stage]):
                     continue
                 if self._deferred.pop(stage, None) is not None:
@@ -204,7 +204,7 @@ def remove_file(path: bytes, disk: DiskBudget) -> None:
 
 def ranges_of(files: Iterable[Span], size: int, before: int = 0) -> Iterator[tuple[Span, ...]]:
     """Divides the concatenated files into ranges of ``size`` bytes; the first is ``before`` bytes shorter."""
-    spans = list[Span]()
+    spans: list[Span] = []
     room = size - before
     for file in files:
         start = 0

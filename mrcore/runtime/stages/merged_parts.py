@@ -188,10 +188,10 @@ def _first(blocks: Iterable[Buffer], limit: int) -> Iterator[tuple[Buffer, int, 
     """Yields what :meth:`PartMerger._write` takes, up to so many elements."""
     records = payload = 0
     for block in blocks if limit else ():
-        first, found, more_records, more_payload = first_elements(block, limit)
+        first, count, more_records, more_payload = first_elements(block, limit)
         records = records + more_records
         payload = payload + more_payload
-        limit = limit - found
+        limit = limit - count
         yield first, records, payload
         if not limit:
             return

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 
 class OperatorTasks(StageTasks):
-    """See the module. A join may change the sources of its stage before they run."""
+    """Builds the specs of a stage's map and reduce tasks. :class:`JoinStrategy` may change its sources beforehand."""
 
     def __init__(self, runner: StageRunner, index: int) -> None:
         super().__init__(runner, index)
@@ -43,7 +43,7 @@ class OperatorTasks(StageTasks):
         self._compresses = self.steps.sizing.compresses_buckets(self.steps.options)
         self._changed: dict[int, Sequence[RowSource]] = {}  # what the tasks of a changed source read
         self._rewritten: set[int] = set()  # the sources whose input an earlier step has read and counted
-        self._recounted: set[int] = set()  # the map tasks of these
+        self._recounted: set[int] = set()  # the map tasks of those sources, whose input must not count twice
 
     @functools.cached_property
     def target(self) -> Target:
@@ -76,7 +76,7 @@ class OperatorTasks(StageTasks):
     # ---- changes by a join
 
     def read_written(self, number: int, rows: Pipeline) -> None:
-        """Has an input of a join read column files with the rows that its steps have made."""
+        """Replaces an input of a join by a scan of the column files to which its rows have been written."""
         key = self.sources[number].key
         assert key is not None
         self.sources[number] = Source(LeftRows(self.index, ColumnFiles(), rows.columns), (key,))
@@ -84,14 +84,14 @@ class OperatorTasks(StageTasks):
         self._rewritten.add(number)
 
     def run_shared_shuffle(self, index: int, rows: Pipeline) -> None:
-        """Runs an earlier stage that has put off the shuffle of an input, because joins might not need it."""
+        """Runs the shuffle of an earlier stage, which was deferred in case all joins that read it were broadcast."""
         shared = self.runner.tasks(index)
         assert isinstance(shared, OperatorTasks)
         shared.read_written(0, rows)
         self.runner.run_as_planned(index)
 
     def add_filter(self, number: int, runtime_filter: Lookup, table: Table) -> None:
-        """Has an input of a join apply a runtime filter before its rows are keyed."""
+        """Inserts a runtime filter into an input of a join, just before its shuffle key."""
         source = self.sources[number]
         reads = self._changed[number] if number in self._changed else row_sources(self.steps, self.index, number)
         *before, key = source.operators
@@ -101,7 +101,7 @@ class OperatorTasks(StageTasks):
 
     @functools.cached_property
     def _codes(self) -> list[Code]:
-        """The file of each source's plan. Nothing asks for them before a join has made its changes."""
+        """The plan file of each source. It is cached, so it must not be read until a join has made its changes."""
         stages = list(self.graph.stages)
         stages[self.index] = replace(self.stage, sources=tuple(self.sources))
         graph = replace(self.graph, stages=tuple(stages)) if self._changed else self.graph
@@ -111,9 +111,9 @@ class OperatorTasks(StageTasks):
 
     @functools.cached_property
     def _partitions(self) -> int:
-        """That of the run files which the stage merges, or a number that suits what it reads.
+        """The number of partitions: that of the run files which the stage merges, or one that suits its input's size.
 
-        If only one stage reads the run files that this one writes, both together decide.
+        If only one stage reads the run files that this one writes, the inputs of both stages count.
         """
         if runs := self.earlier_runs:
             return runs[0].partitions
@@ -127,7 +127,10 @@ class OperatorTasks(StageTasks):
         return python_partitions(self.graph, last, read_bytes, known=is_known, density=density)
 
     def _bytes_besides_input(self, index: int) -> int:
-        """Returns what a stage reads of earlier stages and of the program, in a measure that splits do not change."""
+        """Returns the bytes that a stage reads from earlier stages, caches and in-memory items.
+
+        It counts payload, not file sizes, so that the result does not depend on how the input was split.
+        """
         left = self.steps.left
         stage = self.graph.stages[index]
         earlier = [part.payload for read in stage.reads if left.has(read) for part in left.read_by(index, read)]
@@ -183,7 +186,8 @@ class OperatorTasks(StageTasks):
                 return self._run_divided(groups)
         if limit is None:
             self._prepare_advice(specs)
-        # With a limit, a few tasks may make enough. A job that can be resumed has one step, as it had in 0.9.0.
+        # With a limit, the first few tasks may produce enough rows, so tasks run in rounds that double their total.
+        # A resumable job runs them all in one step, as it did in 0.9.0.
         is_gradual = limit is not None and not steps.execution.is_resumable
         parts: list[TaskResult] = []
         while len(parts) < len(specs):
@@ -212,7 +216,7 @@ class OperatorTasks(StageTasks):
     # ---- reduce tasks
 
     def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
-        """Their sources lack the type of the keys, which only the map tasks find out."""
+        """Returns a spec for each partition. :meth:`reduce_half` adds the key type once map tasks have reported it."""
         from mrcore.runtime.stages.merged_parts import sampled_for_merge
 
         steps = self.steps
@@ -241,7 +245,7 @@ class OperatorTasks(StageTasks):
     # ---- other ways to run
 
     def run_instead(self) -> int | None:
-        """Hands on the rows of a cache without any task, or runs a join without its shuffle."""
+        """Passes on the files of a cache, or tries a broadcast join. Returns the number of parts, else None."""
         self.steps.execution.control.slow_advice = ""
         read = self.stage.sources[0].read
         if isinstance(read, Stored) and read.columns:  # the only source of the stage

@@ -66,8 +66,10 @@ def _scanned_columns(source: RowSource, names: Sequence[str]) -> set[str]:
     scanned = {column.name: column.name for column in source.columns}
     for step in source.steps:
         if isinstance(step, Select):
-            made = {name: scanned.get(one.name, "") if isinstance(one, Col) else "" for name, one in step.columns}
-            scanned = scanned | made if step.keeps else made
+            selected = {
+                name: scanned.get(value.name, "") if isinstance(value, Col) else "" for name, value in step.columns
+            }
+            scanned = scanned | selected if step.keeps else selected
         elif isinstance(step, Lookup):
             scanned |= {name: "" for name, _ in step.taken}
         elif not isinstance(step, Where):

@@ -70,15 +70,15 @@ class Pipeline(NamedTuple):
         """Returns the pipeline with further steps, whose lookups have these tables by the numbers of their sides."""
         first = len(self.scan.sides)
         kept = 1.0
-        made = [*self.scan.steps]
+        all_steps = [*self.scan.steps]
         for step in steps:
             if isinstance(step, Where):  # a guess must not outweigh the known sizes of the inputs
                 kept *= selectivity(step.condition) ** 0.5
             elif isinstance(step, Lookup):
                 kept *= 1.0 if step.how in ("left", "anti") else tables[step.side].fraction
                 step = replace(step, side=first + step.side)
-            made.append(step)
-        scan = replace(self.scan, steps=tuple(made), sides=(*self.scan.sides, *[table.source for table in tables]))
+            all_steps.append(step)
+        scan = replace(self.scan, steps=tuple(all_steps), sides=(*self.scan.sides, *[table.source for table in tables]))
         table_bytes = self.table_bytes + sum(table.size for table in tables)
         return self._replace(scan=scan, rows=self.rows * kept, fraction=self.fraction * kept, table_bytes=table_bytes)
 

@@ -41,8 +41,8 @@ if TYPE_CHECKING:
 INPUT_BYTES_MIN = 4 * config.MIB  # of a stage's input, for each reduce task
 RANGE_BYTES_MIN = 512 * config.KIB  # of records in a range: a task also has to open every run file
 SHUFFLE_BYTES_MIN = 4 * config.MIB  # of all records: with fewer, joining pieces costs more than dividing saves
-SAMPLES_MIN = 32
-SAMPLES_MAX = 1024  # of a run file
+SAMPLES_MIN = 32  # the fewest keys that are sampled from a run file
+SAMPLES_MAX = 1024  # the most keys that are sampled from a run file
 ALL_COLUMNS = -1
 
 
@@ -210,13 +210,13 @@ class _Ranges:
         idle = (NO_KEYS,) * self._tasks
 
         def specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
-            made = merge.specs(maps)
-            is_void = made[0].target != self._target  # the map tasks have to run again
-            return self._specs(made, (*(whole if is_void else self._choose(maps)), *idle)[: self._tasks])
+            undivided = merge.specs(maps)
+            is_void = undivided[0].target != self._target  # the map tasks have to run again
+            return self._specs(undivided, (*(whole if is_void else self._choose(maps)), *idle)[: self._tasks])
 
         def guess(maps: Sequence[TaskResult]) -> list[TaskSpec] | None:
-            made = merge.guess(maps)
-            return None if made is None else self._specs(made, (*self._choose(()), *idle)[: self._tasks])
+            undivided = merge.guess(maps)
+            return None if undivided is None else self._specs(undivided, (*self._choose(()), *idle)[: self._tasks])
 
         cluster = self._steps.options.cluster
         if self._chosen is None and not getattr(cluster, "detaches", False):
@@ -227,15 +227,15 @@ class _Ranges:
     def _specs(self, specs: Sequence[TaskSpec], ranges: Sequence[KeyRange]) -> list[TaskSpec]:
         """Returns a spec for each range, from those of the partitions."""
         are_pieces = self._writes_pieces(sum(keys != NO_KEYS for keys in ranges))
-        made = []
+        divided = []
         for task, keys in enumerate(ranges):
             spec = specs[keys.partition]
             assert isinstance(spec.source, RunSource)
             source = RunSource(keys=keys) if keys == NO_KEYS else replace(spec.source, keys=keys)
             if are_pieces and isinstance(spec.target, PartWrite):
                 spec = replace(spec, target=spec.target.piece, sync=False)
-            made.append(replace(spec, task=task, source=source))
-        return made
+            divided.append(replace(spec, task=task, source=source))
+        return divided
 
     def _writes_pieces(self, ranges: int) -> bool:
         """Whether a join follows. On a cluster it always does, because the step's outputs stay with the workers."""
@@ -306,9 +306,9 @@ def choose_ranges(samples: Sequence[KeySample], partitions: int, tasks: int, col
     weights: list[dict[bytes, int]] = [{} for _ in range(partitions)]
     for partition, key, weight in samples:
         group = key if columns == ALL_COLUMNS else first_columns(key, columns)
-        found = weights[partition if partitions > 1 else 0]  # a single task may merge all partitions of the files
-        found[group] = found.get(group, 0) + weight
-    sizes = [sum(one.values()) for one in weights]
+        key_weights = weights[partition if partitions > 1 else 0]  # a single task may merge all partitions of the files
+        key_weights[group] = key_weights.get(group, 0) + weight
+    sizes = [sum(key_weights.values()) for key_weights in weights]
     counts = [1] * partitions
     # Each further task goes to the partition whose ranges are the largest.
     largest = sorted([(-size, at) for at, size in enumerate(sizes)]) if sum(sizes) >= SHUFFLE_BYTES_MIN else []
@@ -328,15 +328,15 @@ def choose_ranges(samples: Sequence[KeySample], partitions: int, tasks: int, col
 
 def _splitters(weights: dict[bytes, int], ranges: int) -> list[bytes]:
     """Returns the first key of each range but the first. A heavy key gets a range, and the others share the rest."""
-    found: list[bytes] = []
-    left = sum(weights.values())
-    size = 0  # of this range and the later ones; of this range so far
+    splitters: list[bytes] = []
+    left = sum(weights.values())  # the weight of this range and the later ones
+    size = 0  # the weight of this range so far
     for number, (key, weight) in enumerate(sorted(weights.items())):
-        later = ranges - 1 - len(found)
+        later = ranges - 1 - len(splitters)
         is_full = (2 * size + weight) * (later + 1) > 2 * left  # this key would take it further from the mean
         if size and later and (is_full or len(weights) - number <= later):
-            found.append(key)
+            splitters.append(key)
             left = left - size
             size = 0
         size += weight
-    return found
+    return splitters

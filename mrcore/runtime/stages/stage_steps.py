@@ -279,5 +279,5 @@ def _uploading(step: Step, folder: str) -> Step:
     specs = merge.specs
     guess = merge.guess
     return step._replace(merge=merge._replace(
-        specs=lambda maps: uploading(specs(maps)), guess=lambda maps: (made := guess(maps)) and uploading(made)
+        specs=lambda maps: uploading(specs(maps)), guess=lambda maps: (guessed := guess(maps)) and uploading(guessed)
     ))  # fmt: skip
