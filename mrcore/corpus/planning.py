@@ -29,6 +29,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from mrcore.plan.schemas import Field
+
     Files = nodes.Table | nodes.Scan
     Link = nodes.Curate | nodes.Where | nodes.Sample
     """A node that can be a part of a chain."""
@@ -134,7 +136,7 @@ class _Cutter:
 
             end = nodes.Store(nodes.Apply(elements, "map", line_of), "text", single=True)
             scan = nodes.Table(paths, JsonLines(), ())
-        elif has_all_columns(elements) and any(column.type not in _EXACT_IN_JSON for column in schema.columns):
+        elif has_all_columns(elements) and any(map(_needs_parquet, schema.fields)):
             from mrcore.formats.arrow.arrow_library import import_pyarrow
             from mrcore.plan.rewrite import keep_types
 
@@ -142,7 +144,7 @@ class _Cutter:
             end = nodes.Store(elements, "parquet", single=True, columns=schema.columns)
             typed = keep_types(end)
             assert isinstance(typed, nodes.Write)
-            columns = [Column(column.name, column.type, arrow=column.arrow) for column in typed.columns]
+            columns = list(map(_as_read, schema.columns, typed.columns))
             scan = nodes.Table(paths, Parquet(), tuple(columns), inner=_fields(schema.inner, columns))
         else:
             end = nodes.Store(elements, "jsonl", single=True, columns=schema.columns)
@@ -155,6 +157,21 @@ class _Cutter:
         """Returns the folder of the next intermediate files. ``sample()`` of their rows is seeded by its number."""
         self._count += 1
         return b"%b%d/" % (INTERMEDIATE, self._count - 1)
+
+
+def _as_read(column: Column, written: Column) -> Column:
+    """Returns a column as the reader of a Parquet file has it, given how its writer takes it."""
+    from mrcore.formats.arrow.arrow_types import has_own_type, name_of, output_type
+
+    # The writer may take lists as bytes and nanoseconds as ints, so only its type of Arrow is that of the file.
+    arrow = name_of(output_type(written), column.type) if has_own_type(written) else ""
+    return Column(column.name, column.type, arrow=arrow)
+
+
+def _needs_parquet(field: Field) -> bool:
+    """Whether JSON would lose the type of a column, or the width that ``cast(narrow=True)`` has given it."""
+    origin = field.lineage.first
+    return field.column.type not in _EXACT_IN_JSON or (origin.source is None and bool(origin.column.arrow))
 
 
 def _fields(inner: Sequence[Column], columns: Sequence[Column]) -> tuple[Column, ...]:

@@ -7,6 +7,8 @@ import random
 import subprocess
 import sys
 from collections import Counter
+from datetime import date, time, timedelta
+from decimal import Decimal
 from pathlib import Path
 
 import pytest
@@ -207,3 +209,41 @@ def test_a_cluster_runs_chains(documents, shell, tmp_path):
             write(f"here/{name}/", split="16KiB", executor=HERE)
             write(f"there/{name}/", split="16KiB", executor=there)
     assert contents("there") == contents("here") and shell.gone(60)
+
+
+BEFORE = {
+    "select": lambda rows: rows.select(*rows.columns),
+    "sort": lambda rows: rows.sort("text"),
+    "join": lambda rows: rows.join(rows.select("text"), on="text").sort("text"),
+}
+
+
+@pytest.mark.parametrize("before", BEFORE)
+def test_columns_of_parquet_keep_their_types_through_steps_before_a_corpus_step(before):
+    arrow = pytest.importorskip("pyarrow")
+    parquet = pytest.importorskip("pyarrow.parquet")
+    columns = {
+        "text": ["a", "b"],
+        "list": [[1], None],
+        "struct": [{"day": date(2026, 1, 1)}, None],
+        "map": arrow.array([[("k", 1)], []], arrow.map_(arrow.string(), arrow.int32())),
+        "duration": [timedelta(hours=3), None],
+        "time": [time(1, 2), None],
+        "large": arrow.array([(1 << 64) - 1, 0], arrow.uint64()),
+        "wide": arrow.array([Decimal(10**30), None], arrow.decimal128(38, 2)),
+        "nanoseconds": arrow.array([1_000_001, None], arrow.timestamp("ns", "Europe/Berlin")),
+        "narrow": arrow.array([1, None], arrow.int8()),
+    }
+    parquet.write_table(arrow.table(columns), "in.parquet")
+    rows = mr.read_parquet("in.parquet")
+    deduplicated = BEFORE[before](rows).dedup()
+    assert deduplicated.collect(HERE) == rows.collect(HERE)
+    deduplicated.write_parquet("out.parquet", executor=HERE)
+    assert parquet.read_table("out.parquet") == parquet.read_table("in.parquet")
+
+
+def test_a_narrow_cast_lasts_through_a_corpus_step(documents):
+    parquet = pytest.importorskip("pyarrow.parquet")
+    rows = mr.read_jsonl("in").select("text", col("id").cast(mr.Int16, narrow=True))
+    rows.dedup().write_parquet("out.parquet", executor=HERE)
+    assert str(parquet.read_schema("out.parquet").field("id").type) == "int16"
