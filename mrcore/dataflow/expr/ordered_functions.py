@@ -1,28 +1,29 @@
-"""Window functions that depend on the order of rows, such as ``shift`` and ``rank``. Python computes them."""
+"""Plans window functions that depend on the order of rows, such as ``shift`` and ``rank``. Python computes them."""
 
 from __future__ import annotations
 
-import collections
-import datetime
-import functools
-import math
-import operator
 from typing import Any
 
 from mrcore.dataflow.expr.expressions import Expr, row_count
 from mrcore.dataflow.expr.selection import is_bool
 from mrcore.dataflow.methods.row_methods import as_read, column, new_name
 from mrcore.engine.expr.expressions import Col
+from mrcore.engine.functions.ordered_windows import ordered_results, partition_pair
+from mrcore.engine.operators.builtins import Builtin
 from mrcore.plan.logical_types import annotated
+from mrcore.plan.nodes import Operate
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS, PLAIN, TIMEDELTA
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
 
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.expr.placeholders import Ordered
+
+# Their names in the pickled plans of mrcore 0.10.0.
+_pair = partition_pair
+_results = ordered_results
 
 
 def computed(rows: Dataset[Any], number: str, found: Ordered, name: str) -> Dataset[Any]:
@@ -44,90 +45,11 @@ def computed(rows: Dataset[Any], number: str, found: Ordered, name: str) -> Data
     is_count = method in ("rank", "cum_count")
     logical = PLAIN if is_count else (schema_of(rows.plan) or NO_COLUMNS).logical_type(value)
     kind = "float" if is_float and logical.unit != TIMEDELTA else "int" if is_count else rows.schema[value]
-    groups = rows.map(functools.partial(_pair, found.keys, (number, value, ties))).group_by_key()
-    results = groups.flat_map(functools.partial(_results, method, setting)).named(**{number: "int", name: kind})
+    groups = _then(rows, Builtin("map", "partition_pair", (found.keys, (number, value, ties)))).group_by_key()
+    results = _then(groups, Builtin("flat_map", "ordered_results", (method, setting)))
+    results = results.named(**{number: "int", name: kind})
     return results if logical == PLAIN else results.with_columns(Expr(annotated(Col(name), logical)))
 
 
-def _pair(keys: tuple[str, ...], names: tuple[str, ...], row: dict[str, Any]) -> tuple[str, tuple[Any, ...]]:
-    key = [row[name] + 0.0 if type(row[name]) is float else row[name] for name in keys]  # there is one zero
-    return repr(key), tuple([row.get(name) for name in names])
-
-
-def _results(method: str, setting: Any, group: tuple[str, Iterable[Any]]) -> Iterator[tuple[int, Any]]:
-    """Yields the position and the result of each row of a group, in one pass."""
-    kind, _, name = method.partition("_")
-    step = {"shift": _Shift, "cum": _Cumulative, "forward": _Fill, "rolling": _Rolling, "rank": _Rank}[kind]
-    take = step(name, setting).take
-    for number, value, ties in group[1]:
-        yield number, take(value, ties)
-
-
-def _extreme(name: str, values: Iterable[Any]) -> Any:
-    """Returns the ``min`` or the ``max``; NaN only if there is no other value."""
-    return (min if name == "min" else max)([one for one in values if one == one], default=math.nan)
-
-
-class _Step:
-    """Takes the values of a group in their order."""
-
-    def __init__(self, name: str, setting: Any) -> None:
-        self.name, self.setting, self.count = name, setting, 0
-        self.last: Any = None
-        self.recent = collections.deque[Any]()
-
-    def take(self, value: Any, ties: int | None) -> Any:
-        raise NotImplementedError
-
-
-class _Shift(_Step):
-    def take(self, value: Any, ties: int | None) -> Any:
-        self.recent.append(value)
-        return self.recent.popleft() if len(self.recent) > self.setting else None
-
-
-class _Fill(_Step):
-    def take(self, value: Any, ties: int | None) -> Any:
-        self.last = self.last if value is None else value
-        return self.last
-
-
-class _Cumulative(_Step):
-    def take(self, value: Any, ties: int | None) -> Any:
-        self.count += value is not None
-        if self.name == "count" or value is None:
-            return self.count if self.name == "count" else None
-        if self.count > 1:
-            value = self.last + value if self.name == "sum" else _extreme(self.name, (self.last, value))
-        self.last = value
-        return value
-
-
-class _Rolling(_Step):
-    def take(self, value: Any, ties: int | None) -> Any:
-        size, least = self.setting
-        self.recent.append(value)
-        if len(self.recent) > size:
-            self.recent.popleft()
-        if len(values := [one for one in self.recent if one is not None]) < least:
-            return None
-        if self.name in ("min", "max"):
-            return math.nan if any(one != one for one in values) else _extreme(self.name, values)
-        total = functools.reduce(operator.add, values)  # sum() rounds differently from one Python to the next
-        if self.name == "sum":
-            return total
-        return (total if isinstance(total, datetime.timedelta) else float(total)) / len(values)
-
-
-class _Rank(_Step):
-    first = distinct = 0  # the position at which the last value began, and the values so far
-
-    def take(self, value: Any, ties: int | None) -> Any:
-        if value is None:
-            return None
-        self.count += 1
-        if value != self.last and (value == value or self.last == self.last):
-            self.last, self.first, self.distinct = value, self.count, self.distinct + 1
-        if ties is not None:
-            return self.first + ties - 1 if self.setting == "max" else self.first + (ties - 1) / 2
-        return {"ordinal": self.count, "min": self.first, "dense": self.distinct}[self.setting]
+def _then(elements: Dataset[Any], operator: Builtin) -> Dataset[Any]:
+    return type(elements)(Operate(elements.plan, operator))

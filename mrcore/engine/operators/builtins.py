@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import importlib
 from typing import Any
 
@@ -26,9 +27,10 @@ class Definition(NamedTuple):
 
     Attributes:
         module: that has it.
-        parameters: of a class, the names and types of its arguments, which its objects keep under the same names.
+        parameters: of a class, the names and types of its arguments, which its objects keep under the same names. Of a
+            function, those before the element; None if it takes only that.
         method: as :attr:`Operator.method`.
-        is_shown: ``explain()`` prints its repr.
+        is_shown: ``explain()`` prints its repr; of a function, its first argument.
     """
 
     module: str
@@ -42,6 +44,7 @@ AGGREGATES = "mrcore.engine.aggregates"
 _ROWS = "mrcore.engine.functions.row_functions"
 _MAKERS = "mrcore.engine.functions.row_makers"
 _IMPLIED = "mrcore.engine.functions.implied_rows"
+_ORDERED = "mrcore.engine.functions.ordered_windows"
 _SAMPLES = "mrcore.engine.functions.sampled"
 _WINDOWS = "mrcore.engine.functions.window_functions"
 _SESSIONS = {"gap": int, "grace": int, "close_delay": int, "names": _Names}
@@ -86,6 +89,9 @@ BUILTINS: dict[str, Definition] = {
     # Elements of any type, as the documents of corpus steps.
     "line_of": Definition("mrcore.corpus.elements"),
     "element_of": Definition("mrcore.corpus.elements"),
+    # Window functions that depend on the order of rows.
+    "partition_pair": Definition(_ORDERED, {"keys": _Names, "names": _Names}),
+    "ordered_results": Definition(_ORDERED, {"method": str, "setting": Any}, "over", is_shown=True),
     # Session windows.
     "visible": Definition(_WINDOWS),
     "SessionPair": Definition(_WINDOWS, {"by": _Names, "names": _Names}),
@@ -116,7 +122,10 @@ class Builtin(Operator, msgspec.Struct, frozen=True, array_like=True, tag="built
         return self.definition.method
 
     def describe(self) -> str:
-        return repr(self.python_step()[1]) if self.definition.is_shown else ""
+        if not self.definition.is_shown:
+            return ""
+        function = self.python_step()[1]
+        return f"{function.args[0]}()" if isinstance(function, functools.partial) else repr(function)
 
     def python_step(self) -> Step:
         module, parameters, *_ = self.definition
@@ -124,7 +133,8 @@ class Builtin(Operator, msgspec.Struct, frozen=True, array_like=True, tag="built
         if parameters is None:
             return self.kind, defined
         # MessagePack has turned the structs among the arguments into lists and dicts.
-        return self.kind, defined(*map(msgspec.convert, self.arguments, parameters.values()))
+        arguments = map(msgspec.convert, self.arguments, parameters.values())
+        return self.kind, defined(*arguments) if isinstance(defined, type) else functools.partial(defined, *arguments)
 
 
 def builtin_for(kind: str, function: Any) -> Builtin | None:

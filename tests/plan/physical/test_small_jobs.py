@@ -22,6 +22,7 @@ queries = [
     rows.join(rows.rename({"n": "m"}), on="k"),
     rows.with_columns(parts=c("k").str.split("a")).explode("parts").distinct(),
     rows.with_row_index().filter(c("index") > 1),
+    rows.with_columns(before=c("n").shift(1).over("k"), total=c("n").rolling_sum(2)),
 ]
 """
 PROGRAM = f"""
