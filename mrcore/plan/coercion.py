@@ -43,7 +43,11 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
     def fit_call(operation: str, *arguments: Value) -> Value:
         fitted = None
         has_duration = any(argument.logical.unit for argument in arguments)
-        if operation in ("dt.in_zone", "dt.local_time") or (arguments[0].logical.zone and not has_duration):
+        if operation in ("equal", "less") and any(argument.logical.is_zone_ignored for argument in arguments):
+            from mrcore.plan.time_zones import check_compared_days
+
+            check_compared_days(rows, arguments)
+        elif operation in ("dt.in_zone", "dt.local_time") or (arguments[0].logical.zone and not has_duration):
             from mrcore.plan.time_zones import fit_zone
 
             fitted = fit_zone(rows, operation, arguments)

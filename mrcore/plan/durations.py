@@ -15,10 +15,11 @@ from mrcore.windowing.times import DAY, Period, show_period
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
 
     from mrcore.plan.logical_types import Value
 
+SECONDS_A_DAY = 86_400
 _COMPARISONS = ("less", "equal")
 _ARITHMETIC = (*ALIKE_OPERATIONS, *SCALING_OPERATIONS, *_COMPARISONS, "absolute", "math.addend")
 
@@ -48,9 +49,23 @@ def in_common_unit(values: Sequence[Value]) -> Sequence[Value]:
     """
     if any(value.logical.unit == DAYS for value in values):
         values = [_whole_days(value) or value for value in values]
+    units = {value.logical.unit for value in values if value.logical.scale == 1} - {""}
+    values = [_as_multiple(value, units) for value in values]
     if len({_unit_of(value) for value in values} - {""}) < 2:
         return values
     return [_in_seconds(value) for value in values]
+
+
+def _as_multiple(value: Value, units: Collection[str]) -> Value:
+    """Takes a factor for no conversion after all, if it does not reach the unit of an unscaled value that it meets.
+
+    ``days * 86400 + seconds`` converts days to seconds. ``days * 24 + seconds`` can only mean 24 times as long.
+    """
+    logical = value.logical
+    meets_other_unit = any(unit != logical.unit for unit in units)
+    if logical.is_rescaled and meets_other_unit and logical.scale % SECONDS_A_DAY:
+        return value._replace(logical=logical._replace(is_rescaled=False))
+    return value
 
 
 def _unit_of(value: Value) -> str:
@@ -90,7 +105,7 @@ def _in_seconds(value: Value) -> Value:
 def _total(duration: Value, unit: Value | str, fractional: Value | bool) -> Value:
     """Returns ``dt.total``, whose kernel takes an int as days and a float as seconds, whatever the unit is."""
     if duration.logical.unit == DAYS and duration.type != "int":  # such as a mean
-        return apply("dt.total_of_seconds", apply("multiply", duration, 86_400.0), unit, fractional)
+        return apply("dt.total_of_seconds", apply("multiply", duration, float(SECONDS_A_DAY)), unit, fractional)
     if duration.logical.unit == SECONDS and duration.type != "float":
         return apply("dt.total_of_seconds", apply("multiply", duration, 1.0), unit, fractional)
     return apply("dt.total", duration, unit, fractional)
@@ -107,6 +122,8 @@ def _microseconds(duration: Value) -> Value | int:
 def _moved_time(operation: str, left: Value, right: Value) -> Value | None:
     """Returns the sum or difference of a time and a duration; None if the operands are others."""
     time, duration = (right, left) if operation == "add" and left.logical.unit else (left, right)
+    if duration.logical.unit == DAYS and time.type == "timestamp":
+        duration = _as_multiple(duration, [SECONDS])
     if time.logical.unit or not _unit_of(duration):
         return None
     # A duration is a fixed length, so the clocks of the zone do not matter.

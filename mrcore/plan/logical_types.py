@@ -145,7 +145,14 @@ def common_logical_type(logical_types: Iterable[LogicalType]) -> LogicalType:
     Plain values fit any other, as in ``days.fill_null(0)``. So do rescaled ones: ``days * 86400 + seconds`` is seconds.
     """
     known = [logical for logical in logical_types if logical != PLAIN]
+    if len({logical.zone for logical in known} - {""}) > 1:  # none is right for all values: use UTC, with a note
+        return next(logical for logical in known if logical.zone)._replace(is_zone_ignored=True)
     return min(known, key=lambda logical: logical.is_rescaled, default=PLAIN)
+
+
+def power_of(duration: LogicalType) -> LogicalType:
+    """Returns the logical type of a square or a root of a duration, which is never converted."""
+    return duration._replace(is_rescaled=True, scale=0.0)
 
 
 def _of_literal(literal: Lit) -> Value:
@@ -194,7 +201,7 @@ def _logical_type_of(operation: str, arguments: Sequence[Value]) -> LogicalType:
     if operation in SCALING_OPERATIONS:
         return _scaled(operation, *arguments)
     if operation in ("math.pow", "math.sqrt") and first.unit:  # as in a root mean square
-        return first._replace(is_rescaled=True)
+        return power_of(first)
     return first if operation in _KEEPING_OPERATIONS else PLAIN
 
 
@@ -213,7 +220,8 @@ def _scaled(operation: str, left: Value, right: Value) -> LogicalType:
     is_days = duration.logical.unit == DAYS
     ratio = factor if (operation == "multiply") == is_days else 1 / factor
     is_conversion = ratio >= 1 and round(ratio, 6) % (24 if is_days else 60) == 0
-    return duration.logical._replace(is_rescaled=True) if is_conversion else duration.logical
+    scale = round(duration.logical.scale * ratio, 6)
+    return duration.logical._replace(is_rescaled=duration.logical.is_rescaled or is_conversion, scale=scale)
 
 
 def _lineage_of(operation: str, kind: str, logical: LogicalType, arguments: Sequence[Value]) -> Lineage:

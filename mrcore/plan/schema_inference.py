@@ -14,7 +14,14 @@ from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.row_spec import Grouping, columns_after, columns_made
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
-from mrcore.plan.logical_types import TIMEDELTA_LINEAGE, common_logical_type, evaluate, logical_type_of_column, part_of
+from mrcore.plan.logical_types import (
+    TIMEDELTA_LINEAGE,
+    common_logical_type,
+    evaluate,
+    logical_type_of_column,
+    part_of,
+    power_of,
+)
 from mrcore.plan.schemas import (
     ELEMENTS,
     NO_COLUMNS,
@@ -175,7 +182,7 @@ def _aggregated_field(given: Schema, aggregate: RowAggregate, column: Column) ->
     if is_timedelta:  # their mean is a timedelta too, and no float
         return Field(replace(column, type="json"), values.logical, TIMEDELTA_LINEAGE)
     is_squared = aggregate.function == "var" and bool(values.logical.unit)
-    return computed_field(column, values.logical._replace(is_rescaled=True) if is_squared else values.logical)
+    return computed_field(column, power_of(values.logical) if is_squared else values.logical)
 
 
 def _of_explode(node: nodes.Explode, given: Schema) -> Schema:

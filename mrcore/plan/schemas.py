@@ -41,12 +41,14 @@ class LogicalType(NamedTuple):
         is_rescaled: the program has converted the unit itself, as in ``days * 24``, so it is not converted again.
         zone: of a timestamp. Its values are in UTC all the same.
         is_zone_ignored: the zone is the one that a file has stored. Expressions use UTC, and print a note.
+        scale: the product of the constants that days were multiplied by, or seconds divided by; 0 for powers.
     """
 
     unit: str = ""
     is_rescaled: bool = False
     zone: str = ""
     is_zone_ignored: bool = False
+    scale: float = 1.0
 
 
 PLAIN = LogicalType()

@@ -62,6 +62,20 @@ def fit_zone(rows: Node, operation: str, arguments: Sequence[Value]) -> Value | 
     return apply(operation, _moments(times), *options) if operation == "dt.epoch" else None
 
 
+def check_compared_days(rows: Node, operands: Sequence[Value]) -> None:
+    """Prints a note if times with a stored zone are compared with a date, which then begins at midnight of UTC."""
+    for times, other in (operands, operands[::-1]):
+        is_date = other.type == "date" or re.fullmatch(r"\d{4}-\d\d-\d\d", str(literal_in(other)))
+        if times.logical.is_zone_ignored and is_date:
+            zone = times.logical.zone
+            note_once(
+                rows,
+                f"{show(times.expression)} is compared with a date in UTC, although it is stored with the time zone "
+                f"{zone}: apply {_conversion_to(zone, is_naive=True)} first for local days, or "
+                ".dt.convert_time_zone('UTC') to keep UTC",
+            )
+
+
 def fit_windows(rows: Node, windows: Tumbling | Sliding | Sessions) -> Tumbling | Sliding | Sessions:
     """Returns windows of calendar days in the zone of the event times of some rows, unless they have their own."""
     logical = (schema_of(rows) or NO_COLUMNS).logical_type(TIMES[0])

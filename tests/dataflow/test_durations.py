@@ -143,6 +143,16 @@ def test_conversions_by_the_program_keep_their_meaning(path):
     assert rows.collect(HERE) == [expected]
 
 
+def test_a_factor_that_converts_to_no_common_unit_only_scales(path):
+    def results(lib):
+        days, seconds, rest = map(lib.col, DURATIONS)
+        totals = {"days": days * 24 + seconds, "seconds": seconds / 60 + days, "rest": days * 48 - rest}
+        minutes = {name: total.dt.total_minutes() for name, total in totals.items()}
+        return trips(lib, path).select(longer=days * 24 > seconds, later=lib.col("left") + days * 24, **minutes)
+
+    assert results(mr).collect(HERE) == results(pl).to_dicts()
+
+
 def test_numbers_in_text_do_not_hide_a_unit(tmp_path):
     (tmp_path / "a.csv").write_text("a,b,n\n2026-01-01,2026-01-03,2\n2026-01-01,2026-01-03,NA\n")
     rows = mr.read_csv(tmp_path / "a.csv")

@@ -101,3 +101,21 @@ def test_calendar_windows(tmp_path, capsys):
     assert not capsys.readouterr().err
     first_start(rows, mr.Sliding("2d", every="1d"))
     assert ".dt.replace_time_zone(None) before with_time()" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("day", [date(2026, 1, 1), "2026-01-01"])
+def test_a_comparison_with_a_date_gets_a_note_whose_remedies_work(tmp_path, capsys, day):
+    rows = stored(tmp_path).head(1)
+    assert values_of(rows, col("ts") >= day) == [False]
+    assert f"apply .dt.convert_time_zone('{ZONE}').dt.replace_time_zone(None)" in capsys.readouterr().err
+    rows = stored(tmp_path).head(1)
+    assert values_of(rows, col("ts").dt.convert_time_zone(ZONE).dt.replace_time_zone(None) >= day) == [True]
+    assert values_of(rows, col("ts").dt.convert_time_zone("UTC") >= day) == [False]
+    assert capsys.readouterr().err == ""
+
+
+def test_times_of_two_zones_are_not_read_in_one_of_them(tmp_path, capsys):
+    rows = stored(tmp_path).head(1)
+    both = mr.concat([rows.select(col("ts").dt.convert_time_zone(zone)) for zone in (ZONE, "America/New_York")])
+    assert values_of(both, col("ts").dt.hour()) == [23, 23]
+    assert "uses UTC" in capsys.readouterr().err
