@@ -18,7 +18,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator
 
-    from mrcore.engine.operators.row_shuffles import HashJoin
+    from mrcore.engine.operators.row_shuffles import SortMergeJoin
     from mrcore.engine.shuffle.least_keys import LeastKeys
     from mrcore.kernels.python.codec import ValueCodec
     from mrcore.kernels.python.fold import Folder
@@ -111,7 +111,7 @@ def join_record(side: int, on: list[str], floats: list[int], packed: Packed, row
 class JoinedRows(HoldsRows):
     """Yields the joined rows of one key. The key's right rows arrive first, and are held or spilled."""
 
-    def __init__(self, join: HashJoin) -> None:
+    def __init__(self, join: SortMergeJoin) -> None:
         self.how = join.how
         self.on = join.on
         self.taken = join.taken

@@ -37,7 +37,7 @@ OPERATORS: dict[str, str] = {
     "shuffle key": "mrcore.engine.operators.row_shuffles.ShuffleKey",
     "sort": "mrcore.engine.operators.row_shuffles.RowSort",
     "top": "mrcore.engine.operators.row_shuffles.GroupTopN",
-    "join": "mrcore.engine.operators.row_shuffles.HashJoin",
+    "join": "mrcore.engine.operators.row_shuffles.SortMergeJoin",
     "column values": "mrcore.engine.operators.row_conversions.ColumnValues",
     "drop other keys": "mrcore.engine.operators.row_conversions.DropOtherKeys",
     "pack other keys": "mrcore.engine.operators.row_conversions.PackOtherKeys",

@@ -3,11 +3,11 @@
 Each has two halves, with a shuffle between them::
 
     input ▸ ShuffleKey ─┐
-    input ▸ ShuffleKey ─┴▶ shuffle ▸ RowSort, GroupTopN or HashJoin ▸ rows
+    input ▸ ShuffleKey ─┴▶ shuffle ▸ RowSort, GroupTopN or SortMergeJoin ▸ rows
 
 The Python functions and the kernels (:mod:`mrcore.kernels.shuffle.flat_rows`) make the same shuffle records, so a task
 can switch between them from one batch to the next. A key does not refer to the operator behind it, so that joins can
-share the shuffle of a common input. A broadcast hash join has no shuffle; see :meth:`HashJoin.broadcast`.
+share the shuffle of a common input. A broadcast hash join has no shuffle; see :meth:`SortMergeJoin.broadcast`.
 """
 
 from __future__ import annotations
@@ -178,7 +178,7 @@ class GroupTopN(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="top
         return RowMerging(_types(inputs[-1])), inputs[-1]
 
 
-class HashJoin(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="join"):
+class SortMergeJoin(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="join"):
     """A hash-partitioned equi-join. Reduce tasks merge both inputs by key, and hold the right rows of one key.
 
     Attributes:

@@ -21,7 +21,7 @@ from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.operators.row_shuffles import HashJoin
+    from mrcore.engine.operators.row_shuffles import SortMergeJoin
     from mrcore.engine.row_spec import RowStep
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
@@ -46,7 +46,7 @@ class AdaptiveJoin(NamedTuple):
         filters: the input whose keys may filter the other one before a shuffle, if the plan has chosen one.
     """
 
-    join: HashJoin
+    join: SortMergeJoin
     inputs: tuple[JoinInput, JoinInput]
     after: tuple[RowStep, ...] | None
     filters: int | None

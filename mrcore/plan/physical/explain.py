@@ -66,7 +66,11 @@ def stage_text(stage: Stage, sources_max: int | None = None) -> StageText:
     has_reduce_tasks = stage.exchange is not None and not isinstance(stage.emit, Runs)
     has_reduce_tasks |= isinstance(stage.reducer, MultiPass)
     maps = [_show_source(stage, source) for source in stage.sources[:sources_max]]
-    return StageText(_show_tier(stage), maps, _show_reduce(stage) if has_reduce_tasks else None, stage.emit.describe())
+    reduce = _show_reduce(stage) if has_reduce_tasks else None
+    tier = _show_tier(stage)
+    # If the kernels run all operators, Python only makes the objects or lines of the output.
+    is_output_alone = tier.startswith("python") and not any(IN_PYTHON in text for text in (*maps, reduce or ""))
+    return StageText(tier, maps, reduce, _marked(stage.emit.describe(), is_output_alone))
 
 
 # ---- operators

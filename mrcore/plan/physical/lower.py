@@ -304,7 +304,7 @@ class _Lowering:
 
     def _broadcast_join(self, node: nodes.Join, probe: Stage, build: Stage) -> Stage:
         """Each process holds the rows of ``build`` in memory. Only the kernels can look rows up in them."""
-        from mrcore.plan.physical.row_shuffles import hash_join_of
+        from mrcore.plan.physical.row_shuffles import join_operator_of
 
         assert node.columns is not None
         probe_columns, build_columns = node.columns
@@ -313,7 +313,7 @@ class _Lowering:
         is_full = any(len(source.sides) >= BROADCAST_JOINS_MAX for source in probe.sources)
         if probe.reducer is not None or is_full or not all(map(_never_falls_back, probe.sources)):
             probe = self._materialize(probe, probe_columns)
-        join = hash_join_of(node)
+        join = join_operator_of(node)
         sources = []
         for source in probe.sources:
             lookup = join.broadcast(len(source.sides), build_columns)

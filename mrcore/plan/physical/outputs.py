@@ -59,6 +59,8 @@ class Lines(Operator, msgspec.Struct, frozen=True):
             return f"first {self.limit} ▸ column file"
         if self.partition_by:
             return f"column file, partitioned by {', '.join(self.partition_by)}"
+        if self.format in COLUMNAR:
+            return f"{self.format} files"
         return "column file" if self.format == "rows" else f"{self.format} lines"
 
     @property

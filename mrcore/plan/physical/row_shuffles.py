@@ -7,7 +7,7 @@ import sys
 import msgspec
 
 from mrcore.engine.operators.builtins import Builtin
-from mrcore.engine.operators.row_shuffles import GroupTopN, HashJoin, KeyColumn, RowSort, ShuffleKey
+from mrcore.engine.operators.row_shuffles import GroupTopN, KeyColumn, RowSort, ShuffleKey, SortMergeJoin
 from mrcore.plan.joins import renamed
 from mrcore.plan.nodes import Best, FirstOfOrder, Group, Join, Operate, Order, Union, walk
 from mrcore.plan.properties import schema_of
@@ -32,7 +32,7 @@ def plan_row_shuffle(node: Join | Order | Best, mixed: Collection[str]) -> Node:
     if isinstance(node, Join):
         keys = zip(node.floats, node.left_on, node.right_on, strict=True)
         floats = tuple([is_float or left in mixed or right in mixed for is_float, left, right in keys])
-        join = hash_join_of(msgspec.structs.replace(node, floats=floats))
+        join = join_operator_of(msgspec.structs.replace(node, floats=floats))
         # The right side comes first, because the reducer holds a key's right rows while its left rows stream past.
         records = Union((Operate(node.right, join.right), Operate(node.left, join.left)))
         return Operate(Group(records), join)
@@ -46,7 +46,7 @@ def plan_row_shuffle(node: Join | Order | Best, mixed: Collection[str]) -> Node:
     return Operate(Group(Operate(node.input, key)), RowSort(key))
 
 
-def hash_join_of(node: Join) -> HashJoin:
+def join_operator_of(node: Join) -> SortMergeJoin:
     """Returns the operator of a logical join whose columns are resolved."""
     assert node.columns is not None
     keys = []
@@ -56,7 +56,7 @@ def hash_join_of(node: Join) -> HashJoin:
         keys.append(ShuffleKey(role, by, tuple([column.name for column in columns]), columns if is_whole else ()))
     left, right = keys
     taken = () if node.how in ("semi", "anti") else renamed(node, left.names, right.names)
-    return HashJoin(node.how, left, right, taken, node.suffix, node.first, node.is_unordered)
+    return SortMergeJoin(node.how, left, right, taken, node.suffix, node.first, node.is_unordered)
 
 
 def mixed_keys(plan: Node) -> set[str]:

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from mrcore.engine.operators.pairs import GroupPairs
-    from mrcore.engine.operators.row_shuffles import HashJoin, RowMerge, ShuffleKey
+    from mrcore.engine.operators.row_shuffles import RowMerge, ShuffleKey, SortMergeJoin
     from mrcore.engine.operators.text import ParseLines
     from mrcore.engine.row_spec import Grouping
     from mrcore.formats.discovery.inputs import Found
@@ -194,13 +194,13 @@ class Stage(msgspec.Struct, frozen=True):
         return self.after[0] if isinstance(self.after[0], RowMerge) else None
 
     @property
-    def join(self) -> HashJoin | None:
+    def join(self) -> SortMergeJoin | None:
         """The hash join that its reduce tasks run, if any."""
         if not self.after:
             return None
-        from mrcore.engine.operators.row_shuffles import HashJoin
+        from mrcore.engine.operators.row_shuffles import SortMergeJoin
 
-        return self.after[0] if isinstance(self.after[0], HashJoin) else None
+        return self.after[0] if isinstance(self.after[0], SortMergeJoin) else None
 
     @property
     def is_sketched(self) -> bool:

@@ -4,7 +4,7 @@ import pytest
 from task_programs import programs_of
 
 import mrcore as mr
-from mrcore.engine.operators.row_shuffles import HashJoin, KeyColumn, RowSort
+from mrcore.engine.operators.row_shuffles import KeyColumn, RowSort, SortMergeJoin
 from mrcore.plan.nodes import Write
 from mrcore.plan.physical.lower import graph_of
 
@@ -26,7 +26,7 @@ def test_both_implementations_come_from_the_join(rows):
     joined = rows.join(rows, left_on="k", right_on="v", how="left")
     graph = graph_of(Write(joined._plan, "jsonl", single=True))
     join = graph.stages[0].join
-    assert isinstance(join, HashJoin)
+    assert isinstance(join, SortMergeJoin)
     assert (join.how, join.on, join.taken) == ("left", (("k", "v"),), (("k_right", "k"),))
     right, left = programs_of(graph, 0)
     assert (left.rows.keys, right.rows.keys) == (((0, True, False),), ((1, True, False),))  # ints compare as floats

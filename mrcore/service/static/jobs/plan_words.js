@@ -9,6 +9,7 @@ const PIECES = [
   [/▸ all values/, "▸ gather the values of each key"], [/ \[python\]/g, " (in Python)"],
 ];
 const RESULTS = [
+  [/ \[python\]$/, ""],
   [/^(parquet|arrow) lines$/, "$1 files"], [/^(\w+) lines$/, "lines of $1"], [/^number$/, "one number"],
   [/^(top|first) (\d+)/, "the $1 $2"],
 ];
