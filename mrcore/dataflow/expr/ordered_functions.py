@@ -9,9 +9,11 @@ from mrcore.dataflow.expr.selection import is_bool
 from mrcore.dataflow.methods.row_methods import as_read, column, new_name
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.functions.ordered_windows import ordered_results, partition_pair
+from mrcore.engine.functions.row_makers import Named
 from mrcore.engine.operators.builtins import Builtin
+from mrcore.formats.row_form import Column
 from mrcore.plan.logical_types import annotated
-from mrcore.plan.nodes import Operate
+from mrcore.plan.nodes import Apply, Operate
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS, PLAIN, TIMEDELTA
 
@@ -47,7 +49,10 @@ def computed(rows: Dataset[Any], number: str, found: Ordered, name: str) -> Data
     kind = "float" if is_float and logical.unit != TIMEDELTA else "int" if is_count else rows.schema[value]
     groups = _then(rows, Builtin("map", "partition_pair", (found.keys, (number, value, ties)))).group_by_key()
     results = _then(groups, Builtin("flat_map", "ordered_results", (method, setting)))
-    results = results.named(**{number: "int", name: kind})
+    source = (schema_of(rows.plan) or NO_COLUMNS)[value]
+    non_numbers = source.markers if kind == "string" and not source.numbers else ()  # which error messages show
+    columns = (Column(number, "int"), Column(name, kind, markers=non_numbers))
+    results = type(rows)(Apply(results.plan, "map", Named(columns)))
     return results if logical == PLAIN else results.with_columns(Expr(annotated(Col(name), logical)))
 
 
