@@ -88,7 +88,7 @@ def test_what_counts_as_a_difference(earlier, today, is_different):
 
 
 def test_a_deliberate_change_excuses_no_other_plan_or_aspect():
-    change = DELIBERATE[0]
+    change = next(change for change in DELIBERATE if change.example == "corrections-0")
     assert change.explains(program_of(change.example), Difference("schema", "a", "b"))
     assert not change.explains(program_of(change.example), Difference("files", ["a"], ABSENT))
     assert not change.explains(program_of("types-2"), Difference("schema", "a", "b"))

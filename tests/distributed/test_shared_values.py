@@ -8,6 +8,7 @@ import pickle
 import pytest
 
 import mrcore as mr
+from mrcore.corpus import passes
 from mrcore.distributed.driver.task_packer import TaskPacker
 from mrcore.distributed.sent_tasks import decode_context, decode_task, read_task
 from mrcore.distributed.shared_values import ITEMS_MAX, decode_with_values
@@ -99,6 +100,7 @@ def measure(job, folder, files, monkeypatch):
 
     monkeypatch.setattr(JobScope, "executor", executor)
     monkeypatch.setattr(sizing, "_local_slots", lambda *args, **how: files)
+    monkeypatch.setattr(passes, "FEW_PARTITIONS", files)
     monkeypatch.setattr(operator_tasks, "python_partitions", lambda *args, **how: files)
     how = {"split": "file", "executor": mr.Inline()} | ({} if "dedup" in job else {"reducers": files})
     JOBS[job](write_inputs(folder / "in", files), folder / "out", how)

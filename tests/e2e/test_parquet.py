@@ -257,6 +257,7 @@ try:
 except mr.InputError as error:
     print(error)
 """
+LARGE = "from mrcore.executors.local import asking; asking.SMALL_INPUT = 0\n"
 NO_PROCESS = """\
 from mrcore.executors import worker_process
 def fails(self, **how): raise OSError(11, "no room")
@@ -280,7 +281,7 @@ def test_a_folder_may_have_thousands_of_files(tmp_path):
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize(("before", "executor", "loads"), [
-    ("", "mr.Local(2)", False), ("", "", False), (NO_PROCESS, "mr.Inline()", True),
+    (LARGE, "mr.Local(2)", False), ("", "", True), (LARGE + NO_PROCESS, "mr.Inline()", True),
 ], ids=["workers", "a small job", "no process can be started"])  # fmt: skip
 def test_a_worker_finds_the_columns(tmp_path, before, executor, loads):
     pq.write_table(pa.table({"k": ["a", "b", "a"]}).append_column("nested", [[[1]] * 3]), tmp_path / "x.parquet")

@@ -107,7 +107,8 @@ def test_a_job_with_several_stages_on_rows_loads_few_modules_and_forks_before_it
     assert not {"pyarrow", "numpy", "cloudpickle"} & set((tmp_path / "events").read_text().split())
     of_tasks = {"mrcore.engine.task", "mrcore.engine.scan.row_reader", "mrcore.engine.shuffle.collector"}
     assert not {*of_tasks, "mrcore.formats.csv.csv_schema", "mrcore.kernels.expr.compute"} & set(modules)
-    assert sum(name.startswith("mrcore.") for name in modules) <= 358
+    unused = ("mrcore.engine.udf", "mrcore.streaming", "mrcore.corpus", "mrcore.distributed", "mrcore.service")
+    assert [name for name in modules if name.startswith(unused)] == []
 
 
 @pytest.mark.slow

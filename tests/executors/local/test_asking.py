@@ -16,9 +16,11 @@ COLUMNS = (Column("k", "float"),)
 PROGRAM = """
 import sys
 import mrcore as mr
+from mrcore.executors.local import asking
 from mrcore.plan.physical import partitions
 
 if __name__ == "__main__":
+    asking.SMALL_INPUT = 0
     partitions.RANGE_BYTES = 1000
     groups = mr.read_parquet(sys.argv[1]).group_by("k").agg(n=mr.count())
     assert "by key range" in groups.explain()

@@ -17,6 +17,7 @@ from mrcore.formats.row_form import Column
 from mrcore.kernels.base import cpu
 from mrcore.kernels.formats.json import JsonReader
 from mrcore.kernels.values.columns import Columns
+from mrcore.plan.coercion import fit_expression
 
 EPOCH, US = datetime(1970, 1, 1), timedelta(microseconds=1)
 x = mr.col("x")
@@ -41,6 +42,7 @@ def native(expression, kind, values):
 
 def check(expression, kind, values, reference):
     wanted = [None if one is None else reference(one) for one in values]
+    expression = mr.Expr(fit_expression(mr.from_items([]).named(x=kind).plan, expression.made))  # which applies zones
     for level in cpu.available():
         with cpu.forced(level):
             assert native(expression, kind, values) == wanted
