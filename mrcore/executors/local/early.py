@@ -69,7 +69,7 @@ def start_for_plan(plan: Node, options: Options) -> None:
         tables = [node for node in nodes if isinstance(node, Table)]
         if _size_of([path for table in tables for path in table.paths]) > SMALL_INPUT and resources.cores() > 1:
             readers = COLUMNAR if any(isinstance(table.form, Columnar) for table in tables) else ROWS
-            _fork_template((*EVERY_JOB, *readers, *ROW_STAGES, *PROGRAMS))
+            _fork_template((*EVERY_JOB, *readers, *ROW_STAGES))
 
 
 def _fork_template(modules: tuple[str, ...]) -> None:

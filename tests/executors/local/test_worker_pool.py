@@ -233,7 +233,7 @@ def test_clones_end_with_their_parent(tmp_path):
     workers = [int(pid) for pid in process.stdout.readline().split()]
     process.kill()
     process.communicate()
-    assert len(workers) == 2, "the template, which works too, and its clone"
+    assert len(workers) == 3, "the template and its two clones"
     assert all(map(gone, workers))
 
 
