@@ -15,7 +15,7 @@ from mrcore.windowing.times import DAY, Period, show_period
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Sequence
 
     from mrcore.plan.logical_types import Value
 
@@ -49,14 +49,14 @@ def in_common_unit(values: Sequence[Value]) -> Sequence[Value]:
     """
     if any(value.logical.unit == DAYS for value in values):
         values = [_whole_days(value) or value for value in values]
-    units = {value.logical.unit for value in values if value.logical.scale == 1} - {""}
+    units = [value.logical.unit for value in values if value.logical.unit and value.logical.scale == 1]
     values = [_as_multiple(value, units) for value in values]
     if len({_unit_of(value) for value in values} - {""}) < 2:
         return values
     return [_in_seconds(value) for value in values]
 
 
-def _as_multiple(value: Value, units: Collection[str]) -> Value:
+def _as_multiple(value: Value, units: Sequence[str]) -> Value:
     """Takes a factor for no conversion after all, if it does not reach the unit of an unscaled value that it meets.
 
     ``days * 86400 + seconds`` converts days to seconds. ``days * 24 + seconds`` can only mean 24 times as long.
