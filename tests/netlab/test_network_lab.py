@@ -6,11 +6,11 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import network_lab
 import pytest
+from lab_cluster import until
 from lab_room import HOME, Room
 from network_lab import why_no_lab
 
@@ -39,7 +39,7 @@ def test_machines_share_nothing_that_they_can_write(lab):
             assert machine.run("sh", "-c", f"test ! -e {folder}/mine && echo it >{folder}/mine") == b""
         for folder in ("/etc", "/var/tmp", os.path.dirname(__file__)):
             assert b"Read-only file system" in machine.run("touch", f"{folder}/mine", status=1)
-    assert [*one.room.processes().values()] == ["sleep 1000"]
+    until(lambda: [*one.room.processes().values()] == ["sleep 1000"])  # it begins as nsenter
     assert other.room.processes() == {}
     ahead = float(other.run("cat", "/proc/uptime").split()[0]) - float(one.run("cat", "/proc/uptime").split()[0])
     assert 999_999 < ahead < 1_000_100
@@ -105,16 +105,14 @@ def test_nothing_is_left_of_a_lab_also_when_its_maker_is_killed(is_killed, tmp_p
     command = [sys.executable, "-P", "-c", MAKER]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment) as maker:
         assert maker.stdout.readline() == b"made\n"
-        assert len(marked(os.fsencode(tmp_path))) == 6, "itself, a switch, two machines, and a program on each"
+        # Itself, a switch, two machines, and a program on each. A process shows no environment during an exec.
+        until(lambda: len(marked(os.fsencode(tmp_path))) == 6)
         if not is_killed:
             maker.stdin.close()
             assert maker.stdout.readline() == b"closed\n"
             assert marked(os.fsencode(tmp_path)) == {maker.pid}
         maker.kill()
-    give_up = time.monotonic() + 30
-    while marked(os.fsencode(tmp_path)):
-        assert time.monotonic() < give_up
-        time.sleep(0.01)
+    until(lambda: not marked(os.fsencode(tmp_path)))
     assert socket.if_nameindex() == devices
     assert f" {HOME} " not in Path("/proc/self/mountinfo").read_text()
 
