@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import sys as _sys
 
-_HOMES = {
+_DEFINED_IN = {
     "__version__": "mrcore.version",
     "testing": "mrcore.testing",  # a package
     **dict.fromkeys(("Dataset", "concat"), "mrcore.dataflow.dataset"),
@@ -77,7 +77,7 @@ _HOMES = {
     ),
 }  # fmt: skip
 
-__all__ = sorted(_HOMES)
+__all__ = sorted(_DEFINED_IN)
 
 _UNLISTED = {  # not in __all__, so that `import *` leaves Python's own names alone
     "all": ("mrcore.dataflow.expr.expressions", "all_columns"),
@@ -272,15 +272,15 @@ def __getattr__(name: str) -> object:
 
     if name in _UNLISTED:
         return getattr(importlib.import_module(_UNLISTED[name][0]), _UNLISTED[name][1])
-    if name not in _HOMES:
+    if name not in _DEFINED_IN:
         from importlib.machinery import PathFinder
 
         if name.startswith("_") or PathFinder.find_spec(f"{__name__}.{name}", __path__):  # `from mrcore import` asks
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         raise importlib.import_module("mrcore.dataflow.diagnostics.guesses").unknown_name(__name__, name, __all__)
     importlib.import_module("mrcore.importing").install_finder()
-    home = importlib.import_module(_HOMES[name])
-    value = home if name == "testing" else getattr(home, name)
+    module = importlib.import_module(_DEFINED_IN[name])
+    value = module if name == "testing" else getattr(module, name)
     globals()[name] = value
     return value
 

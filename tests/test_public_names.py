@@ -12,7 +12,7 @@ import mrcore as mr
 def test_dir_shows_what_is_public_and_nothing_else():
     shown = [name for name in dir(mr) if not name.startswith("__")]
     assert {"MapReduce", "read_text", "run", "Sum", "Local", "UserCodeError"} <= set(shown)
-    assert set(shown) == set(mr.__all__) - {"__version__"} == set(mr._HOMES) - {"__version__"}
+    assert set(shown) == set(mr.__all__) - {"__version__"} == set(mr._DEFINED_IN) - {"__version__"}
 
 
 def test_looking_loads_nothing():
@@ -23,7 +23,7 @@ def test_looking_loads_nothing():
 
 def test_help_tells_of_each_name():
     text = pydoc.plain(pydoc.render_doc(mr))
-    missing = [name for name in mr._HOMES if name != "__version__" and name not in text.partition("FILE\n")[0]]
+    missing = [name for name in mr._DEFINED_IN if name != "__version__" and name not in text.partition("FILE\n")[0]]
     assert missing == []
     assert "class MapReduce" in text and "read_text(" in text
 

@@ -15,7 +15,7 @@ which several nodes agree, and ``pbft`` one on which they agree though some of t
 
 from __future__ import annotations
 
-_HOMES = {
+_DEFINED_IN = {
     "GCounter": "mrcore.cluster.crdt.g_counter",
     "GSet": "mrcore.cluster.crdt.g_set",
     "ChordConfig": "mrcore.cluster.chord.config",
@@ -45,7 +45,7 @@ _HOMES = {
     "PbftReplica": "mrcore.cluster.pbft.replica",
 }  # fmt: skip
 
-__all__ = sorted(_HOMES)
+__all__ = sorted(_DEFINED_IN)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -88,11 +88,11 @@ if TYPE_CHECKING:
 
 def __getattr__(name: str) -> object:
     """Loads a name when it is first used."""
-    if name not in _HOMES:
+    if name not in _DEFINED_IN:
         raise AttributeError(f"module 'mrcore.cluster' has no attribute {name!r}")
     import importlib
 
-    found = globals()[name] = getattr(importlib.import_module(_HOMES[name]), name)
+    found = globals()[name] = getattr(importlib.import_module(_DEFINED_IN[name]), name)
     return found
 
 

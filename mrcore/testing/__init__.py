@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-_HOMES = {
+_DEFINED_IN = {
     **dict.fromkeys(("ReadOnlyStoreContract", "StoreContract"), "mrcore.testing.store_contract"),
     **dict.fromkeys(("StreamDriver", "stream_source"), "mrcore.testing.stream_driver"),
 }
-__all__ = sorted(_HOMES)
+__all__ = sorted(_DEFINED_IN)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -19,6 +19,6 @@ if TYPE_CHECKING:
 def __getattr__(name: str) -> object:
     import importlib
 
-    if name not in _HOMES:
+    if name not in _DEFINED_IN:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(importlib.import_module(_HOMES[name]), name)
+    return getattr(importlib.import_module(_DEFINED_IN[name]), name)

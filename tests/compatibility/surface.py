@@ -58,7 +58,8 @@ def describe():
 
 
 def _python():
-    named = {f"mr.{name}": getattr(mr, name) for name in getattr(mr, "__all__", mr._HOMES)}
+    public = mr.__all__ if "__all__" in vars(mr) else mr._HOMES  # 0.1.0 has only this table
+    named = {f"mr.{name}": getattr(mr, name) for name in public}
     if "mr.testing" in named:
         named |= {f"mr.testing.{name}": getattr(mr.testing, name) for name in mr.testing.__all__}
         for module, names in UNNAMED.items():

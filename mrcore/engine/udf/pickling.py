@@ -148,7 +148,8 @@ def dump_item(value: object, sent: dict[str, Any]) -> bytes:
     """
     try:
         data = pickle.dumps(value, 5)
-        if not any(module in data for module in _homeless()):  # mere text may match too, which only costs time
+        # Mere text may match too, which only costs time.
+        if not any(module in data for module in _unimportable_modules()):
             return data
         from mrcore.engine.udf.by_value import dump_with_names
 
@@ -157,7 +158,7 @@ def dump_item(value: object, sent: dict[str, Any]) -> bytes:
         return dump_with_code(value, f"a value of type {type(value).__name__}", sent)
 
 
-def _homeless() -> list[bytes]:
+def _unimportable_modules() -> list[bytes]:
     """Returns the names of modules that other processes cannot import."""
     known = sys.modules.get("cloudpickle")  # a program may register modules there
     registered = known.list_registry_pickle_by_value() if known is not None else ()
