@@ -45,11 +45,10 @@ def kept(rows, key=lambda row: row["text"]):
     return sorted({key(row): row for row in reversed(rows)}.values(), key=lambda row: row["id"])
 
 
-def lowered(row):
-    return row["source"], row["text"].lower()
-
-
 def counts_by_source():
+    def lowered(row):  # a local function travels with its code: a cluster's workers cannot import this module
+        return row["source"], row["text"].lower()
+
     rows = mr.read_jsonl("in").map(lowered).named(source=str, text=str)
     return rows.dedup().group_by("source").len()
 

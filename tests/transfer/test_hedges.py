@@ -82,7 +82,7 @@ class Network:
         heapq.heappush(self.coming, (at_ns, next(self.number), number, event, name))
 
     def run(self, until_ns=1 << 62):
-        while is_unsettled(self.core) or until_ns < 1 << 62:
+        while until_ns < 1 << 62 or is_unsettled(self.core):  # the second looks at every file
             next_ns = self.coming[0][0] if self.coming else 1 << 62
             due_ns = min(next_ns, self.core.deadline_ns or 1 << 62)
             if due_ns >= until_ns:
