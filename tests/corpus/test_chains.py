@@ -100,7 +100,7 @@ def test_text_is_counted_and_sorted_behind_a_corpus_step(documents):
 def test_a_filter_between_corpus_steps_takes_the_rows_of_a_function(documents):
     rows = mr.read_jsonl("in").map(dict).dedup().filter(col("id") % 2 == 0).dedup(within="source", normalize=True)
     even = [row for row in kept(documents) if row["id"] % 2 == 0]
-    assert rows.collect(HERE) == kept(even, lowered)
+    assert rows.collect(HERE) == kept(even, lambda row: (row["source"], row["text"].lower()))
 
 
 @pytest.mark.parametrize("split", [None, "16KiB"])
