@@ -179,7 +179,7 @@ def test_without_pyarrow_the_error_names_the_extra(folder, monkeypatch):
     assert mr.read_parquet("plain.parquet").collect(mr.Inline()) == [{"k": 1}]
     with pytest.raises(mr.UsageError, match=r"brotli.parquet \(Brotli compression\) needs pyarrow: pip install"):
         mr.read_parquet("brotli.parquet").collect(mr.Inline())
-    with pytest.raises(mr.UsageError, match=r"Parquet needs pyarrow: pip install '\.\[arrow\]'"):
+    with pytest.raises(mr.UsageError, match=r"Parquet needs pyarrow: pip install .*(\[arrow\]|extra 'arrow')"):
         mr.read_parquet("x.parquet")
 
 

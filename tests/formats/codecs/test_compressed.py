@@ -175,7 +175,7 @@ def test_without_the_extra_gzip_is_read_and_zstd_names_it(tmp_path, monkeypatch)
     with pytest.raises(mr.InputError, match="truncated"):
         words(tmp_path)
     (tmp_path / "f.zst").write_bytes(zstd.compress(TEXT))
-    with pytest.raises(mr.InputError, match=r"pip install '\.\[fast\]' in mrcore's checkout"):
+    with pytest.raises(mr.InputError, match=r"pip install .*(\[fast\]|extra 'fast')"):  # a checkout, or a wheel
         words(tmp_path / "f.zst")
 
 
