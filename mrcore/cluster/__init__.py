@@ -92,8 +92,10 @@ def __getattr__(name: str) -> object:
         raise AttributeError(f"module 'mrcore.cluster' has no attribute {name!r}")
     import importlib
 
-    found = globals()[name] = getattr(importlib.import_module(_DEFINED_IN[name]), name)
-    return found
+    module = importlib.import_module(_DEFINED_IN[name])
+    value = getattr(module, name)
+    globals()[name] = value
+    return value
 
 
 def __dir__() -> list[str]:
