@@ -448,7 +448,7 @@ class Materialized(Checkpoint, frozen=True, eq=False):
 
 
 class SortedRows(Checkpoint, frozen=True, eq=False):
-    """A checkpoint that keeps the order of its rows; see :mod:`mrcore.plan.rewrite.kept_orders`."""
+    """A checkpoint that keeps the order of its rows; see :mod:`mrcore.plan.rewrite.sort_enforcement`."""
 
 
 class Cache(Step, frozen=True, eq=False):

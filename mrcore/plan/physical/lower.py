@@ -21,10 +21,11 @@ from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
+from mrcore.plan.ordering import SHUFFLES, Required, required_of_inputs, required_orders
 from mrcore.plan.physical import reducers
 from mrcore.plan.physical.grouped_stages import group_where_made
 from mrcore.plan.physical.operator_choice import operator_for, operator_of
-from mrcore.plan.physical.orders import SHUFFLES, below_clocks, in_order, part_orders
+from mrcore.plan.physical.orders import below_clocks, part_orders
 from mrcore.plan.physical.outputs import Elements, Lines, Number, Top
 from mrcore.plan.physical.scans import LeftRows, Objects, Output, Rows, Text
 from mrcore.plan.physical.session_stages import find_sessions
@@ -123,7 +124,7 @@ class _Lowering:
     def __init__(self, plan: Node) -> None:
         self._nodes = walk(plan)
         self._consumers = Counter(below.digest for node in self._nodes for below in node.inputs)
-        self._ordered = in_order(self._nodes)
+        self._required = required_orders(self._nodes)
         self._timed = below_clocks(self._nodes)
         self._has_pipe = any(isinstance(node, nodes.Table) and node.size is None for node in self._nodes)
         self._stages: list[Stage] = []
@@ -135,7 +136,8 @@ class _Lowering:
         for node in self._nodes:
             stage = self._lower(node, [self._input(below, node) for below in node.inputs])
             if self._consumers[node.digest] > 1 and not self._is_computed_again(node, stage):
-                stage = self._close(stage, ordered=node.digest in self._ordered)
+                ordered = self._required[node.digest] is Required.LOGICAL or self._takes_in_order(node)
+                stage = self._close(stage, ordered=ordered)
             self._open[node.digest] = stage
         verify = any(isinstance(node, nodes.Verify) for node in self._nodes)
         return StageGraph(tuple(self._stages), tuple(self._ends), verify)
@@ -208,7 +210,7 @@ class _Lowering:
         return self._readers[use]
 
     def _takes_in_order(self, node: Node) -> bool:
-        return node.digest in self._ordered and not isinstance(node, SHUFFLES)
+        return Required.LOGICAL in required_of_inputs(node, self._required[node.digest])
 
     # ---- closing stages
 

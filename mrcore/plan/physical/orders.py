@@ -12,27 +12,19 @@ import msgspec
 
 from mrcore.engine.row_spec import Clock
 from mrcore.plan.nodes import (
-    Cache,
     Clocked,
-    Collect,
-    Distinct,
     End,
     Ends,
     Group,
-    GroupBy,
     InOrder,
     InParts,
-    Limit,
     Node,
     Operate,
     Repartition,
-    RowIndex,
-    Sort,
-    SortedRows,
-    SortLines,
     Write,
     walk,
 )
+from mrcore.plan.ordering import SHUFFLES, Required, required_of_inputs
 from mrcore.plan.physical.operator_choice import operator_of
 from mrcore.plan.properties import is_native
 from mrcore.tuples import NamedTuple
@@ -41,7 +33,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-SHUFFLES = (Group, GroupBy, Distinct, Sort, SortLines, Repartition)  # nodes that do not need their input in order
 
 
 class _Use(NamedTuple):
@@ -49,21 +40,6 @@ class _Use(NamedTuple):
 
     ordered: bool
     parts: int | None = None
-
-
-def in_order(nodes: Sequence[Node]) -> set[bytes]:
-    """Returns the digests of the nodes whose elements must be in order for the results to be in order.
-
-    Args:
-        nodes: inputs stand before the nodes that read them.
-    """
-    ordered: set[bytes] = set()
-    for node in reversed(nodes):
-        if _is_ordered(node):
-            ordered.add(node.digest)
-        if node.digest in ordered and not isinstance(node, SHUFFLES):
-            ordered.update(child.digest for child in node.inputs)
-    return ordered
 
 
 def part_orders(plan: Node) -> Node:
@@ -93,13 +69,6 @@ def _in_parts(shuffle: Node, parts: int | None) -> Node:
     return InParts(shuffle, parts)
 
 
-def _is_ordered(node: Node) -> bool:
-    """Whether the node wants elements in order: an end, a limit, a row index, or rows that are kept so."""
-    return isinstance(node, Collect | Cache | Limit | RowIndex | SortedRows) or (
-        isinstance(node, Write) and node.single
-    )
-
-
 def _uses(nodes: Sequence[Node]) -> dict[bytes, dict[_Use, None]]:
     """Returns for each node what its readers want of it, without another shuffle in between."""
     uses: dict[bytes, dict[_Use, None]] = {node.digest: {} for node in nodes}
@@ -115,7 +84,7 @@ def _passed_on(node: Node, use: _Use | None) -> _Use | None:
     """Returns what a node wants of its inputs if its own readers have this use for it."""
     if isinstance(node, (*SHUFFLES, Ends)) or is_native(node):  # native readers have stages of their own
         return None
-    if _is_ordered(node):
+    if Required.LOGICAL in required_of_inputs(node, Required.REPEATABLE):
         return _Use(True)
     if isinstance(node, End):
         return _Use(False, node.partitions) if isinstance(node, Write) else None

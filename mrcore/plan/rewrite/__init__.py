@@ -67,15 +67,11 @@ def _optimize_rows(plan: Node, memory: int | None) -> Node:
 
     plan = project_before_shuffles(count_rows(push_filters_below_shuffles(plan)))
     kinds = set(map(type, walk(plan)))
-    if nodes.Order in kinds:
-        from mrcore.plan.rewrite.kept_orders import keep_orders
-
-        plan = keep_orders(plan)
     plan = state_columns(plan)
-    if {nodes.Order, nodes.GroupBy} <= kinds:
-        from mrcore.plan.rewrite.needless_sorts import drop_needless_sorts
+    if nodes.Order in kinds:
+        from mrcore.plan.rewrite.sort_enforcement import enforce_orders
 
-        plan = drop_needless_sorts(plan)
+        plan = enforce_orders(plan)
     if nodes.Join in kinds:
         from mrcore.plan.rewrite.broadcast_joins import choose_broadcast_joins
 

@@ -14,19 +14,18 @@ import msgspec
 from mrcore.engine.expr.expressions import is_native
 from mrcore.kernels.join.lookup import HOWS
 from mrcore.plan.nodes import (
-    Explode,
     GroupBy,
     Join,
     Node,
     Order,
     Select,
     Table,
-    Union,
     Where,
     Write,
     cached_in_nodes,
     walk,
 )
+from mrcore.plan.ordering import nodes_with_hidden_order
 from mrcore.plan.properties import can_be_left, columns_of, has_all_columns
 
 TYPE_CHECKING = False
@@ -48,7 +47,8 @@ def choose_broadcast_joins(plan: Node, memory: int | None = None) -> Node:
     if not any(isinstance(node, Join) for node in nodes):
         return plan
     most = BROADCAST_BYTES if memory is None else min(BROADCAST_BYTES, memory // MEMORY_SHARE)
-    limits, unordered = _limits(nodes, most), unordered_nodes(nodes)
+    limits = _limits(nodes, most)
+    unordered = nodes_with_hidden_order(nodes)
     made: dict[bytes, Node] = {}
     for node in nodes:
         new = node.reading(tuple([made[one.digest] for one in node.inputs]))
@@ -58,39 +58,6 @@ def choose_broadcast_joins(plan: Node, memory: int | None = None) -> Node:
             new = msgspec.structs.replace(new, is_unordered=node.digest in unordered)
         made[node.digest] = new
     return made[plan.digest]
-
-
-def unordered_nodes(nodes: Sequence[Node]) -> set[bytes]:
-    """Returns the digests of the nodes whose order of rows no result can show.
-
-    Args:
-        nodes: inputs stand before the nodes that read them.
-    """
-    ordered = {nodes[-1].digest}
-    for node in reversed(nodes):
-        if isinstance(node, GroupBy):
-            is_free = not any(one.definition.is_order_sensitive for one in node.aggregates)
-        elif isinstance(node, Join | Where | Select | Explode | Union | Order):
-            is_free = node.digest not in ordered or (isinstance(node, Order) and _has_no_ties(node))
-        else:
-            is_free = False
-        shown = node.inputs[:1] if isinstance(node, Join) and _hides_right_order(node) else node.inputs
-        ordered.update([] if is_free else [below.digest for below in shown])
-    return {node.digest for node in nodes} - ordered
-
-
-def _hides_right_order(node: Join) -> bool:
-    """Whether a join only tests the keys of its right input, or that has each key once."""
-    if node.how in ("semi", "anti"):
-        return True
-    is_unique = isinstance(node.right, GroupBy) and set(node.right.by) <= set(node.right_on)
-    return is_unique and node.how in ("inner", "left") and not any(node.floats)
-
-
-def _has_no_ties(node: Order) -> bool:
-    """Whether rows that a sort finds equal are the same. Equal floats may differ in the sign of a zero."""
-    by = {name for name, _ in node.by}
-    return bool(node.columns) and all(one.name in by and one.type not in ("float", "json") for one in node.columns)
 
 
 def _limits(nodes: Sequence[Node], most: int) -> dict[bytes, int]:

@@ -24,8 +24,8 @@ from mrcore.plan.nodes import (
     cached_in_nodes,
     walk,
 )
+from mrcore.plan.ordering import nodes_with_hidden_order
 from mrcore.plan.properties import can_be_left, is_native
-from mrcore.plan.rewrite.broadcast_joins import unordered_nodes
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -52,7 +52,7 @@ class _Candidate(NamedTuple):
 def partition_loop_inputs(plan: Node) -> Node:
     """Returns the plan in which each large join input that several aggregations group alike is partitioned."""
     nodes = walk(plan)
-    unordered = unordered_nodes(nodes)
+    unordered = nodes_with_hidden_order(nodes)
     readers = Counter(below.digest for node in nodes for below in node.inputs)
     found = {node.digest: list(_candidates(node, readers)) for node in nodes if _may_finish_in_place(node)}
     uses = Counter(key for candidates in found.values() for key in dict.fromkeys(one.key for one in candidates))

@@ -102,7 +102,7 @@ NAMING = {  # steps that name or carry all columns, and what is read for column 
     "with_columns": (lambda rows: rows.with_columns(x=col("f") * 2, y=col("k") + 1).limit(9), "a"),
     "concat": (lambda rows: mr.concat([rows.drop("s"), rows.drop("s")]), "a"),
     "aggregates": (lambda rows: rows.group_by("k").agg(a=mr.max("a"), f=mr.sum("f"), s=mr.min("s")), "k a"),
-    "two sorts": (lambda rows: rows.sort("k").rename({"s": "text"}).sort("a"), "k a"),
+    "two sorts": (lambda rows: rows.sort("k").rename({"s": "text"}).sort("f"), "k a f"),
     "shared": (shared_by_two_joins, "k a"),
     "an overflow": (lambda rows: rows.with_columns(x=col("big") // 2 * col("big"), y=col("f")).limit(9), "a big"),
     "a conversion": (lambda rows: rows.with_columns(x=col("s").cast(float), y=col("f")).limit(9), "a s"),

@@ -1,0 +1,155 @@
+"""The order of elements as a property of the plan: what each node requires of its inputs, and what it delivers.
+
+Every node has a *logical order*, which is that of ``collect()``. A stage need not leave its elements in it: a shuffle
+by hash leaves partitions that are each sorted on their own, and a broadcast join keeps the order of one input instead
+of sorting by key. :func:`required_orders` says where that is allowed, and :func:`delivered_order` what is known of the
+logical order. :mod:`mrcore.plan.rewrite.sort_enforcement` inserts and removes sorts by these two.
+
+A kind of node that neither function knows is safe: it delivers no known order, and lets the order of its input show.
+"""
+
+from __future__ import annotations
+
+import enum
+
+from mrcore.plan import nodes
+from mrcore.plan.nodes import Node
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+SortKey = tuple[tuple[str, bool], ...]
+"""Pairs of a column and whether it is descending, most significant first."""
+
+SHUFFLES = (nodes.Group, nodes.GroupBy, nodes.Distinct, nodes.Sort, nodes.SortLines, nodes.Repartition)
+"""The nodes that end a stage with a shuffle. Sorts and joins of rows are expanded to one of them before lowering."""
+
+
+# ---- what a node requires
+
+
+class Required(enum.IntEnum):
+    """How much of the order of a node's elements can show in a result. A larger value includes the smaller ones."""
+
+    NOTHING = 0  # any order gives the same results
+    REPEATABLE = 1  # any order will do that follows from the plan and the input alone, as in part files
+    LOGICAL = 2  # the order of collect()
+
+
+def required_orders(plan_nodes: Sequence[Node]) -> dict[bytes, Required]:
+    """Returns what the readers of each node, by its digest, together require of its order.
+
+    Args:
+        plan_nodes: as :func:`mrcore.plan.nodes.walk` returns them.
+    """
+    required = {node.digest: Required.NOTHING for node in plan_nodes}
+    required[plan_nodes[-1].digest] = Required.REPEATABLE
+    for node in reversed(plan_nodes):
+        for source, of_source in zip(node.inputs, required_of_inputs(node, required[node.digest]), strict=True):
+            required[source.digest] = max(required[source.digest], of_source)
+    return required
+
+
+def nodes_with_hidden_order(plan_nodes: Sequence[Node]) -> set[bytes]:
+    """Returns the digests of the nodes whose order no result can show. The argument is as above."""
+    return {digest for digest, required in required_orders(plan_nodes).items() if required is Required.NOTHING}
+
+
+def required_of_inputs(node: Node, of_output: Required) -> tuple[Required, ...]:
+    """Returns what a node requires of each input, given what its readers require of it."""
+    if isinstance(node, nodes.Join):
+        return _required_of_sides(node, of_output)
+    return (_required_of_each_input(node, of_output),) * len(node.inputs)
+
+
+def _required_of_each_input(node: Node, of_output: Required) -> Required:
+    match node:
+        case nodes.Where() | nodes.Select() | nodes.Explode() | nodes.Union():
+            return of_output
+        case nodes.Collect() | nodes.Cache() | nodes.Limit() | nodes.RowIndex() | nodes.SortedRows():
+            return Required.LOGICAL
+        case nodes.Write(single=True):
+            return Required.LOGICAL
+        case nodes.GroupBy():
+            return Required.REPEATABLE if shows_arrival_order(node) else Required.NOTHING
+        case nodes.Order():
+            return Required.NOTHING if _has_no_ties(node) else min(of_output, Required.REPEATABLE)
+        case _ if isinstance(node, (*SHUFFLES, nodes.Best)):
+            return Required.REPEATABLE
+    return max(of_output, Required.REPEATABLE)
+
+
+def _required_of_sides(join: nodes.Join, of_output: Required) -> tuple[Required, Required]:
+    of_left = min(of_output, Required.REPEATABLE)  # the rows of one key stay in the order in which they arrive
+    return of_left, Required.NOTHING if _hides_right_order(join) else of_left
+
+
+def shows_arrival_order(node: Node) -> bool:
+    """Whether the elements that come out of a shuffle depend on the order in which its input arrives."""
+    if isinstance(node, nodes.GroupBy):
+        return any(aggregate.definition.is_order_sensitive for aggregate in node.aggregates)
+    if isinstance(node, nodes.Group):
+        return not isinstance(node.aggregate, nodes.Counting) and not getattr(node.aggregate, "commutative", False)
+    if isinstance(node, nodes.Order):
+        return not _has_no_ties(node)
+    return isinstance(node, nodes.Best | nodes.Repartition)
+
+
+def _hides_right_order(join: nodes.Join) -> bool:
+    """Whether a join only tests the keys of its right input, or that has each key once."""
+    if join.how in ("semi", "anti"):
+        return True
+    is_unique = isinstance(join.right, nodes.GroupBy) and set(join.right.by) <= set(join.right_on)
+    return is_unique and join.how in ("inner", "left") and not any(join.floats)
+
+
+def _has_no_ties(sort: nodes.Order) -> bool:
+    """Whether rows that a sort finds equal are the same. Equal floats may differ in the sign of a zero."""
+    keys = dict(sort.by)
+    is_key = [column.name in keys and column.type not in ("float", "json") for column in sort.columns]
+    return bool(is_key) and all(is_key)
+
+
+# ---- what a node delivers
+
+
+class Ordering(NamedTuple):
+    """What is known of the logical order of a node's elements.
+
+    Attributes:
+        by: the rows are sorted by these columns, with nulls as the least values.
+        is_unique: no two rows have equal values in all of them.
+        is_explicit: the program has asked for this order, so shuffles that show it must get their input in it.
+        is_stored: a stage leaves the elements in this order anyway.
+    """
+
+    by: SortKey = ()
+    is_unique: bool = False
+    is_explicit: bool = False
+    is_stored: bool = False
+
+
+_ELEMENT_WISE = (
+    nodes.Where, nodes.Select, nodes.Explode, nodes.Apply, nodes.RowBatches, nodes.Sample, nodes.Checkpoint,
+    nodes.Verify, nodes.Union,
+)  # fmt: skip
+"""The nodes that keep the order of their input without requiring it."""
+
+
+@nodes.cached_in_nodes(lambda node: node.inputs if isinstance(node, _ELEMENT_WISE) else ())
+def delivered_order(node: Node) -> Ordering:
+    """Returns what is known of the logical order of a node's elements."""
+    if isinstance(node, nodes.Order):
+        return Ordering(node.by, is_explicit=True)
+    if isinstance(node, nodes.GroupBy):
+        return Ordering(tuple([(name, False) for name in node.by]), is_unique=True)
+    if not isinstance(node, _ELEMENT_WISE):
+        return Ordering()
+    of_inputs = [delivered_order(source) for source in node.inputs]
+    if isinstance(node, nodes.Where):
+        return of_inputs[0]
+    explicit = [ordering for ordering in of_inputs if ordering.is_explicit]
+    is_stored = isinstance(node, nodes.SortedRows) or all(ordering.is_stored for ordering in explicit)
+    return Ordering(is_explicit=bool(explicit), is_stored=is_stored)
