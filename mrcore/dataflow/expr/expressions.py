@@ -518,8 +518,12 @@ class Expr(NumberMethods, Operand):
         keys = _names("over", partition_by)
 
         def change(leaf: Col | Lit) -> Expression:
-            is_open = isinstance(leaf, Aggregated) and not leaf.keys
-            return msgspec.structs.replace(leaf, keys=keys) if is_open else leaf
+            if isinstance(leaf, Reshaped):
+                raise UsageError(f"over() does not apply to {leaf.name}: use group_by(), or sort() on the dataset")
+            if not isinstance(leaf, Aggregated):
+                return leaf
+            # A window that has keys of its own divides each group further.
+            return msgspec.structs.replace(leaf, keys=tuple(dict.fromkeys((*keys, *leaf.keys))))
 
         return self._like(with_all_leaves(self._calls, change), self._name)
 
