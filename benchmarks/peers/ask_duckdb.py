@@ -10,6 +10,7 @@ from importlib import import_module
 from pathlib import Path
 
 import duckdb
+from started import answer_as_asked
 
 FORMATS = {".csv": "csv", ".jsonl": "json", ".parquet": "parquet, compression zstd"}
 
@@ -27,9 +28,15 @@ def main() -> None:
     for table in tables:
         name, path = table.split("=", 1)
         connection.execute(f"create view {name} as from '{path}'")
-    for statement in before:
-        connection.execute(statement)
-    connection.execute(f"copy ({query}) to '{output}' (format {FORMATS[Path(output).suffix]})")
+
+    def write_answer(path: str) -> None:
+        connection.begin()
+        for statement in before:
+            connection.execute(statement)
+        connection.execute(f"copy ({query}) to '{path}' (format {FORMATS[Path(path).suffix]})")
+        connection.rollback()  # drops the tables that the statements have made
+
+    answer_as_asked(write_answer, output)
 
 
 if __name__ == "__main__":

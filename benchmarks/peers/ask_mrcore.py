@@ -10,6 +10,8 @@ import sys
 from importlib import import_module
 from typing import Any
 
+from started import answer_as_asked
+
 import mrcore as mr
 
 NOT_THERE_YET = 3
@@ -24,18 +26,22 @@ def main() -> None:
         return mr.read_parquet(path) if path.endswith(".parquet") else mr.read_csv(path)
 
     asked = import_module(f"questions.{chosen}_mrcore")
-    try:
-        answer = asked.QUESTIONS[question](read)
-    except (AttributeError, TypeError, mr.UsageError) as error:
-        print(f"{type(error).__name__}: {error}", file=sys.stderr)
-        sys.exit(NOT_THERE_YET)
-    write = {"csv": answer.write_csv, "jsonl": answer.write_jsonl, "parquet": answer.write_parquet}
     executor = mr.Local(workers=int(workers), memory=os.environ.get("MEMORY"))
-    write_to = write[output.rpartition(".")[2]]
-    if question in getattr(asked, "SINGLE", ()):
-        write_to(output, single=True, executor=executor)
-    else:
-        write_to(f"{output}/", executor=executor)
+
+    def write_answer(path: str) -> None:
+        try:
+            answer = asked.QUESTIONS[question](read)
+        except (AttributeError, TypeError, mr.UsageError) as error:
+            print(f"{type(error).__name__}: {error}", file=sys.stderr)
+            sys.exit(NOT_THERE_YET)
+        write = {"csv": answer.write_csv, "jsonl": answer.write_jsonl, "parquet": answer.write_parquet}
+        write_to = write[path.rpartition(".")[2]]
+        if question in getattr(asked, "SINGLE", ()):
+            write_to(path, single=True, executor=executor)
+        else:
+            write_to(f"{path}/", executor=executor)
+
+    answer_as_asked(write_answer, output)
 
 
 if __name__ == "__main__":

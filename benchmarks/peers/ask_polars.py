@@ -10,6 +10,7 @@ from importlib import import_module
 os.environ["POLARS_MAX_THREADS"] = sys.argv[4]  # read once, when Polars is imported
 
 import polars as pl
+from started import answer_as_asked
 
 
 def main() -> None:
@@ -20,13 +21,18 @@ def main() -> None:
         path = paths[name]
         return pl.scan_parquet(path) if path.endswith(".parquet") else pl.scan_csv(path)
 
-    answer = import_module(f"questions.{chosen}_polars").QUESTIONS[question](read)
-    if output.endswith(".jsonl"):
-        answer.sink_ndjson(output, engine="streaming")
-    elif output.endswith(".parquet"):
-        answer.sink_parquet(output, compression="zstd", engine="streaming")
-    else:
-        answer.sink_csv(output, engine="streaming")
+    asked = import_module(f"questions.{chosen}_polars").QUESTIONS[question]
+
+    def write_answer(path: str) -> None:
+        answer = asked(read)
+        if path.endswith(".jsonl"):
+            answer.sink_ndjson(path, engine="streaming")
+        elif path.endswith(".parquet"):
+            answer.sink_parquet(path, compression="zstd", engine="streaming")
+        else:
+            answer.sink_csv(path, engine="streaming")
+
+    answer_as_asked(write_answer, output)
 
 
 if __name__ == "__main__":

@@ -89,6 +89,7 @@ def parse_options() -> argparse.Namespace:
     add("--questions", metavar="LIST", help="of suites, such as q1,q5 (all)")
     add("--alone", action="store_true", help="time mrcore by itself where no peer is installed")
     add("--pairs", type=int, metavar="N", default=5, help="timed pairs a comparison (%(default)s)")
+    add("--started", type=int, metavar="N", default=0, help="of suites, also time N answers in a started process")
     add("--touch", type=float, metavar="GIB", default=10, help="memory touched before every run (%(default)s)")
     add("--idle", type=float, metavar="S", default=0, help="also time the best peer after idling so long (off)")
     add("--pair-below", type=float, metavar="X", default=3, help="pair peers within X times the best (%(default)s)")

@@ -5,16 +5,20 @@ PySpark answers those that `questions/` has for it.
 Every engine answers a question once, as a whole process that leaves files. The faster peer then goes on in pairs with
 mrcore, if more than one pair is wanted. Answers are compared by value. A question that mrcore cannot express yet is
 named with its error, and counts in no mean.
+
+With --started, each engine also answers several times in one process; see started.py.
 """
 
+import json
 import shutil
 import statistics
 import subprocess
 from collections.abc import Callable, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+import started
 from answers import Answer, parts, run_program
 from bench import Bench, Corpus, print_header, print_row
 from measure import HERE, Run, Subject, SubjectError
@@ -68,7 +72,11 @@ class Suite:
             raise SubjectError("neither DuckDB nor Polars is installed: --install brings them, --alone does without")
         tables, wanted = self.find(bench, corpus), bench.options.questions
         titles = [f"{name}, s (CPU s)" for name in (OURS, *peers)]
-        print_header("question", *titles, "time, best peer / ours", "CPU, best peer / ours", "numbers off by")
+        ratio_titles = ["time, best peer / ours", "CPU, best peer / ours"]
+        if bench.options.started:
+            ratio_titles.append("started CPU, best peer / ours")
+            titles = [f"{name}, s (CPU s; started)" for name in (OURS, *peers)]
+        print_header("question", *titles, *ratio_titles, "numbers off by")
         chosen = [one for one in self.questions if not wanted or one.name in wanted]
         found = [Contest(bench, self.name, one, tables, peers).play() for one in chosen]
         there = [one.ratios() for one in found if one.ratios()]
@@ -92,6 +100,7 @@ class Contest:
     peers: Sequence[str]
     runs: dict[str, list[Run]] = field(default_factory=dict)
     errors: dict[str, str] = field(default_factory=dict)
+    started_cpu_s: dict[str, float] = field(default_factory=dict)  # the median, of the engines that were asked for it
 
     def play(self) -> "Contest":
         room = self.bench.laboratory
@@ -110,26 +119,43 @@ class Contest:
                 more = room.pairs(self._subject(OURS), self._subject(best), self.bench.options.pairs - 1)
                 self.runs[OURS] += more.a
                 self.runs[best] += more.b
+            if self.bench.options.started:
+                self.started_cpu_s = {name: self._time_started(name) for name in self.runs if name != "pyspark"}
         finally:
             self._right.unlink(missing_ok=True)
-        ratios = [f"{ratio:.2f}" for ratio in self.ratios()] or ["", ""]
+        ratios = [f"{ratio:.2f}" for ratio in self.ratios()] or [""] * (3 if self.bench.options.started else 2)
         cells = [self._cell(name) for name in (OURS, *self.peers)]
         errors = [self.runs[name][0].answer.error for name in (OURS, *self.peers) if name in self.runs]
         print_row(f"{self.question.name}: {self.question.about}", *cells, *ratios, ", ".join(errors))
         return self
 
     def ratios(self) -> tuple[float, ...]:
-        """How many times as long as ours the best peer took, and how much more processor time the most frugal one."""
+        """How many times as long as ours the best peer took, and how much more processor time the most frugal one.
+
+        The last follows a second time for started processes, if they were timed.
+        """
         if OURS not in self.runs or len(self.runs) == 1:
             return ()
         ours, best = self.runs[OURS], self.runs[self._best()]
         wall = statistics.median(theirs.seconds / run.seconds for run, theirs in zip(ours, best, strict=True))
         cpu = min(median_cpu_s(self.runs[name]) for name in self.runs if name != OURS)
-        return wall, cpu / median_cpu_s(ours)
+        ratios = (wall, cpu / median_cpu_s(ours))
+        theirs = [seconds for name, seconds in self.started_cpu_s.items() if name != OURS]
+        return (*ratios, min(theirs) / self.started_cpu_s[OURS]) if theirs else ratios
 
     def report(self) -> dict[str, Any]:
         runs = {name: [asdict(run) for run in runs] for name, runs in self.runs.items()}
-        return {"question": self.question.name, "ratios": self.ratios(), "runs": runs, "errors": self.errors}
+        measured = {"ratios": self.ratios(), "runs": runs, "started_cpu_s": self.started_cpu_s}
+        return {"question": self.question.name, **measured, "errors": self.errors}
+
+    def _time_started(self, name: str) -> float:
+        room = self.bench.laboratory
+        report = room.work / "started.json"
+        variables = [f"{started.RUNS}={self.bench.options.started}", f"{started.REPORT}={report}"]
+        whole = self._subject(name)
+        room.run(replace(whole, command=lambda output: ["env", *variables, *whole.command(output)], read=None))
+        seconds: list[float] = json.loads(report.read_text())
+        return statistics.median(seconds)
 
     def _best(self) -> str:
         return min((name for name in self.runs if name != OURS), key=lambda name: self.runs[name][0].seconds)
@@ -138,7 +164,8 @@ class Contest:
         if name not in self.runs:
             return "not there yet" if name == OURS else "failed"
         runs = self.runs[name]
-        return f"{statistics.median(run.seconds for run in runs):.2f} ({median_cpu_s(runs):.2f})"
+        warm = f"; {self.started_cpu_s[name]:.3f}" if name in self.started_cpu_s else ""
+        return f"{statistics.median(run.seconds for run in runs):.2f} ({median_cpu_s(runs):.2f}{warm})"
 
     def _subject(self, name: str) -> Subject:
         options = self.bench.options

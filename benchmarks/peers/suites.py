@@ -9,7 +9,7 @@ from measure import HERE, SubjectError
 from suite import Question, Suite, Tables
 
 TO_PARQUET = HERE.parent / "corpora" / "to_parquet.py"
-TPCH_TABLES = ("lineitem", "orders", "customer", "part", "supplier", "nation", "region")
+TPCH_TABLES = ("lineitem", "orders", "customer", "part", "partsupp", "supplier", "nation", "region")
 
 Find = Callable[[Bench, Corpus], Tables]
 
@@ -34,15 +34,26 @@ JOINS = (
 )
 TPCH = (
     Question("q1", "sums and means of nearly all lines", 2),
+    Question("q2", "cheapest suppliers of some parts", "all"),
     Question("q3", "ten orders of the largest revenue", 3),
     Question("q4", "orders with late lines", 1),
     Question("q5", "revenue of local suppliers", 1),
     Question("q6", "one sum behind a filter", 0),
+    Question("q7", "trade between two nations", 3),
+    Question("q8", "a nation's share of a market", 1),
+    Question("q9", "profit by nation and year", 2),
     Question("q10", "twenty customers who returned most", 7),
+    Question("q11", "most valuable stock of a nation", 1),
     Question("q12", "late lines by ship mode", 1),
     Question("q13", "customers by their number of orders", 1),
     Question("q14", "share of promoted parts", 0),
+    Question("q15", "the supplier of the largest revenue", 4),
+    Question("q16", "suppliers by kind of part", 3),
+    Question("q17", "revenue of small quantities", 0),
     Question("q18", "large orders", 5),
+    Question("q19", "revenue of three kinds of deal", 0),
+    Question("q20", "suppliers with excess stock", "all"),
+    Question("q21", "suppliers who alone were late", 1),
     Question("q22", "rich customers without orders", 1),
 )
 RANKS = (Question("pagerank", "ten rounds", 1, ("pagerank",)),)
@@ -144,7 +155,7 @@ SUITES = {
     "db-joins": Job("db-benchmark: five joins of 10 million rows of CSV", ("db-benchmark-10m",), JOIN_CSV),
     "db-joins-parquet": Job("the same joins, from Parquet", ("db-benchmark-10m",), JOIN_PARQUET),
     "tpch-small": Job("the next one at scale 0.1, a rehearsal", (), Suite("tpch", TPCH, tpch_tables("0.1")).play),
-    "tpch": Job("eleven queries of TPC-H at scale 1, from Parquet", (), Suite("tpch", TPCH, tpch_tables("1")).play),
+    "tpch": Job("the 22 queries of TPC-H at scale 1, from Parquet", (), Suite("tpch", TPCH, tpch_tables("1")).play),
     "tpch-10": Job("queries 1 and 6 at scale 10", (), TPCH_SCANS),
     "pagerank-1m": Job("the next one with a million edges, a rehearsal", ("edges-1m",), PAGERANK),
     "pagerank": Job("ranks of a million nodes with 10 million edges, ten rounds", ("edges-10m",), PAGERANK),

@@ -1,4 +1,7 @@
-"""The suites of the benchmarks, small: mrcore, and the peers that are installed, answer as plain Python does."""
+"""The suites of the benchmarks, small: mrcore, and the peers that are installed, answer as plain Python does.
+
+The answers to TPC-H are those of DuckDB.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,6 @@ SETS = {
     "db_benchmark": plain_answers.DB_BENCHMARK,
     "pagerank": plain_answers.PAGERANK,
     "rows": plain_answers.ROWS,
-    "tpch": plain_answers.TPCH,
 }
 EACH = [(name, question) for name, questions in SETS.items() for question in questions]
 
@@ -77,8 +79,8 @@ def write_parquet(folder: Path, tables: dict[str, list[Row]]) -> None:
 
 @pytest.fixture(scope="module")
 def tables(folder: Path) -> dict[str, list[Row]]:
-    """The same tables as dicts."""
-    return {path.stem: list(read_csv(path)) for path in folder.glob("*.csv")} | tpch()
+    """The tables of CSV as dicts."""
+    return {path.stem: list(read_csv(path)) for path in folder.glob("*.csv")}
 
 
 def read_csv(path: Path) -> Iterator[Row]:
@@ -156,13 +158,29 @@ def test_polars_answers_as_plain_python_does(
     check(answer.collect().rows(), SETS[chosen][question](tables))
 
 
+@pytest.mark.parametrize("engine", ["mrcore", "polars"])
+def test_tpch_has_the_answers_of_duckdb(folder: Path, engine: str) -> None:
+    connection = pytest.importorskip("duckdb").connect()
+    library = pytest.importorskip(engine)
+    scan = library.read_parquet if library is mr else library.scan_parquet
+    for path in folder.glob("*.parquet"):
+        connection.execute(f"create view {path.stem} as from '{path}'")
+    questions = importlib.import_module(f"questions.tpch_{engine}").QUESTIONS
+    for question, sql in importlib.import_module("questions.tpch_sql").QUESTIONS.items():
+        answer = questions[question](lambda name: scan(folder / f"{name}.parquet")).collect()
+        rows = [tuple(row.values()) for row in answer] if library is mr else answer.rows()
+        check(rows, connection.execute(sql).fetchall())
+
+
 @pytest.mark.slow
 def test_a_suite_compares_answers_and_names_what_is_not_there_yet(
     folder: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     bench, measure, suite = (importlib.import_module(name) for name in ("bench", "measure", "suite"))
     questions = [suite.Question("q1", "sums", 1), suite.Question("j2", "a join", "all"), suite.Question("q99", "no", 1)]
-    options = argparse.Namespace(alone=True, questions=[], pairs=1, mrcore_python=sys.executable, peer_python="")
+    options = argparse.Namespace(alone=True, questions=[], pairs=1, started=1)
+    options.mrcore_python = sys.executable
+    options.peer_python = ""
     names = ("groups", "x", "medium")
     with measure.laboratory(tmp_path, 1, 60) as room:
         session = bench.Bench(options, room, {"mrcore": "this one"})
@@ -170,6 +188,7 @@ def test_a_suite_compares_answers_and_names_what_is_not_there_yet(
         report = played.play(session, bench.Corpus("small", "", 0, folder))
     printed = capsys.readouterr().out
     assert [sorted(one["runs"]) for one in report["questions"]] == [["mrcore"], ["mrcore"], []]
+    assert report["questions"][0]["started_cpu_s"]["mrcore"] > 0
     assert "not there yet" in printed
     assert "KeyError: 'q99'" in printed
     assert session.failed  # because of a question that nobody knows
