@@ -21,9 +21,9 @@ SANITIZE = os.environ.get("MRCORE_SANITIZE", "")
 # time, so each kernel gets the level that its hottest code needs. -O2 takes twice as long as -O1, and -Og about half.
 # A kernel in neither set gets -O1.
 INNER_LOOPS = {  # these spend their time in the .pyx itself, a record or a row at a time
-    "accumulate", "adder", "best", "chain", "codec", "contamination", "dedup", "documents", "flat_rows", "fold",
-    "groups", "key_index", "line_merge", "line_rows", "matcher", "memory", "merge", "ordered_rows", "output", "pairs",
-    "reduce", "regex_functions", "rows",
+    "accumulate", "adder", "arrow_builder", "best", "chain", "codec", "contamination", "dedup", "documents",
+    "flat_rows", "fold", "groups", "key_index", "line_merge", "line_rows", "matcher", "memory", "merge", "ordered_rows",
+    "output", "pairs", "reduce", "regex_functions", "rows",
 }  # fmt: skip
 ONLY_GLUE = {  # these hand each batch to csrc, and have no loop over its rows
     "cpu", "dense", "fault", "function", "group_shuffle", "grouping", "hyperloglog", "json", "list_functions",

@@ -217,7 +217,7 @@ class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
     Attributes:
         columns: which to read.
         certain: no span of CSV begins inside quotes. Otherwise the task guesses where its first row is.
-        inside, first_row: unused; stored streams have the fields by their positions.
+        inside, first_row, to_table: unused; stored streams have the fields by their positions.
         skips: how many faulty rows the task may leave out.
         whole: rows of JSON are wanted with the keys that no column has, too.
         steps: what native code does with the rows before it groups them.
@@ -225,7 +225,6 @@ class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
         where: only rows for which these are true are needed, so the reader may leave out others.
         sample: which rows are wanted; None: all.
         as_batches: a function gets the rows as record batches, so whole rows of Parquet are read by pyarrow.
-        to_table: the task writes Parquet or Arrow, whose bytes depend on where the batches of a scan end.
     """
 
     spans: tuple[Span, ...]
@@ -435,7 +434,6 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
         measures_text: the payload of a column file of groups is the size that they have as CSV.
         partition_by: the columns by which a column file is partitioned.
         seed: with ``samples``, chooses the keys that are sampled.
-        rebatches: the bytes of a table must not depend on where the batches end that the task gives it.
     """
 
     form: str = "lines"
@@ -452,7 +450,6 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
     measures_text: bool = False
     partition_by: tuple[str, ...] = ()
     seed: int = 0
-    rebatches: bool = False
 
     @property
     def kind(self) -> str:

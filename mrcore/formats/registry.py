@@ -68,7 +68,7 @@ class FileFormat(NamedTuple):
         reader: Callable[..., TableFile] = _load(self.reader)
         return reader(fd, path) if form is None else reader(fd, path, form)
 
-    def create(self, write: Callable[[bytes], None], columns: tuple[Column, ...]) -> TableWriter:
+    def create(self, write: Callable[[memoryview], None], columns: tuple[Column, ...]) -> TableWriter:
         """Returns a writer that passes the bytes of a file to ``write``."""
         return _load(self.writer)(write, columns)  # type: ignore[no-any-return]
 

@@ -12,8 +12,6 @@ import os
 import sys
 from typing import cast
 
-import msgspec
-
 from mrcore.engine.context import Context
 from mrcore.engine.operators.task_plan import read_plan
 from mrcore.engine.parts import open_part
@@ -323,8 +321,6 @@ def _fallback(task: MapTask, sink: Sink) -> Chain:
 def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches | RowFeed) -> tuple[int, int]:
     from mrcore.engine.scan.row_reader import reader_of
 
-    if isinstance(task.spec.target, PartWrite) and task.spec.target.table:
-        source = msgspec.structs.replace(source, to_table=True)
     # Rows may wait for their batch to be full after the reader has counted them.
     on_read = task.progress.on_read_ahead if task.plan.has_batches else task.progress.on_processed
     reader = reader_of(source, task.spec.memory, on_read, task.env.left_out, task.env.folder)
@@ -333,7 +329,7 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
     errors = UserErrors(task.where, task.spec.memory, task.page.read)
     native = task.rows if isinstance(feed, ElementFeed) else None
     taker = native or (None if task.plan.feeding is None else cast("RowFeed", feed))
-    is_filtered = isinstance(source.form, Parquet) and not source.to_table
+    is_filtered = isinstance(source.form, Parquet)
     if is_filtered and taker is not None:
         taker.push_down(reader)
     try:

@@ -9,7 +9,6 @@ from mrcore.errors import InputError, shown
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.table_writer import FixedBatches, cell_type
 from mrcore.formats.registry import FORMATS
-from mrcore.kernels.values.arrow import buffers_of
 from mrcore.storage.inputs.mapped import open_input
 from mrcore.storage.outputs.partfile import PartWriter
 
@@ -33,8 +32,6 @@ class TablePart(RowPart):
         self._writer = self._format.create(file.write, table.columns)
         self._opened.push(self._abandon_on_error)
         self._converted = FixedBatches()  # so that the bytes do not show where the appended files end
-        if self.target.rebatches:
-            self._writer.fixed = FixedBatches()
 
     def append_file(self, path: bytes, progress: Progress, start: int = 0, stop: int = 0) -> None:
         """Appends the rows of a whole file of this format. pyarrow does that alone, so other threads are not held up.
@@ -59,7 +56,7 @@ class TablePart(RowPart):
                 raise InputError(f"a part file is damaged: {shown(path)}: {reason}") from error
 
     def _append(self, columns: Columns) -> None:
-        self._writer.add(columns.rows, [buffers_of(columns, index) for index in range(len(self._types))])
+        self._writer.add(columns)
 
     def _finish(self) -> None:
         super()._finish()

@@ -6,18 +6,27 @@ the function returns goes to native code if that can do all that follows, and el
 
 from __future__ import annotations
 
+import sys
 from typing import Any
 
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import shown
-from mrcore.formats.arrow.arrow_arrays import addresses_of, batch_of, json_array, native_array, native_type, typed_array
+from mrcore.formats.arrow.arrow_arrays import (
+    addresses_of,
+    built_batch,
+    json_array,
+    native_array,
+    native_type,
+    typed_array,
+)
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import schema_of, type_of_array
 from mrcore.formats.arrow.kept_columns import restored_texts, restored_values
 from mrcore.formats.arrow.record_batches import batch_of_rows, table_made
 from mrcore.formats.row_form import JsonLines
 from mrcore.kernels.python.pairs import ElementFeed
-from mrcore.kernels.values.arrow import ArrowReader, buffers_of
+from mrcore.kernels.values.arrow import ArrowReader
+from mrcore.kernels.values.arrow_builder import ArrowBuilder
 from mrcore.kernels.values.columns import Columns
 
 TYPE_CHECKING = False
@@ -63,6 +72,7 @@ class RowBatches:
         self._end_place = 0  # about where the rows that wait end in their file
         self._feed = ElementFeed(chain)
         self._schema = schema_of(code.given)
+        self._builder = ArrowBuilder(len(self._schema), sys.maxsize, sys.maxsize)
         self._pipeline = RowPipeline(source.columns, source.steps) if source and source.steps else None
         self._names = tuple([column.name for column in code.made])
         self._columns = Columns([native_type(column.type) for column in code.made])
@@ -91,9 +101,10 @@ class RowBatches:
         if self._ctx is not None and not self._ctx.other_key and columns.text(columns.count - 1):
             self._ctx.leave_out_key(self._other_key(reader, self._ctx))  # the last column has lines with other keys
         for made in (columns,) if self._pipeline is None else self._pipeline.run(columns):
-            if made.rows:
-                buffers = [buffers_of(made, index) for index in range(len(self._schema))]
-                self._add(batch_of(made.rows, buffers, self._schema), reader.begin)
+            added = 0
+            while added < made.rows:
+                added = self._builder.add(made, added)
+                self._add(built_batch(self._builder, self._schema), reader.begin)
 
     def _end_place_of(self, reader: Reader, columns: Columns) -> int:
         """Returns about where the last rows end. Listing their places pays only if they make several batches."""

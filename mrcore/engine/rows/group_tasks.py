@@ -5,8 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 
-import msgspec
-
 from mrcore.engine.expr.failing_rows import SoundRows
 from mrcore.engine.least_memory import MERGE_LEAST
 from mrcore.engine.parts import open_part
@@ -145,8 +143,6 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         )  # fmt: skip
         merging = stack.enter_context(open_merge(spec, env, memory, kind, states))
         merge, blocks = _sorted_groups(merging, states, folded=target.form == "records")
-        # Batches of groups end with the chunks of the merge, which depend on the splits and the memory.
-        target = msgspec.structs.replace(target, rebatches=target.is_result)
         with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
             if target.form == "records":
                 assert isinstance(blocks, Merge)

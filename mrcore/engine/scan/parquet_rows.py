@@ -237,7 +237,7 @@ class ParquetReader:
         self._scan = scan = self._plain_scan if conditions is None else self._filtering_scan
         self._is_native, columns = True, scan.columns
         group, period = piece.group, 0
-        if self._source.to_table or self._source.as_batches:  # the result depends on where batches end
+        if self._source.as_batches:  # the function sees where batches end
             batch_rows, period = BATCH, footer.record_batch_rows(group, [column.name for column in self._wanted])
         try:
             scan.begin(self._cursors, group.first_row, piece.start, piece.stop, draw, batch_rows, conditions, period)

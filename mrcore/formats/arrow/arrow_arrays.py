@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from mrcore.formats.row_form import Column
+    from mrcore.kernels.values.arrow_builder import ArrowBuilder
 
 SIZE_BYTES = 4  # of an offset in Arrow
 
@@ -211,21 +212,16 @@ def addresses_of(arrays: list[Any]) -> list[tuple[int, ...]]:
     return found
 
 
-def batch_of(rows: int, columns: Sequence[tuple[bytes | None, bytes, bytes | None]], schema: Any) -> Batch:
-    """Returns a record batch.
-
-    Args:
-        columns: their buffers, as :func:`mrcore.kernels.values.arrow.buffers_of` returns them.
-    """
-    arrow, made = import_pyarrow(), []
-    for field, (valid, values, text) in zip(schema, columns, strict=True):
+def built_batch(builder: ArrowBuilder, schema: Any) -> Batch:
+    """Takes the rows of a builder as a record batch."""
+    arrow = import_pyarrow()
+    rows = builder.rows
+    made = []
+    for field, (valid, values, text) in zip(schema, builder.take(), strict=True):
         buffers = [None if data is None else arrow.py_buffer(data) for data in (valid, values)]
         if text is not None:
             buffers.append(arrow.py_buffer(text))
-        if arrow.types.is_date32(field.type):  # days are ints of 64 bits here
-            days = arrow.Array.from_buffers(arrow.int64(), rows, buffers)
-            made.append(days.cast(arrow.int32()).cast(field.type))
-        elif text is not None and field.type not in (arrow.string(), arrow.binary()):  # of a wide type
+        if text is not None and field.type not in (arrow.string(), arrow.binary()):  # of a wide type
             from mrcore.formats.arrow.stored_arrays import array_of, value_of_text
 
             texts = arrow.Array.from_buffers(arrow.string(), rows, buffers).to_pylist()

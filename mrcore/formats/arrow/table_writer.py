@@ -6,23 +6,33 @@ import array
 import contextlib
 from typing import Any
 
-from mrcore.formats.arrow.arrow_arrays import batch_of
+from mrcore.formats.arrow.arrow_arrays import built_batch
 from mrcore.formats.arrow.arrow_library import import_pyarrow
-from mrcore.formats.arrow.arrow_types import arrow_type, output_schema, output_type, type_of_array, without_views
+from mrcore.formats.arrow.arrow_types import (
+    STORED,
+    arrow_type,
+    output_schema,
+    output_type,
+    type_of_array,
+    without_views,
+)
 from mrcore.formats.arrow.stored_arrays import output_array
 from mrcore.formats.parquet.parquet_intervals import parquet_writer
 from mrcore.formats.row_form import PLAIN_TYPES
+from mrcore.kernels.values.arrow_builder import ArrowBuilder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterator
 
     from mrcore.formats.arrow.arrow_arrays import Batch
     from mrcore.formats.row_form import Column
+    from mrcore.kernels.values.columns import Columns
 
 GROUP_ROWS = 1 << 17  # of a row group that is written
 GROUP_BYTES = 32 << 20  # about, because a group is in memory until it is complete
-CONVERTED_BYTES = 1 << 20  # that get their types at once: a cast of few rows takes as long as one of many
+BATCH_BYTES = 4 << 20  # about the most of a record batch; a group of narrow rows is a single one, and needs no copy
+CONVERTED_BYTES = 1 << 20  # the same for rows whose conversion may make Python objects, which are many times larger
 STEP_ROWS = 1 << 10  # a group of long rows has a multiple of so many
 
 
@@ -37,13 +47,13 @@ class _Target:
     closed = False
     is_wanted = True
 
-    def __init__(self, write: Callable[[bytes], None]) -> None:
+    def __init__(self, write: Callable[[memoryview], None]) -> None:
         self._write, self._size = write, 0
 
     def write(self, data: Any) -> int:
         view = memoryview(data).cast("B")  # a whole column of a group, which is too large to be copied at once
         for start in range(0, len(view) if self.is_wanted else 0, 1 << 20):
-            self._write(bytes(view[start : start + (1 << 20)]))
+            self._write(view[start : start + (1 << 20)])
         self._size += len(view)
         return len(view)
 
@@ -114,57 +124,46 @@ class TableWriter:
     Args:
         write: takes the bytes of the file.
 
-    Attributes:
-        fixed: may be set if the batches of :meth:`add` end at places that differ from run to run.
-
     Raises:
         UsageError: pyarrow is missing.
     """
 
     group_rows = GROUP_ROWS
-    fixed: FixedBatches | None = None
 
-    def __init__(self, write: Callable[[bytes], None], columns: tuple[Column, ...]) -> None:
+    def __init__(self, write: Callable[[memoryview], None], columns: tuple[Column, ...]) -> None:
         self._arrow, self._target = import_pyarrow(), _Target(write)
         self._columns, self._schema = columns, output_schema(columns)
         self._given = self._arrow.schema([(column.name, arrow_type(cell_type(column))) for column in columns])
-        self._is_plain = self._given == self._schema and all(column.type in PLAIN_TYPES for column in columns)
-        self._waiting, self._waiting_bytes = list[Any](), 0  # batches that do not have these types yet
+        are_plain = all(column.type in PLAIN_TYPES for column in columns)
+        self._needs_conversion = not are_plain or self._given != self._schema
+        has_objects = not are_plain or any(column.arrow.startswith(STORED) for column in columns)
+        self._builder = ArrowBuilder(len(columns), self.group_rows, CONVERTED_BYTES if has_objects else BATCH_BYTES)
         self._file = self._open(self._arrow.PythonFile(self._target, mode="w"))
         self._batches: list[Batch] = []
         self._rows = self._held = 0  # of these batches: their rows, and about their bytes
         self._measured = self._size = 0  # their first rows whose exact size is known, and that size
 
-    def add(self, rows: int, columns: Sequence[tuple[bytes | None, bytes, bytes | None]]) -> None:
-        """Appends rows.
+    def add(self, columns: Columns) -> None:
+        """Appends rows, whose columns have the types of :func:`cell_type`. The file does not show where batches end."""
+        added = 0
+        while added < columns.rows:
+            added = self._builder.add(columns, added)
+            if self._builder.is_full:
+                self._append_built()
 
-        Args:
-            columns: their buffers, as :func:`mrcore.kernels.values.arrow.buffers_of` returns them, of
-                :func:`cell_type`.
-        """
-        batch = batch_of(rows, columns, self._given)
-        for one in (batch,) if self.fixed is None else self.fixed.add(batch):
-            self._add_given(one)
-
-    def _add_given(self, batch: Batch) -> None:
-        if self._is_plain:
-            self._append(batch)
+    def _append_built(self) -> None:
+        """Appends the rows of the builder, with the types of the output."""
+        if not self._builder.rows:
             return
-        self._waiting.append(batch)
-        self._waiting_bytes += batch.get_total_buffer_size()
-        if self._waiting_bytes >= CONVERTED_BYTES:
-            self._convert()
-
-    def _convert(self) -> None:
-        """Gives the rows that wait the types of the output."""
-        if self._waiting:
-            batch, self._waiting, self._waiting_bytes = self._arrow.concat_batches(self._waiting), [], 0
+        batch = built_batch(self._builder, self._given)
+        if self._needs_conversion:
             arrays = list(map(output_array, batch.columns, self._columns, self._schema.types))
-            self._append(self._arrow.RecordBatch.from_arrays(arrays, schema=self._schema))
+            batch = self._arrow.RecordBatch.from_arrays(arrays, schema=self._schema)
+        self._append(batch)
 
     def add_batch(self, batch: Batch) -> None:
         """Appends rows that have the columns already, perhaps in the types with which Parquet gives them back."""
-        self._convert()
+        self._append_built()
         self._append(batch if batch.schema == self._schema else batch.cast(self._schema))
 
     def _append(self, batch: Batch) -> None:
@@ -206,9 +205,7 @@ class TableWriter:
 
     def close(self) -> None:
         """Writes what is left, and the end of the file."""
-        for batch in () if self.fixed is None else self.fixed.flush():
-            self._add_given(batch)
-        self._convert()
+        self._append_built()
         if self._rows:
             self._write(self._rows)
         self._file.close()

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 MAGIC, ENCRYPTED = b"PAR1", b"PARE"
 DEFAULT_FORM = Parquet()
 TAIL_BYTES = 64 << 10  # the first read, which contains most footers
-RECORD_BATCH_ROWS, RECORD_BATCH_BYTES = 1 << 16, 32 << 20  # these decide the bytes of Parquet and Arrow output
+RECORD_BATCH_ROWS, RECORD_BATCH_BYTES = 1 << 16, 32 << 20  # functions on batches see these
 _DICTIONARY_ENCODINGS = 1 << 2 | 1 << 8  # PLAIN_DICTIONARY and RLE_DICTIONARY
 _OLD_HEADER_BYTES = 100  # parquet-mr before 1.2.9 left the dictionary's page header out of a chunk's size (PARQUET-816)
 

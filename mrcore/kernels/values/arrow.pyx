@@ -1,8 +1,7 @@
-"""Columns from the buffers of Apache Arrow, as its columnar format lays them out, and back. It copies what it must.
+"""Columns from the buffers of Apache Arrow, as its columnar format lays them out. It copies what it must.
 
 Numbers without nulls stay where they are. This module knows addresses alone, so it needs no Arrow.
 """
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.string cimport memcpy
 
 from mrcore.kernels.base._c cimport int32_t, int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t
@@ -237,58 +236,3 @@ cdef class ArrowReader:
         self.at += rows
         self.columns.rows = rows
         return rows
-
-
-cdef bytes pack_bits(const mr_column *column, size_t rows, bint nulls):
-    """Returns a bit for each row: whether it has a value, or of a column of bools the value."""
-    cdef bytearray made = bytearray((rows + 7) >> 3)
-    cdef uint8_t *bits = made
-    cdef size_t row
-    for row in range(rows):
-        bits[row >> 3] |= <uint8_t>(((not column.null[row]) if nulls else (column.numbers[row] != 0)) << (row & 7))
-    return bytes(made)
-
-
-cdef bytes widened(const mr_column *column, size_t rows):
-    """Returns decimals in 128 bits."""
-    made = PyBytes_FromStringAndSize(NULL, rows * 2 * sizeof(uint64_t))
-    cdef uint64_t *halves = <uint64_t *>PyBytes_AS_STRING(made)
-    cdef size_t row
-    for row in range(rows):
-        halves[2 * row], halves[2 * row + 1] = column.numbers[row], 0 - (column.numbers[row] >> 63)
-    return made
-
-
-def buffers_of(Columns columns not None, uint32_t index):
-    """Returns the values of a column as buffers of Arrow: bits that are 0 for nulls, or None; the values; and the text.
-
-    Of strings, the values are offsets in 32 bits; the text of other columns is None. The bytes are copies.
-    """
-    cdef const mr_column *column
-    cdef size_t row, rows = columns.rows, size = 0
-    cdef uint32_t *offsets
-    cdef uint8_t *at
-    if index >= columns.count:
-        raise IndexError(f"column {index} of {columns.count}")
-    column = &columns.column[index]
-    valid = pack_bits(column, rows, True) if column.nulls else None
-    if column.type == _c.MR_TYPE_BOOL:
-        return valid, pack_bits(column, rows, False), None
-    if _c.mr_type_is_decimal(column.type):
-        return valid, widened(column, rows), None
-    if not _c.mr_type_is_text(column.type):
-        return valid, PyBytes_FromStringAndSize(<const char *>column.numbers, rows * sizeof(uint64_t)), None
-    for row in range(rows):
-        size += column.strings[row].size
-    if size > 0x7FFFFFFF:
-        raise OverflowError(f"{size} bytes of text in {rows} rows")
-    starts = PyBytes_FromStringAndSize(NULL, (rows + 1) * sizeof(uint32_t))
-    text = PyBytes_FromStringAndSize(NULL, size)
-    offsets, at = <uint32_t *>PyBytes_AS_STRING(starts), <uint8_t *>PyBytes_AS_STRING(text)
-    size = 0
-    for row in range(rows):
-        offsets[row] = <uint32_t>size
-        memcpy(at + size, column.strings[row].at, column.strings[row].size)
-        size += column.strings[row].size
-    offsets[rows] = <uint32_t>size
-    return valid, starts, text

@@ -226,9 +226,9 @@ class _TableFile:
         finally:
             self._is_writing = False
 
-    def _pass_on(self, data: bytes) -> None:
+    def _pass_on(self, data: memoryview) -> None:
         if self._is_writing:  # else the job has failed, and pyarrow ends the file as its writer is collected
-            self._output.write((data,))
+            self._output.write((bytes(data),))
 
 
 def _write_piece(steps: StageSteps, name: str, target: PartWrite, blocks: Iterable[bytes]) -> TaskResult:

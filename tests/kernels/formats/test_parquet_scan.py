@@ -18,15 +18,15 @@ from mrcore.kernels.formats.parquet_scan import BATCH_BYTES
     (1, None, {}), (1, Sampling(0.3, 1), {}), (150, None, {}), (150, Sampling(0.6, 1), {"compression": "none"}),
     (1, None, {"use_dictionary": False, "column_encoding": "DELTA_BYTE_ARRAY"}),
 ])  # fmt: skip
-def test_batches_for_a_table_end_where_those_of_pyarrow_do(tmp_path, monkeypatch, width, sample, options):
-    """The pages of Parquet output end with batches, so its bytes would depend on the reader."""
+def test_batches_for_a_function_end_where_those_of_pyarrow_do(tmp_path, monkeypatch, width, sample, options):
+    """The function sees where they end, so its result could depend on the reader."""
     monkeypatch.setattr("mrcore.formats.parquet.parquet_footer.RECORD_BATCH_BYTES", 2_000_000)
     texts = [None if row % 9 == 0 else f"{row:05}" * width for row in range(7000)]
     path = tmp_path / f"{width}{len(options)}{sample}"
     pages = {"data_page_size": 1000, "write_batch_size": 300, "dictionary_pagesize_limit": 5000}
     pq.write_table(pa.table({"text": texts}), path, 5000, **pages, **options)
     span = Span(os.fsencode(path), 0, path.stat().st_size, path.stat().st_size)
-    source = RowSource((span,), Parquet(), (Column("text", "string"),), sample=sample, to_table=True)
+    source = RowSource((span,), Parquet(), (Column("text", "string"),), sample=sample, as_batches=True)
     found = [columns.values(0) for columns in ParquetReader(source, 1 << 30).batches(span)]
     with monkeypatch.context() as patch:
         patch.setattr("mrcore.engine.scan.parquet_rows.leaves_of", lambda *_: "a test")

@@ -11,7 +11,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from mrcore.kernels.values.arrow import LAYOUTS, ArrowReader
-from mrcore.kernels.values.arrow import buffers_of as written
 from mrcore.kernels.values.columns import BATCH, Columns
 
 VALUES = {
@@ -64,12 +63,6 @@ def test_what_is_in_the_buffers_comes_out(column, offset):
     reader.begin(len(values), [array], owner)
     assert reader.read() == len(values)
     assert columns.values(0) == values
-    made = [b"" if part is None else part for part in written(columns, 0)]
-    again = ArrowReader(other := Columns((kind,)))
-    places = [np.frombuffer(part + b"\0", np.uint8) for part in made]
-    valid = places[0].ctypes.data if made[0] else 0
-    again.begin(len(values), [(0, valid, places[1].ctypes.data, places[2].ctypes.data)], places)
-    assert (again.read(), other.values(0)) == (len(values), values)
     assert reader.read() == 0
 
 
