@@ -1019,7 +1019,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
     def join(
         self, other: Dataset[Any], on: str | Sequence[str] | None = None, how: str = "inner", *,
         left_on: str | Sequence[str] = (), right_on: str | Sequence[str] = (), suffix: str = "_right",
-        coalesce: bool | None = None,
+        coalesce: bool | None = None, maintain_order: str | bool | None = None,
     ) -> Dataset[dict[str, Any]]:  # fmt: skip
         """Joins two datasets of rows on equal keys. A null in a key matches nothing.
 
@@ -1036,6 +1036,10 @@ class Dataset(CorpusMethods, Generic[T_co]):
                 ``full`` is ``outer`` with the key columns of both sides, and ``cross`` pairs each row with each.
             suffix: appended to the columns of ``other`` whose names are taken.
             coalesce: True makes ``full`` the same as ``outer``.
+            maintain_order: by default, or with ``none``, the rows are sorted by key. ``left``, ``left_right`` or True
+                keep the order of this dataset, and for each of its rows that of ``other``; ``right`` or ``right_left``
+                the reverse. Rows that only the other side has come last. Part files, one after the other, are in
+                that order, too.
 
         Raises:
             UsageError: a column does not exist, the key types differ, or two output columns have the same name.
@@ -1049,18 +1053,24 @@ class Dataset(CorpusMethods, Generic[T_co]):
             raise UsageError(f"unknown join type {how!r}: use one of {', '.join(hows)}")
         if coalesce is False and how != "full":
             raise UsageError("join(coalesce=False) needs how='full': otherwise copy the key with with_columns() first")
+        kept_side = joins.side_that_keeps_order(maintain_order, how)
         both = self._rows(needs_types=True), _dataset_of("join", other)._rows(needs_types=True)
         keys = [plain_names("join", [on]) or plain_names("join", [own]) for own in (left_on, right_on)]
         if bool(keys[0]) == (how == "cross") or len(keys[0]) != len(keys[1]):
             raise UsageError(
                 "join() needs a key: pass on='column', or left_on and right_on of equal length; how='cross' takes none"
             )
-        if how == "cross" or (how == "full" and not coalesce):
+        if how == "cross":
+            from mrcore.dataflow.methods.row_methods import cross_join
+
+            return cross_join(*both, suffix, kept_side)
+        if how == "full" and not coalesce:
             from mrcore.dataflow.methods.row_methods import join_apart
 
-            return join_apart(*both, keys, suffix)
+            return join_apart(*both, keys, suffix, kept_side)
         sides = fit_join_keys([rows.plan for rows in both], keys)
-        made = nodes.Join(sides[0], sides[1], keys[0], keys[1], "outer" if how == "full" else how, suffix)
+        how = "outer" if how == "full" else how
+        made = nodes.Join(sides[0], sides[1], keys[0], keys[1], how, suffix, maintain_order=kept_side)
         known = [fields_of(side) for side in sides]
         for side, names in zip(sides, keys, strict=True):
             check_keys_of(side, names)
@@ -1115,10 +1125,10 @@ class Dataset(CorpusMethods, Generic[T_co]):
             UsageError: as for :meth:`Grouped.agg`; or no aggregate is given, or the dataset is unbounded.
         """
         from mrcore.dataflow.methods.grouped import aggregates_of, are_plain
-        from mrcore.plan.whole_rows import aggregate_all
 
         def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
-            return Dataset(aggregate_all(*aggregates_of(rows.plan, objects)))
+            plan, checked = aggregates_of(rows.plan, objects)
+            return Dataset(nodes.GroupBy(plan, (), checked))
 
         rows = self._rows()
         if not aggregates and not results:

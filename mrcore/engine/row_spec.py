@@ -283,7 +283,8 @@ class Lookup(Operator, msgspec.Struct, frozen=True, array_like=True, tag="lookup
         side: where these rows come from: an index of :attr:`mrcore.engine.spec.RowSource.sides`.
         columns: theirs.
         on: for each column of the key, its names here and there.
-        how: one of :data:`mrcore.kernels.join.lookup.HOWS`, or :data:`mrcore.kernels.join.lookup.FILTER`.
+        how: one of :data:`mrcore.kernels.join.lookup.HOWS`, or :data:`mrcore.kernels.join.lookup.FILTER`; or ``cross``,
+            which has no key and needs no table (:mod:`mrcore.engine.rows.cross_sides`).
         taken: new and old names of the columns that come from them.
     """
 
@@ -302,7 +303,7 @@ class Lookup(Operator, msgspec.Struct, frozen=True, array_like=True, tag="lookup
         return [name for name, _ in self.on]
 
     def describe(self) -> str:
-        return f"broadcast hash {show_join(self.how, self.on)}"
+        return "broadcast cross join" if self.how == "cross" else f"broadcast hash {show_join(self.how, self.on)}"
 
     def native_step(self, columns: Mapping[str, Column]) -> Lookup:
         return self

@@ -14,7 +14,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.expr.expressions import Expression
-from mrcore.engine.row_spec import Grouping, Lookup, RowStep, Sampling
+from mrcore.engine.row_spec import Grouping, Lookup, RowStep, Sampling, Select
 from mrcore.engine.skipped_rows import SkipReport
 from mrcore.findings import Finding
 from mrcore.formats.row_form import Column, RowForm, TableForm
@@ -266,11 +266,13 @@ class GroupRows(msgspec.Struct, frozen=True, array_like=True, tag="group"):
 
     Attributes:
         columns, steps: then, which columns of the rows it takes, and what it does with them before.
+        projections: the steps on the row of a scalar aggregate.
     """
 
     grouping: Grouping
     columns: tuple[Column, ...] = ()
     steps: tuple[RowStep, ...] = ()
+    projections: tuple[Select, ...] = ()
 
 
 class GroupPartitions(msgspec.Struct, frozen=True, array_like=True, tag="partitions"):

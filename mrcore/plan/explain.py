@@ -114,12 +114,18 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return f"sort_by({', '.join([f'-{name}' if descends else name for name, descends in node.by])})"
     if isinstance(node, nodes.Join):
         on = [a if a == b else f"{a}={b}" for a, b in zip(node.left_on, node.right_on, strict=True)]
-        return f"join(on={', '.join(on)}, how={node.how!r})"
+        arguments = [f"on={', '.join(on)}"] if on else []
+        arguments.append(f"how={node.how!r}")
+        if node.maintain_order:
+            arguments.append(f"maintain_order={node.maintain_order!r}")
+        return f"join({', '.join(arguments)})"
     if isinstance(node, _TimeNode):
         return _show_time(node)
     if isinstance(node, nodes.Select):
         columns = ", ".join(f"{name}={show(one, most)}" for name, one in node.columns if not name.startswith(HIDDEN))
         return f"{'with_columns' if node.keeps else 'select'}({columns})"
+    if isinstance(node, nodes.GroupBy) and not node.by:
+        return f"agg({show_aggregates(node.aggregates)})"
     if isinstance(node, nodes.GroupBy):
         return f"group_by({', '.join(map(repr, node.by))}).agg({show_aggregates(node.aggregates)})"
     if isinstance(node, nodes.Operate):

@@ -19,9 +19,25 @@ HOWS = ("inner", "left", "right", "outer", "semi", "anti")
 JOINED_TYPES = ("json", "int", "float", "string", "bool")  # key types that can be joined with a json key
 SPARED = {
     "inner": ("left", "right"), "left": ("right",), "right": ("left",), "outer": (), "semi": ("left", "right"),
-    "anti": ("right",),
+    "anti": ("right",), "cross": (),
 }  # fmt: skip
 """For each join, the inputs whose unmatched rows do not affect the result."""
+
+
+def side_that_keeps_order(maintain_order: object, how: str) -> str:
+    """Returns ``maintain_order`` of a :class:`~mrcore.plan.nodes.Join`, given the argument of ``join()``.
+
+    Raises:
+        UsageError: the argument has none of its values.
+    """
+    if maintain_order is None or maintain_order is False or maintain_order == "none":
+        return ""
+    if maintain_order is True or maintain_order in ("left", "left_right"):
+        return "left"
+    if maintain_order in ("right", "right_left"):
+        return "left" if how in ("semi", "anti") else "right"  # these have only left rows
+    choices = "'none', 'left', 'right', 'left_right', 'right_left'"
+    raise UsageError(f"join(maintain_order={maintain_order!r}): use one of {choices}")
 
 
 def joined_columns(node: Join, left: Sequence[Column], right: Sequence[Column]) -> tuple[Column, ...]:

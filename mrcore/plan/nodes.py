@@ -259,6 +259,10 @@ class FirstOfOrder(Order, frozen=True, eq=False, kw_only=True):
     limit: int
 
 
+class PositionOrder(Order, frozen=True, eq=False):
+    """A sort by columns of :class:`RowPosition`, which restores an earlier order. No two rows tie in it."""
+
+
 class Best(Step, frozen=True, eq=False):
     """The top ``limit`` rows of each group; the groups are sorted by key.
 
@@ -288,6 +292,10 @@ class RowIndex(Step, frozen=True, eq=False):
     name: str
     offset: int = 0
     columns: tuple[Column, ...] = ()  # the input schema, if rows have no other columns; set by state_columns()
+
+
+class RowPosition(RowIndex, frozen=True, eq=False):
+    """A row index that the program has not asked for, but that later steps of the same method use and drop."""
 
 
 class Sample(Step, frozen=True, eq=False):
@@ -327,7 +335,10 @@ class Group(Step, frozen=True, eq=False):
 
 
 class GroupBy(Step, frozen=True, eq=False):
-    """Aggregates rows: one row of the key and the aggregates for each group, sorted by key."""
+    """Aggregates rows: one row of the key and the aggregates for each group, sorted by key.
+
+    Without keys it is a *scalar aggregate*, which has exactly one row, also if its input has none.
+    """
 
     by: tuple[str, ...]
     aggregates: tuple[RowAggregate, ...]
@@ -398,7 +409,10 @@ class Union(Branches, frozen=True, eq=False):
 
 
 class Join(Node, frozen=True, eq=False):
-    """An equi-join of two datasets of rows; ``how`` is one of :data:`mrcore.plan.joins.HOWS`."""
+    """A join of two datasets of rows, sorted by key; ``how`` is one of :data:`mrcore.plan.joins.HOWS`, or ``cross``.
+
+    A cross join has no keys, so its rows are in the order of the left input.
+    """
 
     left: Node
     right: Node
@@ -413,6 +427,12 @@ class Join(Node, frozen=True, eq=False):
     first: str = ""  # the build side of a runtime filter, if any; see mrcore.plan.rewrite.build_sides
     table_bytes: int = 0  # unused; the pickled plans of mrcore 0.9.0 have it
     is_unordered: bool = False  # no result shows the order of its rows, so the run may choose the strategy
+    maintain_order: str = ""  # left or right: the rows are in the order of that input, and then of the other
+
+    @property
+    def keeps_an_order(self) -> bool:
+        """Whether its rows are in the order of an input, instead of sorted by key."""
+        return self.how == "cross" or bool(self.maintain_order)
 
     @property
     def inputs(self) -> tuple[Node, ...]:

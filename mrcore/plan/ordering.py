@@ -35,7 +35,8 @@ class Required(enum.IntEnum):
 
     NOTHING = 0  # any order gives the same results
     REPEATABLE = 1  # any order will do that follows from the plan and the input alone, as in part files
-    LOGICAL = 2  # the order of collect()
+    ARRIVAL = 2  # the same, but values show it, as those of first() do: so it must include the program's sorts
+    LOGICAL = 3  # the order of collect()
 
 
 def required_orders(plan_nodes: Sequence[Node]) -> dict[bytes, Required]:
@@ -73,17 +74,23 @@ def _required_of_each_input(node: Node, of_output: Required) -> Required:
         case nodes.Write(single=True):
             return Required.LOGICAL
         case nodes.GroupBy():
-            return Required.REPEATABLE if shows_arrival_order(node) else Required.NOTHING
+            return Required.ARRIVAL if shows_arrival_order(node) else Required.NOTHING
         case nodes.Order():
-            return Required.NOTHING if _has_no_ties(node) else min(of_output, Required.REPEATABLE)
+            return Required.ARRIVAL if of_output and shows_arrival_order(node) else Required.NOTHING
         case _ if isinstance(node, (*SHUFFLES, nodes.Best)):
-            return Required.REPEATABLE
+            return Required.ARRIVAL if shows_arrival_order(node) else Required.REPEATABLE
     return max(of_output, Required.REPEATABLE)
 
 
 def _required_of_sides(join: nodes.Join, of_output: Required) -> tuple[Required, Required]:
-    of_left = min(of_output, Required.REPEATABLE)  # the rows of one key stay in the order in which they arrive
-    return of_left, Required.NOTHING if _hides_right_order(join) else of_left
+    if join.maintain_order and of_output is not Required.NOTHING:
+        of_left = Required.LOGICAL
+    elif join.how == "cross":
+        of_left = of_output
+    else:
+        of_left = min(of_output, Required.ARRIVAL)  # the rows of one key stay in the order in which they arrive
+    hides_right = join.how in ("semi", "anti") or (has_unique_right_keys(join) and join.maintain_order != "right")
+    return of_left, Required.NOTHING if hides_right else of_left
 
 
 def shows_arrival_order(node: Node) -> bool:
@@ -97,16 +104,16 @@ def shows_arrival_order(node: Node) -> bool:
     return isinstance(node, nodes.Best | nodes.Repartition)
 
 
-def _hides_right_order(join: nodes.Join) -> bool:
-    """Whether a join only tests the keys of its right input, or that has each key once."""
-    if join.how in ("semi", "anti"):
-        return True
+def has_unique_right_keys(join: nodes.Join) -> bool:
+    """Whether each row of a join stems from another left row, because the right input has each key once."""
     is_unique = isinstance(join.right, nodes.GroupBy) and set(join.right.by) <= set(join.right_on)
-    return is_unique and join.how in ("inner", "left") and not any(join.floats)
+    return is_unique and join.how in ("inner", "left", "cross") and not any(join.floats)
 
 
 def _has_no_ties(sort: nodes.Order) -> bool:
     """Whether rows that a sort finds equal are the same. Equal floats may differ in the sign of a zero."""
+    if isinstance(sort, nodes.PositionOrder):
+        return True
     keys = dict(sort.by)
     is_key = [column.name in keys and column.type not in ("float", "json") for column in sort.columns]
     return bool(is_key) and all(is_key)
@@ -138,14 +145,18 @@ _ELEMENT_WISE = (
 """The nodes that keep the order of their input without requiring it."""
 
 
-@nodes.cached_in_nodes(lambda node: node.inputs if isinstance(node, _ELEMENT_WISE) else ())
+def _keeps_input_order(node: Node) -> bool:
+    return isinstance(node, _ELEMENT_WISE) or (isinstance(node, nodes.Join) and node.how == "cross")
+
+
+@nodes.cached_in_nodes(lambda node: node.inputs if _keeps_input_order(node) else ())
 def delivered_order(node: Node) -> Ordering:
     """Returns what is known of the logical order of a node's elements."""
     if isinstance(node, nodes.Order):
         return Ordering(node.by, is_explicit=True)
     if isinstance(node, nodes.GroupBy):
         return Ordering(tuple([(name, False) for name in node.by]), is_unique=True)
-    if not isinstance(node, _ELEMENT_WISE):
+    if not _keeps_input_order(node):
         return Ordering()
     of_inputs = [delivered_order(source) for source in node.inputs]
     if isinstance(node, nodes.Where):

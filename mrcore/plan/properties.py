@@ -168,7 +168,7 @@ def groups_left_rows(node: nodes.GroupBy) -> bool:
     """Whether native code groups rows that functions make: their columns are known, and CSV has their types."""
     used = columns_used(node.by, node.aggregates)
     found = [column for column in node.columns if column.name in used]
-    return len(found) == len(used) and can_be_left(found)
+    return bool(node.columns) and len(found) == len(used) and can_be_left(found)
 
 
 def before_steps(node: Node) -> Node | None:

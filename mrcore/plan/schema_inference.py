@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from mrcore.engine.row_spec import RowAggregate
 
 _NO_VALUES = computed_lineage("json")
-"""The lineage of the nulls that ``agg()`` gives without rows. They say nothing of the type of their column."""
+"""The lineage of the nulls in a single row of items, as ``agg()`` of 0.10.0 plans it. They say nothing of a type."""
 
 
 def infer_schema(node: nodes.Node, inputs: Sequence[Schema | None]) -> Schema | None:

@@ -37,3 +37,22 @@ def test_what_is_refused(rows, tmp_path):
         rows.agg(w=mr.sum("w"))
     with pytest.raises(mr.UsageError, match="of a stream needs groups"):
         mr.read_csv(tmp_path / "a.csv", follow=True).agg(n=mr.count())
+
+
+def test_a_select_of_aggregates_is_one_native_stage(rows, tmp_path):
+    sums = rows.select(mr.len(), *[(mr.col("v") + n).sum().alias(f"v{n}") for n in range(90)], one=mr.lit(1))
+    for plan in (sums.explain(), sums.write_csv(tmp_path / "out", run=False).explain()):
+        assert "stage 0    native" in plan and "stage 1" not in plan
+    assert sums.collect(HERE) == [{"len": 3, **{f"v{n}": 3 + 2 * n for n in range(90)}, "one": 1}]
+
+
+def test_the_row_of_no_rows_reaches_every_reader(rows, tmp_path):
+    none = rows.where(mr.col("v") > 9)
+    row = none.select(mr.len(), mr.col("v").sum(), mr.col("all rows").max())
+    expected = [{"len": 0, "v": 0, "all rows": None}]
+    assert list(row.write_jsonl(tmp_path / "out", reducers=3, executor=mr.Local(2)).read()) == expected
+    assert row.filter(mr.col("len") == 0).collect(HERE) == expected
+    assert row.filter(mr.lit(False)).collect(HERE) == []
+    assert none.agg(n=mr.count()).filter(mr.lit(False)).collect(HERE) == []
+    for counted in (none.sort("v"), none.join(rows, "v"), none.group_by("v").len(), none.union(none), none.limit(1)):
+        assert counted.agg(n=mr.count()).collect(HERE) == [{"n": 0}]

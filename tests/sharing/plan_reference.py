@@ -212,6 +212,8 @@ def _row_aggregate(aggregate: row_spec.RowAggregate, rows: list[Row]) -> Any:
 
 
 def _group_by(node: nodes.GroupBy, inputs: list[Any], _: Texts) -> list[Row]:
+    if not node.by:
+        return [{one.name: _row_aggregate(one, inputs[0]) for one in node.aggregates}]
     return [
         {name: rows[0][name] for name in node.by} | {one.name: _row_aggregate(one, rows) for one in node.aggregates}
         for rows in _groups(inputs[0], node.by)
@@ -223,19 +225,23 @@ def _best(node: nodes.Best, inputs: list[Any], _: Texts) -> list[Row]:
 
 
 def _join(node: nodes.Join, inputs: list[Any], _: Texts) -> list[Row]:
-    """In the order of the keys. A key with a null meets nothing; such right rows come first, then such left ones."""
+    """In the order of the keys. A key with a null meets nothing; such right rows come first, then such left ones.
+
+    With ``maintain_order``, in that of the inputs instead, in which a missing partner comes last.
+    """
     left_names, right_names = [[column.name for column in columns_of(side) or ()] for side in node.inputs]
     taken = {name + node.suffix * (name in left_names): name for name in right_names if name not in node.right_on}
+    inputs = [[dict(row) for row in rows] for rows in inputs]  # a union may have one object twice
     sides: dict[Any, tuple[list[Row], list[Row]]] = defaultdict(lambda: ([], []))
     for side, on in enumerate((node.left_on, node.right_on)):
         for row in inputs[side]:
             key = tuple(row[name] for name in on)
             sides[(0, -side) if None in key else (1, key)][side].append(row)
-    joined = []
+    joined = []  # pairs of a left and a right row
     for key in sorted(sides):
         lefts, rights = sides[key]
         if node.how in ("semi", "anti"):
-            joined += lefts if bool(rights) == (node.how == "semi") else []
+            joined += [(left, None) for left in lefts if bool(rights) == (node.how == "semi")]
             continue
         pairs = [(left, right) for left in lefts for right in rights]
         if not rights and node.how in ("left", "outer"):
@@ -243,8 +249,12 @@ def _join(node: nodes.Join, inputs: list[Any], _: Texts) -> list[Row]:
         if not lefts and node.how in ("right", "outer"):
             on = dict(zip(node.left_on, node.right_on, strict=True))
             pairs = [({name: right.get(on.get(name)) for name in left_names}, right) for right in rights]
-        joined += [left | {new: right[old] for new, old in taken.items()} for left, right in pairs]
-    return joined
+        joined += pairs
+    if node.maintain_order:
+        positions = [{id(row): position for position, row in enumerate(rows)} for rows in inputs]
+        major_first = (0, 1) if node.maintain_order == "left" else (1, 0)
+        joined.sort(key=lambda pair: [positions[side].get(id(pair[side]), math.inf) for side in major_first])
+    return [left | {new: right[old] for new, old in taken.items() if right is not None} for left, right in joined]
 
 
 def _row_index(node: nodes.RowIndex, inputs: list[Any], _: Texts) -> list[Row]:

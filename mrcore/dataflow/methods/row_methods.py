@@ -11,7 +11,7 @@ from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
 from mrcore.plan.partition_wise import partition_wise
-from mrcore.plan.properties import columns_of, schema_of
+from mrcore.plan.properties import columns_of, has_all_columns, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, unused_name
 
 TYPE_CHECKING = False
@@ -184,15 +184,27 @@ def join_equal(left: Rows, right: Rows, keys: Sequence[str], how: str = "left") 
     return left.with_columns(**on).join(right, [*on], how).drop([column(name) for name in on])
 
 
-def join_apart(left: Rows, right: Rows, keys: Sequence[Sequence[str]], suffix: str) -> Rows:
-    """Returns an outer join that keeps the keys of both sides; without keys, each row with each."""
+def join_apart(left: Rows, right: Rows, keys: Sequence[Sequence[str]], suffix: str, maintain_order: str) -> Rows:
+    """Returns an outer join that keeps the keys of both sides."""
     names = column_names("join", right.plan)
-    on = [new_name(left, f"join key {at + 1}", *names) for at in range(len(keys[0]) or 1)]
+    on = [new_name(left, f"join key {at + 1}", *names) for at in range(len(keys[0]))]
     left, right = [
-        rows.with_columns(**dict(zip(on, [*map(column, own)] or [lit(1)], strict=True)))
+        rows.with_columns(**dict(zip(on, map(column, own), strict=True)))
         for rows, own in zip((left, right), keys, strict=True)
     ]
-    return left.join(right, on, "outer" if keys[0] else "inner", suffix=suffix).drop(map(column, on))
+    return left.join(right, on, "outer", suffix=suffix, maintain_order=maintain_order or None).drop(map(column, on))
+
+
+def cross_join(left: Rows, right: Rows, suffix: str, maintain_order: str) -> Rows:
+    """Returns each left row with each right one. Like ``drop()``, it has no keys of JSON outside the schema."""
+    left, right = [rows if has_all_columns(rows.plan) else _with_known_columns("join", rows) for rows in (left, right)]
+    pairs = nodes.Join(left.plan, right.plan, (), (), "cross", suffix, maintain_order=maintain_order)
+    return _with_known_columns("join", type(left)(pairs))
+
+
+def _with_known_columns(method: str, rows: Rows) -> Rows:
+    """Returns rows behind a projection that names all columns, so a scan of text checks the values of all."""
+    return with_only(method, rows, {name: name for name in column_names(method, rows.plan)})
 
 
 def sliced(rows: Rows, offset: int, length: int | None) -> Rows:

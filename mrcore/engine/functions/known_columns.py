@@ -38,3 +38,20 @@ class KnownColumns(RowMaker):
             key = next(name for name in row if name not in made)
             ctx.leave_out_key(f"{key!r}" if ctx.input.file is None else f"{key!r} in {ctx.input}")
         return (made,)
+
+
+class WithoutColumns(RowMaker):
+    """Removes temporary columns. Unlike a projection it keeps other keys, and the fields inside objects stay known."""
+
+    columns: tuple[Column, ...]
+
+    def __init__(self, columns: tuple[Column, ...], inner: tuple[Column, ...], dropped: tuple[str, ...]) -> None:
+        self.columns = columns
+        self.inner = inner
+        self.dropped = dropped
+
+    def __repr__(self) -> str:
+        return f"drop({', '.join(self.dropped)})"
+
+    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
+        return {name: value for name, value in row.items() if name not in self.dropped}

@@ -42,6 +42,7 @@ class Definition(NamedTuple):
 ELEMENTS = "mrcore.engine.functions.elements"
 AGGREGATES = "mrcore.engine.aggregates"
 _ROWS = "mrcore.engine.functions.row_functions"
+_KNOWN = "mrcore.engine.functions.known_columns"
 _MAKERS = "mrcore.engine.functions.row_makers"
 _IMPLIED = "mrcore.engine.functions.implied_rows"
 _ORDERED = "mrcore.engine.functions.ordered_windows"
@@ -79,6 +80,7 @@ BUILTINS: dict[str, Definition] = {
     "TextRow": Definition(_IMPLIED, {"parts": _Columns, "is_typed": bool}, is_shown=True),
     "PostingRows": Definition(_IMPLIED, {"parts": _Columns, "is_typed": bool}, is_shown=True),
     "PairOf": Definition(_ROWS, {"name": str, "number": str}),
+    "WithoutColumns": Definition(_KNOWN, {"columns": _Columns, "inner": _Columns, "dropped": _Names}, is_shown=True),
     "KeysOfText": Definition("mrcore.engine.functions.other_keys", {"columns": _Columns, "name": str}, is_shown=True),
     # Rows with values that the kernels do not know.
     "KeyOfRow": Definition(_ROWS, {"by": _Names, "apart": bool}),

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import cast
+
 import msgspec
 
 from mrcore.errors import BudgetError
@@ -30,6 +32,11 @@ def open_tables(joins: Sequence[Lookup], sides: Sequence[RowSource], memory: int
     left, found = memory // TABLES_SHARE, dict[int, "LookupTable"]()
     for join in joins:
         side = sides[join.side]
+        if join.how == "cross":
+            from mrcore.engine.rows.cross_sides import CrossSide
+
+            found[join.side] = cast("LookupTable", CrossSide(side, join, left, env))  # only its own step looks at it
+            continue
         table = _mapped(side, join, env) if isinstance(side.form, TableFile) else table_of(side, join, left, env)
         if table is None or table.memory_bytes > memory:
             raise too_large(left)

@@ -8,7 +8,7 @@ import os
 from mrcore.engine.expr.failing_rows import SoundRows
 from mrcore.engine.least_memory import MERGE_LEAST
 from mrcore.engine.parts import open_part
-from mrcore.engine.row_spec import columns_used
+from mrcore.engine.row_spec import columns_after, columns_used
 from mrcore.engine.rows.group_distributor import GroupDistributor
 from mrcore.engine.rows.group_layout import is_distributed, layout_of, overlap_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.parts import Part
-    from mrcore.engine.row_spec import Grouping
+    from mrcore.engine.row_spec import Grouping, Select
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
     from mrcore.kernels.shuffle.buckets import BucketReader
@@ -151,7 +151,8 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                     env.progress(0)
                 rows = blocks.records_out
             else:
-                rows = write_groups(part, _rows_of(blocks, reader, env.progress), grouping, list_max)
+                batches = _rows_of(blocks, reader, env.progress)
+                rows = write_groups(part, batches, grouping, list_max, operator.projections)
     return TaskResult(
         spec.task, env.output, merging.bytes_in, part.size, merge.records_in, rows,
         part.check, passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
@@ -172,10 +173,16 @@ def _sorted_groups(
     return buckets, blocks_of(buckets, states)
 
 
-def write_groups(part: Part, batches: Iterable[Columns], grouping: Grouping, list_max: int) -> int:
+def write_groups(
+    part: Part, batches: Iterable[Columns], grouping: Grouping, list_max: int, projections: tuple[Select, ...] = ()
+) -> int:
     """Writes all rows, and returns how many they are: the merge counts the records of series, too."""
     form = "tsv" if part.target.form == "typed lines" else part.target.form
-    part.line_format = (form, [column.name for column in grouping.results])
+    part.line_format = (form, [column.name for column in columns_after(grouping.results, projections)])
+    if not grouping.by:
+        from mrcore.engine.rows.scalar_aggregates import scalar_row
+
+        batches = scalar_row(batches, grouping, projections)
     rows = 0
     try:
         for columns in batches:

@@ -24,18 +24,21 @@ if TYPE_CHECKING:
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.rows.cross_sides import CrossSide
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.scan.pushdown import Pushdown
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.formats.row_form import Column
     from mrcore.kernels.expr.explode import Exploder
+    from mrcore.kernels.join.cross import CrossProduct
     from mrcore.kernels.join.lookup import LookupTable
     from mrcore.windowing.calendar_days import DayTable
 
     _Stage: TypeAlias = (
         lookup.Lookup | windows.Clock | windows.Windows | windows.LateForDays | sessions.Pieces | Exploder
-    )
+        | CrossProduct
+    )  # fmt: skip
 
 IDS_SHARE = 4  # ids of events that come again may take a quarter of the memory that tables leave
 
@@ -265,6 +268,8 @@ def _stage(
             closed=closed,
         )  # fmt: skip
     assert isinstance(step, Lookup)
+    if step.how == "cross":
+        return cast("CrossSide", tables[step.side]).product_with(types)
     return lookup.Lookup(tables[step.side], types, [names.index(name) for name, _ in step.on], step.how)
 
 

@@ -14,7 +14,7 @@ from mrcore.engine.operators.user_functions import MapRowBatches
 from mrcore.engine.row_spec import Lookup, Select, Where
 from mrcore.formats.row_form import PLAIN_TYPES, JsonLines
 from mrcore.plan.physical.outputs import Lines, Runs
-from mrcore.plan.physical.reducers import Count, MultiPass
+from mrcore.plan.physical.reducers import Count, HashAggregate, MultiPass
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled, Stored, Text
 from mrcore.tuples import NamedTuple
@@ -119,7 +119,8 @@ def _show_reduce(stage: Stage) -> str:
     if stage.exchange is None:
         return _joined(["in passes", stage.reducer.describe()])
     if stage.is_fused:
-        return _joined([stage.exchange.describe(), stage.reducer.describe()])
+        projections = stage.reducer.projections if isinstance(stage.reducer, HashAggregate) else ()
+        return _joined([operator.describe() for operator in (stage.exchange, stage.reducer, *projections)])
     from mrcore.plan.physical.fusion import native_reduce
 
     in_python = native_reduce(stage) is None

@@ -15,7 +15,7 @@ from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.operators import Operator
 from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.user_functions import PythonFunction, wrap
-from mrcore.engine.row_spec import Grouping, Select, columns_after, columns_used, prune, selection_of
+from mrcore.engine.row_spec import Grouping, Lookup, Select, columns_after, columns_used, prune, selection_of
 from mrcore.errors import UsageError
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles
@@ -53,6 +53,7 @@ TOP_ROWS_MAX = 10_000  # that a sort leaves in one column file; more may be divi
 NESTED_UNIONS_MAX = 32  # with steps between them in one stage, whose size is the square of that
 _REREAD = (nodes.Scan, nodes.Table, nodes.Items, nodes.Tokens, nodes.Cached, nodes.Limit)
 """Several stages can read these as they are."""
+_PLACEHOLDER = Column("row", "int")
 
 
 def graph_of(
@@ -173,6 +174,8 @@ class _Lowering:
                 stage = self._before_key(key.columns, stage)
             case _ if isinstance(node, SHUFFLES):
                 return self._shuffle(node, stage)
+            case nodes.Select() if (projected := _with_projection(stage, node)) is not None:
+                return projected
             case _ if stage.is_fused and _is_written_by_kernel(node):
                 return self._close_as_rows(stage, columns_of(node) or (), ordered=ordered)
             case _ if stage.is_fused:
@@ -229,14 +232,31 @@ class _Lowering:
             emit = Top(stage.emit.limit, emit)
         elif ordered and stage.is_fused and exchange is not None:
             exchange = Exchange("range")
+        stage = msgspec.structs.replace(stage, exchange=exchange, emit=emit, ordered=ordered, kept=kept, cell=cell)
         if not stage.is_fused:
             if isinstance(emit, Lines) and emit.format in (*ROW_FORMATS, "rows"):
                 stage = _encoded(stage, emit)
+            if any(source.sides for source in stage.sources):
+                sources = [self._with_native_lookups(stage, source) for source in stage.sources]
+                stage = msgspec.structs.replace(stage, sources=tuple(sources))
             _check_depth(stage)
-        stage = msgspec.structs.replace(stage, exchange=exchange, emit=emit, ordered=ordered, kept=kept, cell=cell)
         self._stages.append(stage)
         parser = stage.parser if isinstance(emit, Elements | Top) else None
         return Stage((Source(Output(len(self._stages) - 1), () if parser is None else (parser,)),))
+
+    def _with_native_lookups(self, stage: Stage, source: Source) -> Source:
+        """Only the kernels run broadcast joins. If a later operator needs Python, they get a stage before it."""
+        from mrcore.plan.physical.fusion import native_map, native_steps, scanned
+
+        if not source.sides or native_map(stage, source) is not None:
+            return source
+        columns = scanned(source).columns
+        for count in range(len(source.leading_steps), 0, -1):
+            if (native := native_steps(source.operators[:count], columns)) is not None:
+                break
+        assert native is not None and not any(isinstance(step, Lookup) for step in source.operators[count:])
+        joined = Source(source.read, (*source.operators[:count], selection_of(native.columns)), source.sides)
+        return self._close_as_rows(Stage((joined,)), native.columns).sources[0].then(*source.operators[count:])
 
     def _close_as_rows(
         self, stage: Stage, columns: Columns, *, ordered: bool = False, kept: bool = False, cell: Cell | None = None,
@@ -252,8 +272,9 @@ class _Lowering:
         """Closes a stage if it is fused: as rows if column files can hold its groups, else as lines."""
         if not stage.is_fused:
             return stage
-        if stage.grouping is not None and stage.grouping.results and can_be_left(stage.grouping.results):
-            return self._close_as_rows(stage, stage.grouping.results, ordered=ordered, kept=kept, cell=cell)
+        results = stage.reducer.results if isinstance(stage.reducer, reducers.HashAggregate) else ()
+        if results and can_be_left(results):
+            return self._close_as_rows(stage, results, ordered=ordered, kept=kept, cell=cell)
         return self._close(stage, ordered=ordered, kept=kept, cell=cell)
 
     def _materialize(
@@ -310,11 +331,12 @@ class _Lowering:
 
         assert node.columns is not None
         probe_columns, build_columns = node.columns
-        side = self._materialize(build, build_columns).sources[0].read
+        of_probe, of_build = required_of_inputs(node, self._required[node.digest])
+        side = self._materialize(build, build_columns, ordered=of_build is Required.LOGICAL).sources[0].read
         assert isinstance(side, LeftRows)
         is_full = any(len(source.sides) >= BROADCAST_JOINS_MAX for source in probe.sources)
         if probe.reducer is not None or is_full or not all(map(_never_falls_back, probe.sources)):
-            probe = self._materialize(probe, probe_columns)
+            probe = self._materialize(probe, probe_columns, ordered=of_probe is Required.LOGICAL)
         join = join_operator_of(node)
         sources = []
         for source in probe.sources:
@@ -390,7 +412,8 @@ class _Lowering:
                 stage = self._materialize(stage, node.columns, ordered=ordered)  # Python only builds the objects
         elif isinstance(node, nodes.Write):
             emit = Lines(node.format, node.partitions, node.columns, node.folders, text=node.text)
-            if not is_native(node):
+            is_scalar_row = stage.grouping is not None and not stage.grouping.by and node.format in ROW_FORMATS
+            if not is_native(node) and not is_scalar_row:
                 stage = self._close_fused(stage, ordered=ordered)
                 is_table = node.single and node.format in COLUMNAR and can_be_left(node.columns)
                 if stage.exchange is not None and is_table:  # else the driver would merge lines, and convert them
@@ -438,6 +461,9 @@ class _Lowering:
                 return Source(read, steps, source.sides)
         used = columns_used(node.by, node.aggregates)
         columns = tuple([Column(column.name, column.type) for column in node.columns if column.name in used])
+        if not columns:  # the rows are only counted, but a column file needs a column
+            stage = _then(self._close_fused(stage, ordered=False), Select(((_PLACEHOLDER.name, Lit(1)),)))
+            columns = (_PLACEHOLDER,)
         return self._materialize(stage, columns).sources[0]
 
 
@@ -494,6 +520,22 @@ def _aggregated(node: nodes.GroupBy, source: Source) -> Stage:
     source = Source(msgspec.structs.replace(read, columns=columns), steps, source.sides)
     exchange = Exchange(is_optional=isinstance(node, nodes.UnorderedGroupBy))
     return Stage((source,), exchange, reducers.HashAggregate(grouping))
+
+
+def _with_projection(stage: Stage, node: nodes.Select) -> Stage | None:
+    """Returns a scalar aggregate that also projects its row; None if the stage is none, or cannot take this step."""
+    reducer = stage.reducer
+    if not isinstance(reducer, reducers.HashAggregate) or reducer.grouping.by:
+        return None
+    from mrcore.engine.expr.pruning import may_fail
+    from mrcore.plan.physical.fusion import native_steps
+
+    if not can_be_left(reducer.grouping.results) or any(may_fail(value) for _, value in node.columns):
+        return None
+    projections = (*reducer.projections, Select(node.columns, node.keeps))
+    if native_steps(projections, reducer.grouping.results) is None:
+        return None
+    return msgspec.structs.replace(stage, reducer=reducers.HashAggregate(reducer.grouping, projections))
 
 
 def _shuffle_key_of(node: Node) -> ShuffleKey | None:

@@ -74,7 +74,7 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, slots: int,
     """
     stage = graph.stages[index]
     total = splits.size
-    if stage.is_sketched:
+    if stage.is_sketched or (stage.grouping is not None and not stage.grouping.by):
         return 1
     maps = graph.stages[graph.maps_of(index)]
     assert stage.exchange is not None and maps.exchange is not None

@@ -12,13 +12,13 @@ from mrcore.engine.column_names import HIDDEN, PIECE_KEY
 from mrcore.engine.least_memory import MERGE_LEAST, combiner_least, grouper_least
 from mrcore.engine.operators import Operator
 from mrcore.engine.operators.text import ParseLines, show_stop_words
-from mrcore.engine.row_spec import Grouping
+from mrcore.engine.row_spec import Grouping, Select, columns_after
 from mrcore.formats.text.line_order import LineOrder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import KeyExtraction
-    from mrcore.formats.row_form import RowForm
+    from mrcore.formats.row_form import Column, RowForm
     from mrcore.plan.physical.input_splits import Splits
     from mrcore.plan.physical.stages import Stage
 
@@ -198,9 +198,19 @@ class LineSort(FusedReducer, frozen=True):
 
 
 class HashAggregate(FusedReducer, frozen=True):
-    """Groups rows, and gives a row of the key and the aggregates of each group, sorted by key."""
+    """Groups rows, and gives a row of the key and the aggregates of each group, sorted by key.
+
+    Attributes:
+        projections: the steps on the row of a scalar aggregate, which its reduce task takes, too.
+    """
 
     grouping: Grouping
+    projections: tuple[Select, ...] = ()
+
+    @property
+    def results(self) -> tuple[Column, ...]:
+        """The columns that come out."""
+        return columns_after(self.grouping.results, self.projections)
 
     @property
     def method(self) -> str:
@@ -212,7 +222,7 @@ class HashAggregate(FusedReducer, frozen=True):
             by = by[: -len(PIECE_KEY)]
             text = f"session fragments by {', '.join(by)}" if by else "session fragments"
         else:
-            text = f"group by {', '.join(by)}"
+            text = f"group by {', '.join(by)}" if by else "aggregate"
         aggregates = ", ".join(map(str, self.grouping.aggregates))
         return f"{text}: {aggregates}" if aggregates else text
 
@@ -233,9 +243,9 @@ class HashAggregate(FusedReducer, frozen=True):
 
     def parser(self, stage: Stage) -> ParseLines:
         grouping = self.grouping
-        types = {column.name: column.type for column in grouping.results}
+        types = {column.name: column.type for column in self.results}
         for aggregate in grouping.aggregates:
-            if types[aggregate.name] == "json":
+            if types.get(aggregate.name) == "json":
                 types[aggregate.name] = f"list of {grouping.type_of(aggregate.column)}"
         return ParseLines("row", tuple(types.items()))
 

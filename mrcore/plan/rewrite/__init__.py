@@ -68,7 +68,7 @@ def _optimize_rows(plan: Node, memory: int | None) -> Node:
     plan = project_before_shuffles(count_rows(push_filters_below_shuffles(plan)))
     kinds = set(map(type, walk(plan)))
     plan = state_columns(plan)
-    if nodes.Order in kinds:
+    if kinds & {nodes.Order, nodes.PositionOrder, nodes.Join}:
         from mrcore.plan.rewrite.sort_enforcement import enforce_orders
 
         plan = enforce_orders(plan)
@@ -82,8 +82,9 @@ def _optimize_rows(plan: Node, memory: int | None) -> Node:
     if nodes.Join not in kinds:
         return plan
     from mrcore.plan.rewrite.build_sides import choose_build_sides
+    from mrcore.plan.rewrite.ordered_joins import expand_ordered_joins
 
-    plan = choose_build_sides(plan)
+    plan = choose_build_sides(expand_ordered_joins(plan))
     joined = [below.digest for node in walk(plan) if isinstance(node, nodes.Join) for below in node.inputs]
     if len(set(joined)) == len(joined):  # no node is an input of several joins
         return plan

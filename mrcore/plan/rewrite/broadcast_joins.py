@@ -27,6 +27,7 @@ from mrcore.plan.nodes import (
 )
 from mrcore.plan.ordering import nodes_with_hidden_order
 from mrcore.plan.properties import can_be_left, columns_of, has_all_columns
+from mrcore.plan.rewrite.ordered_joins import can_broadcast_cross
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -52,7 +53,7 @@ def choose_broadcast_joins(plan: Node, memory: int | None = None) -> Node:
     made: dict[bytes, Node] = {}
     for node in nodes:
         new = node.reading(tuple([made[one.digest] for one in node.inputs]))
-        if isinstance(new, Join) and _can_broadcast(new, limits[node.digest]):
+        if isinstance(new, Join) and _is_broadcast(new, limits[node.digest]):
             new = msgspec.structs.replace(new, held=True)
         elif isinstance(new, Join):
             new = msgspec.structs.replace(new, is_unordered=node.digest in unordered)
@@ -76,7 +77,9 @@ def _limits(nodes: Sequence[Node], most: int) -> dict[bytes, int]:
             allowed = 0 if any(one.definition.is_order_sensitive for one in node.aggregates) else most
         elif isinstance(node, Write):
             allowed = WRITTEN_BYTES if node.columns and not node.single and node.partitions is None else 0
-        elif isinstance(node, Join) or (isinstance(node, Where | Select) and _is_native(node)):
+        elif isinstance(node, Join):
+            allowed = 0 if node.maintain_order else found[node.digest]
+        elif isinstance(node, Where | Select) and _is_native(node):
             allowed = found[node.digest]
         for below in node.inputs:
             found[below.digest] = allowed if readers[below.digest] == 1 else 0
@@ -85,6 +88,17 @@ def _limits(nodes: Sequence[Node], most: int) -> dict[bytes, int]:
 
 def _is_native(node: Where | Select) -> bool:
     return all(map(is_native, [node.condition] if isinstance(node, Where) else [one for _, one in node.columns]))
+
+
+def _is_broadcast(join: Join, most: int) -> bool:
+    """A broadcast keeps the order of the left input, so it may stand before any step if that is the join's order."""
+    if join.maintain_order == "right":
+        return False
+    if join.how == "cross":
+        return can_broadcast_cross(join)
+    if join.maintain_order:  # with a fixed limit, because later stages can tell into which parts the rows are divided
+        return has_all_columns(join) and _can_broadcast(join, WRITTEN_BYTES)
+    return _can_broadcast(join, most)
 
 
 def _can_broadcast(node: Join, most: int) -> bool:
@@ -106,8 +120,8 @@ def _bytes_most(node: Node) -> int | None:
         return node.size
     if isinstance(node, Join) and node.how in ("semi", "anti"):
         return _bytes_most(node.left)
-    if not isinstance(node, Where | Select | GroupBy | Order):
-        return None
+    if not isinstance(node, Where | Select | GroupBy | Order) or (isinstance(node, GroupBy) and not node.by):
+        return None  # a scalar aggregate is small, but part files show whether a join on keys broadcasts it
     size = _bytes_most(node.input)
     if size is None or not isinstance(node, Select) or node.keeps or not (columns := columns_of(node.input)):
         return size

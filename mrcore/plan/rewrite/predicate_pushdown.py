@@ -54,8 +54,8 @@ INFERENCE_STEPS_MAX = 16  # below a join that are searched for filters on its ke
 
 _Reader = tuple[bytes, int]  # the digest of a node, and the index of one of its inputs
 
-_KEEP_LEFT_ROWS = ("inner", "left", "semi", "anti")  # joins in which each row has the values of a left row
-_KEEP_RIGHT_ROWS = ("inner", "right")
+_KEEP_LEFT_ROWS = ("inner", "left", "semi", "anti", "cross")  # joins in which each row has the values of a left row
+_KEEP_RIGHT_ROWS = ("inner", "right", "cross")
 
 
 def push_filters_below_shuffles(plan: Node) -> Node:
@@ -178,7 +178,7 @@ class _Pushdown:
     def _routes(self, node: Node) -> list[_Route]:
         if isinstance(node, nodes.Order):
             return [_Route(0, Col)]
-        if isinstance(node, nodes.GroupBy) and not isinstance(node.input, nodes.InSessions):  # no step may part these
+        if isinstance(node, nodes.GroupBy) and _may_filter_below(node):
             return [_Route(0, _columns_among(node.input, node.by, with_floats=False).get)]
         if not isinstance(node, nodes.Join) or None in map(columns_of, node.inputs):
             return []
@@ -266,7 +266,7 @@ class _PurePushdown(_Pushdown):
             return [_Route(0, unchanged.get)]
         if isinstance(node, nodes.Best):
             return [_key_route(node.input, node.by)]
-        if isinstance(node, nodes.GroupBy) and not isinstance(node.input, nodes.InSessions):
+        if isinstance(node, nodes.GroupBy) and _may_filter_below(node):
             # The filter stays, too: an aggregation that a sink reads directly is divided into other part files.
             return [_key_route(node.input, node.by)._replace(is_exact=False)]
         return self._join_routes(node) if isinstance(node, nodes.Join) else []
@@ -377,6 +377,11 @@ def _send(
     for index, term in terms.items():
         pushed[index].append(_Predicate(term, predicate.origin))
     return is_replaced
+
+
+def _may_filter_below(groups: nodes.GroupBy) -> bool:
+    """A scalar aggregate has its row whatever is filtered out, and no step may part sessions from their groups."""
+    return bool(groups.by) and not isinstance(groups.input, nodes.InSessions)
 
 
 def _key_route(rows: Node, keys: Iterable[str]) -> _Route:

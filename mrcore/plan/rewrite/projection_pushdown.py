@@ -230,7 +230,9 @@ def _required_of_sides(join: nodes.Join, names: Required) -> list[Required]:
     taken = {new: old for new, old in renamed(join, left, _column_names(join.right)) if new in names}
     # A right column has the suffix only as long as the left side has a column of its name.
     namesakes = [old for new, old in taken.items() if new != old]
-    return [names.intersection(left).union(namesakes, join.left_on), {*taken.values(), *join.right_on}]
+    of_left = names.intersection(left).union(namesakes, join.left_on)
+    of_right = {*taken.values(), *join.right_on}
+    return [of_left or _any_column(join.left), of_right or _any_column(join.right)]  # a cross join has no keys
 
 
 def _columns_consumed(node: Node) -> Required:

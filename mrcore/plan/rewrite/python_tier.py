@@ -65,7 +65,12 @@ def _groups(node: nodes.GroupBy) -> Node:
     keyed = _call(rows, "key_by", "KeyOfRow", node.by, has_series(node.aggregates))
     wide = tuple([column.name for column in node.columns if column.type in WIDE_TYPES])
     aggregate = Builtin("aggregate", "RowOfGroup", (node.by, node.aggregates, node.shown, wide))
-    return _call(Group(keyed, aggregate, early=True), "map", "value_of")
+    if node.by:
+        return _call(Group(keyed, aggregate, early=True), "map", "value_of")
+    # No rows make no group. Then the row that stands behind the group is the first one.
+    group = _call(Group(keyed, aggregate, partitions=1, early=True), "map", "value_of")
+    of_no_rows = nodes.Items(({result.name: result.definition.empty_result() for result in node.aggregates},))
+    return nodes.Limit(nodes.Union((group, of_no_rows)), 1)
 
 
 def _without_fused_steps(table: nodes.Table) -> Node:

@@ -2,7 +2,8 @@
 
 The rule compares what each node requires with what its inputs deliver (:mod:`mrcore.plan.ordering`):
 
-- A sort is removed if nothing shows its order, or if its input is in that order already.
+- A sort is removed if nothing shows its order, or if its input is in that order already. So is ``maintain_order``
+  of a join whose order nothing shows.
 - A shuffle reads the partitions of an earlier one in any repeatable order. If its result shows that order, and the
   program has sorted its input, :class:`~mrcore.plan.nodes.SortedRows` is inserted, which requires the logical order.
 """
@@ -11,10 +12,12 @@ from __future__ import annotations
 
 from collections import Counter
 
+from msgspec.structs import replace
+
 from mrcore.formats.registry import COLUMNAR
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
-from mrcore.plan.ordering import Required, delivered_order, required_orders, shows_arrival_order
+from mrcore.plan.ordering import Required, delivered_order, required_of_inputs, required_orders, shows_arrival_order
 from mrcore.plan.properties import columns_of, has_all_columns, is_native
 
 TYPE_CHECKING = False
@@ -33,8 +36,15 @@ def enforce_orders(plan: Node) -> Node:
         if isinstance(node, nodes.Order) and (required[node.digest] is Required.NOTHING or node.digest in redundant):
             rebuilt[node.digest] = inputs[0]
             continue
-        if shows_arrival_order(node):
-            inputs = [_stored_in_order(rows) for rows in inputs]
+        if isinstance(node, nodes.Join) and required[node.digest] is Required.NOTHING:
+            rebuilt[node.digest] = replace(node, left=inputs[0], right=inputs[1], maintain_order="")
+            continue
+        if shows_arrival_order(node) or (isinstance(node, nodes.Join) and not node.keeps_an_order):
+            of_inputs = required_of_inputs(node, required[node.digest])
+            inputs = [
+                _stored_in_order(rows) if of_input is Required.ARRIVAL else rows
+                for rows, of_input in zip(inputs, of_inputs, strict=True)
+            ]
         rebuilt[node.digest] = node.reading(tuple(inputs))
     return rebuilt[plan.digest]
 

@@ -55,6 +55,10 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
     if any(isinstance(node, Join | Order | Best) for node in walk(plan)):
         from mrcore.plan.physical.row_shuffles import mixed_keys
 
+        if not native:
+            from mrcore.plan.rewrite.ordered_joins import expand_ordered_joins
+
+            plan = expand_ordered_joins(plan, may_broadcast=False)
         mixed = mixed_keys(plan)
 
     def change(node: Node) -> Node:

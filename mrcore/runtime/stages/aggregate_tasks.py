@@ -21,6 +21,7 @@ from mrcore.engine.spec import (
 from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import decides_parts, shuffle_of
+from mrcore.plan.physical.reducers import HashAggregate
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
 from mrcore.runtime.stages.reduce_ranges import Reduced, run_reduce_step, with_samples
 from mrcore.runtime.stages.runner import StageTasks
@@ -137,7 +138,8 @@ class AggregateTasks(StageTasks):
         return Merge("reduce", len(specs), checked, guess=lambda maps: specs)
 
     def _reduce_spec(self, task: int, source: RunSource) -> TaskSpec:
-        operators: tuple[Operator, ...] = (GroupRows(self._grouping),)
+        assert isinstance(self.stage.reducer, HashAggregate)
+        operators: tuple[Operator, ...] = (GroupRows(self._grouping, projections=self.stage.reducer.projections),)
         if self._grouping.is_of_pieces:
             pieces = self._source.operators[-1]
             assert isinstance(pieces, Pieces)

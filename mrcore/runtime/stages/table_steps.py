@@ -66,6 +66,8 @@ def build_table(
         is_planned: the limit may be another one in a resumed run, so it must not decide whether there is a step.
     """
     source = RowSource(tuple([span for spans in rows.splits for span in spans]), rows.scan.form, join.columns)
+    if join.how == "cross":  # tasks read the column files themselves
+        return Table(source, 0, 1.0)
     size = GROWTH * rows.raw_bytes + HEADER_BYTES
     if rows.raw_bytes * max(2, steps.sizing.slots) <= PRIVATE_BYTES and (is_planned or size <= limit):
         return Table(source, size, rows.fraction)

@@ -32,6 +32,19 @@ class Change(NamedTuple):
 
 DELIBERATE = [
     Change(
+        "a job is named after its steps, and agg() and a cross join are one step each now",
+        example="rows-99",
+        program=r"rows\.agg\(|how='cross'",
+        aspect=r"_manifest.json \.job\.(name|stages|verb|by|agg)",
+    ),
+    Change(
+        "a cross join has no shuffle, and a job without one has no counters of reduce tasks",
+        example="joins-31",
+        program=r"how='cross'",
+        aspect="^counter (reduce_tasks|merge_passes|merged_bytes|fetched_bytes)$",
+        today="absent",
+    ),
+    Change(
         "the manifest of a chain with corpus steps describes all of the job, and described only what followed them",
         example="chains-37",
         program=r"\.(dedup|quality|decontaminate|shuffle)\(",

@@ -1,0 +1,32 @@
+"""Finishes a scalar aggregate: its one reduce task has a row even if there were no rows to aggregate."""
+
+from __future__ import annotations
+
+from mrcore.engine.expr.expressions import Lit
+from mrcore.engine.row_spec import Select
+from mrcore.engine.rows.row_pipeline import RowPipeline
+from mrcore.kernels.values.columns import Columns
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from mrcore.engine.row_spec import Grouping
+
+
+def scalar_row(groups: Iterable[Columns], grouping: Grouping, projections: tuple[Select, ...]) -> Iterator[Columns]:
+    """Yields the only group after the projections, or else the results for no rows: counts are 0, and sums null."""
+    pipeline = RowPipeline(grouping.results, projections)
+    is_empty = True
+    for batch in groups:
+        is_empty = False
+        yield from pipeline.run(batch)
+    if not is_empty:
+        return
+    literals = []
+    for aggregate, column in zip(grouping.aggregates, grouping.results, strict=True):
+        result = aggregate.definition.empty_result()
+        literals.append((column.name, Lit("[]" if result == [] else result, column.type)))
+    row = Columns(())
+    row.rows = 1
+    yield from RowPipeline((), (Select(tuple(literals)), *projections)).run(row)

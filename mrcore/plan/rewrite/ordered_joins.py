@@ -1,0 +1,106 @@
+"""Expands the joins that must keep the order of an input, but cannot do so by broadcasting their right side.
+
+A shuffle sorts joined rows by key. So the rows of both inputs are numbered before it, and the result is sorted by these
+numbers. Rows without a partner on the side that decides the order come last, as in Polars.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from mrcore.engine.expr.expressions import Call, Col, Lit
+from mrcore.plan import nodes
+from mrcore.plan.nodes import Join, Node
+from mrcore.plan.ordering import Required, has_unique_right_keys, required_orders
+from mrcore.plan.properties import can_be_left, columns_of, has_all_columns, schema_of
+from mrcore.plan.rewrite.row_columns import state_columns
+from mrcore.plan.schemas import unused_name
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+_AFTER_ALL_ROWS = Lit(1 << 62)
+_PADDED_SIDES = {"left": (1,), "right": (0,), "outer": (0, 1)}  # whose columns are null in rows without a partner
+
+
+def expand_ordered_joins(plan: Node, *, may_broadcast: bool = True) -> Node:
+    """Returns a plan in which only broadcast joins are cross joins, or have ``maintain_order``.
+
+    Args:
+        may_broadcast: if False, those are expanded, too.
+    """
+
+    def needs_expansion(node: Node) -> bool:
+        return isinstance(node, Join) and node.keeps_an_order and not (may_broadcast and node.held)
+
+    plan_nodes = nodes.walk(plan)
+    if not any(map(needs_expansion, plan_nodes)):
+        return plan
+    required = required_orders(plan_nodes)
+    has_one_end = not any(isinstance(node, nodes.Ends) for node in plan_nodes)
+    rebuilt: dict[bytes, Node] = {}
+    for node in plan_nodes:
+        new = node.reading(tuple([rebuilt[source.digest] for source in node.inputs]))
+        if isinstance(new, Join) and needs_expansion(new):
+            if new.how == "cross" and new.maintain_order != "right":
+                new = _on_constant_key(new)
+            else:
+                new = _sorted_by_position(new, may_broadcast=may_broadcast)
+            # Only a reader that requires the logical order gets it from a shuffle, and another end may not be one.
+            if node.maintain_order and not (has_one_end and required[node.digest] is Required.LOGICAL):
+                new = nodes.SortedRows(new)
+        rebuilt[node.digest] = new
+    return state_columns(rebuilt[plan.digest])
+
+
+def can_broadcast_cross(join: Join) -> bool:
+    """Whether the kernels can pair the rows of both inputs."""
+    return all(has_all_columns(side) and can_be_left(columns_of(side) or ()) for side in join.inputs)
+
+
+def _on_constant_key(join: Join) -> Node:
+    """Returns a cross join as an inner one with a single key, whose rows stay in the order in which they arrive."""
+    key = _temporary_name("join key", join)
+    left, right = [nodes.SortedRows(nodes.Select(side, ((key, Lit(1)),), keeps=True)) for side in join.inputs]
+    return _without(Join(left, right, (key,), (key,), "inner", join.suffix), [key])
+
+
+def _sorted_by_position(join: Join, *, may_broadcast: bool) -> Node:
+    sides = [1, 0] if join.maintain_order == "right" else [0, 1]  # in the order of the sort's keys
+    if join.how in ("semi", "anti") or (sides[0] == 0 and has_unique_right_keys(join)):
+        sides = [0]  # no left row occurs twice
+    positions = {side: _temporary_name(("left position", "right position")[side], join) for side in sides}
+    left, right = [
+        nodes.RowPosition(rows, positions[side]) if side in positions else rows for side, rows in enumerate(join.inputs)
+    ]
+    numbered = replace(join, left=left, right=right, columns=None, maintain_order="", held=False, is_unordered=True)
+    rows: Node = numbered
+    if join.how == "cross":
+        is_held = may_broadcast and can_broadcast_cross(numbered)
+        rows = replace(numbered, held=True, is_unordered=False) if is_held else _on_constant_key(numbered)
+    padded = [name for side, name in positions.items() if side in _PADDED_SIDES.get(join.how, ())]
+    if padded:
+        rows = nodes.Select(rows, tuple([(name, _with_nulls_last(Col(name))) for name in padded]), keeps=True)
+    by = tuple([(name, False) for name in positions.values()])
+    return _without(nodes.PositionOrder(rows, by), list(positions.values()))
+
+
+def _with_nulls_last(position: Col) -> Call:
+    return Call("choose", (Call("is_null", (position,)), _AFTER_ALL_ROWS, position))
+
+
+def _temporary_name(name: str, join: Join) -> str:
+    return unused_name(name, [column.name for rows in (join, *join.inputs) for column in columns_of(rows) or ()])
+
+
+def _without(rows: Node, names: Sequence[str]) -> Node:
+    """Returns rows without some columns, but with the fields inside objects and the keys of JSON outside the schema."""
+    schema = schema_of(rows)
+    assert schema is not None
+    kept = tuple([column for column in schema.columns if column.name not in names])
+    if has_all_columns(rows) and not schema.inner:
+        return nodes.Select(rows, tuple([(column.name, Col(column.name)) for column in kept]))
+    from mrcore.engine.functions.known_columns import WithoutColumns
+
+    return nodes.Apply(rows, "map", WithoutColumns(kept, schema.inner, tuple(names)))
