@@ -30,7 +30,7 @@ def main() -> None:
         elif path.endswith(".parquet"):
             answer.sink_parquet(path, compression="zstd", engine="streaming")
         else:
-            answer.sink_csv(path, engine="streaming")
+            answer.sink_csv(path, datetime_format="%Y-%m-%d %H:%M:%S", engine="streaming")
 
     answer_as_asked(write_answer, output)
 

@@ -120,6 +120,8 @@ static const char *read_row(const char *name, const char *at, const char *end, i
                 fail(name, "a row is too long");
             number += 0.0; /* no -0.0 */
             memcpy(key + key_size, is_number ? (const char *)&number : field, is_number ? sizeof number : size);
+            if (!is_number && size >= 19 && field[4] == '-' && field[10] == ' ' && field[13] == ':') /* a timestamp of SQL */
+                key[key_size + 10] = 'T';
             key_size += is_number ? sizeof number : size;
             key[key_size++] = is_number ? 1 : 2;
         }

@@ -9,6 +9,7 @@ from measure import HERE, SubjectError
 from suite import Question, Suite, Tables
 
 TO_PARQUET = HERE.parent / "corpora" / "to_parquet.py"
+HITS = HERE.parent / "corpora" / "hits.py"
 TPCH_TABLES = ("lineitem", "orders", "customer", "part", "partsupp", "supplier", "nation", "region")
 
 Find = Callable[[Bench, Corpus], Tables]
@@ -55,6 +56,51 @@ TPCH = (
     Question("q20", "suppliers with excess stock", "all"),
     Question("q21", "suppliers who alone were late", 1),
     Question("q22", "rich customers without orders", 1),
+)
+CLICKBENCH = (
+    Question("q1", "count of all rows", 0),
+    Question("q2", "count behind a filter", 0),
+    Question("q3", "sum, count and mean", 0),
+    Question("q4", "mean of 64-bit ints", 0),
+    Question("q5", "distinct users", 0),
+    Question("q6", "distinct phrases", 0),
+    Question("q7", "first and last date", "all"),
+    Question("q8", "count by a few ints", 1),
+    Question("q9", "distinct users by region", 1),
+    Question("q10", "four totals by region", 1),
+    Question("q11", "distinct users by phone model", 1),
+    Question("q12", "the same by two columns", 2),
+    Question("q13", "most frequent phrases", 1),
+    Question("q14", "distinct users by phrase", 1),
+    Question("q15", "most frequent phrases of engines", 2),
+    Question("q16", "most frequent users", 1),
+    Question("q17", "most frequent users and phrases", 2),
+    Question("q18", "first groups of users and phrases", 2),
+    Question("q19", "the same with the minute, most frequent", 3),
+    Question("q20", "rows of one user", "all"),
+    Question("q21", "count of URLs with a word", 0),
+    Question("q22", "phrases of these, with the least URL", 2),
+    Question("q23", "phrases by words in titles and URLs", 3),
+    Question("q24", "first ten whole rows with a word", "all"),
+    Question("q25", "first phrases by time", "all"),
+    Question("q26", "first phrases in their order", "all"),
+    Question("q27", "first phrases by both", "all"),
+    Question("q28", "mean length of URLs by site", 1),
+    Question("q29", "the same of referers by host, found with a pattern", 2),
+    Question("q30", "90 sums", "all"),
+    Question("q31", "three totals by engine and address", 2),
+    Question("q32", "the same in groups of one row, behind a filter", 2),
+    Question("q33", "the same of all rows", 2),
+    Question("q34", "most frequent URLs", 1),
+    Question("q35", "the same with a constant key", 2),
+    Question("q36", "most frequent addresses, with three derived keys", 4),
+    Question("q37", "one site: most frequent URLs", 1),
+    Question("q38", "one site: most frequent titles", 1),
+    Question("q39", "one site: links, with an offset", 1),
+    Question("q40", "one site: sources and URLs", 5),
+    Question("q41", "one site: pages of one referer", 2),
+    Question("q42", "one site: window sizes of one page", 2),
+    Question("q43", "one site: views by minute", 1),
 )
 RANKS = (Question("pagerank", "ten rounds", 1, ("pagerank",)),)
 ROWS = (
@@ -119,6 +165,20 @@ def tpch_tables(scale: str) -> Find:
     return find
 
 
+def clickbench(millions: int) -> Suite:
+    """Returns the suite on so many million page views. It generates them, unless they are there."""
+
+    def find(bench: Bench, _: Corpus) -> Tables:
+        path = bench.options.corpora / f"hits-{millions}m.parquet"
+        command = [bench.options.peer_python, HITS, str(millions * 1_000_000), path]
+        done = subprocess.run(command, capture_output=True, text=True)
+        if done.returncode:
+            raise SubjectError(f"no {path}; --install brings NumPy and PyArrow: {done.stderr.strip()[-200:]}")
+        return {"hits": path}
+
+    return Suite("clickbench", CLICKBENCH, find)
+
+
 def edges(_: Bench, corpus: Corpus) -> Tables:
     return {"edges": corpus.path}
 
@@ -157,6 +217,8 @@ SUITES = {
     "tpch-small": Job("the next one at scale 0.1, a rehearsal", (), Suite("tpch", TPCH, tpch_tables("0.1")).play),
     "tpch": Job("the 22 queries of TPC-H at scale 1, from Parquet", (), Suite("tpch", TPCH, tpch_tables("1")).play),
     "tpch-10": Job("queries 1 and 6 at scale 10", (), TPCH_SCANS),
+    "clickbench-2m": Job("the next one with 2 million rows, a rehearsal", (), clickbench(2).play),
+    "clickbench": Job("43 queries derived from ClickBench, on 10 million generated rows", (), clickbench(10).play),
     "pagerank-1m": Job("the next one with a million edges, a rehearsal", ("edges-1m",), PAGERANK),
     "pagerank": Job("ranks of a million nodes with 10 million edges, ten rounds", ("edges-10m",), PAGERANK),
     "rows-1m": Job("the next one with a million rows, a rehearsal", ("rows-1m",), ROW_STEPS),
