@@ -102,3 +102,26 @@ int mr_element_convert(mr_element element, mr_type type, int converts, uint8_t *
     item->number = (uint64_t)whole;
     return status == MR_OK;
 }
+
+int mr_member_convert(const mr_layout *layout, mr_string member, mr_type type, uint64_t *number)
+{
+    if (type == MR_TYPE_FLOAT) {
+        const double real = layout->kind == MR_LAYOUT_FLOAT ? mr_cell_float(member)
+                            : layout->kind == MR_LAYOUT_INT ? (double)mr_cell_int(member)
+                                                            : (double)mr_cell_uint(member);
+        memcpy(number, &real, sizeof real);
+        return 1;
+    }
+    if (layout->kind == MR_LAYOUT_DATE || layout->kind == MR_LAYOUT_TIMESTAMP)
+        return mr_cell_time(layout, member, (int64_t *)number);
+    const mr_string low = {member.at, member.size < sizeof *number ? member.size : sizeof *number};
+    if (layout->kind == MR_LAYOUT_BOOL || layout->kind == MR_LAYOUT_UINT) {
+        *number = layout->kind == MR_LAYOUT_BOOL ? *member.at != 0 : mr_cell_uint(low);
+        return !(*number >> 63);
+    }
+    *number = (uint64_t)mr_cell_int(low);
+    for (size_t i = low.size; i < member.size; i += sizeof *number) /* a decimal may have more bits than its value needs */
+        if (mr_bytes_load(member.at + i, sizeof *number) != 0 - (*number >> 63))
+            return 0;
+    return 1;
+}

@@ -1,6 +1,6 @@
-/* Reads the elements of a list, which is the text of a JSON array, as values of a column's type.
+/* Reads the elements of a list as values of a column's type. The list is the text of a JSON array, or a cell (mr_cell.h).
  *
- * The text may be anything: no byte outside of it is read. mrcore/engine/expr/list_values.py has the rules in Python.
+ * Its bytes may be anything: none outside of it is read. mrcore/engine/expr/list_values.py has the rules in Python.
  */
 #ifndef MR_ELEMENTS_H
 #define MR_ELEMENTS_H
@@ -10,6 +10,7 @@
 #include "base/mr_bytes.h"
 #include "base/mr_column.h"
 #include "base/mr_status.h"
+#include "values/mr_cell.h"
 
 /* Why a kernel on lists has returned MR_CORRUPT. */
 typedef enum {
@@ -112,6 +113,27 @@ static inline int mr_element_read(mr_element element, mr_type type, int converts
         return mr_element_convert(element, type, converts, spare, item);
     *item = (mr_item){.at = element.text.at + 1, .size = (uint32_t)element.text.size - 2, .is_plain = 1};
     return 1;
+}
+
+/* Does mr_member_read() for the leaves that are not copied as they are. */
+int mr_member_convert(const mr_layout *layout, mr_string member, mr_type type, uint64_t *number);
+
+/* Reads a member of a cell; returns 0 if its value does not fit the type. That must be the type of its layout
+ * (mr_layout_type), float for ints, or MR_TYPE_JSON, with which the member stays a cell. */
+static inline int mr_member_read(const mr_layout *layout, mr_string member, mr_type type, mr_item *item)
+{
+    *item = (mr_item){.is_null = !member.at};
+    if (!member.at)
+        return 1;
+    if (mr_type_is_text(type)) {
+        *item = (mr_item){.at = member.at, .size = (uint32_t)member.size};
+        return 1;
+    }
+    if (member.size == sizeof item->number && layout->kind == (type == MR_TYPE_INT ? MR_LAYOUT_INT : MR_LAYOUT_FLOAT)) {
+        memcpy(&item->number, member.at, sizeof item->number);
+        return 1;
+    }
+    return mr_member_convert(layout, member, type, &item->number);
 }
 
 #endif

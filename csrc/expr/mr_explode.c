@@ -38,11 +38,48 @@ static void repeat(mr_column *out, const mr_column *in, const uint16_t *sources,
         out->nulls += out->null[i] = in->null[sources[i]];
 }
 
+/* Returns 0 if a value is no list. */
+static inline int open_list(mr_exploded *list, const mr_column *in, size_t row)
+{
+    list->elements = (mr_elements){0, 0, 0};
+    list->members.count = 0;
+    if (mr_is_null(in, row))
+        return 1;
+    return list->layout ? mr_members_open(&list->members, list->layout, in->strings[row])
+                        : mr_elements_open(&list->elements, in->strings[row], '[');
+}
+
+/* Does what take() does, for a cell. */
+static inline mr_status take_members(mr_explode *state, uint32_t list, mr_string cell, mr_column *out, size_t *count,
+                                     size_t most)
+{
+    const mr_layout *layout = state->left[list].layout + 1;
+    const mr_type type = state->left[list].keeps_cells ? MR_TYPE_JSON : out->type;
+    mr_members left = state->left[list].members;
+    mr_column column = *out;
+    size_t row = *count;
+    for (; row < most && left.count; row++) {
+        mr_string member;
+        mr_item item;
+        if (!mr_members_take(&left, layout, &member))
+            return fail(state, MR_NO_LIST, cell, list);
+        if (!mr_member_read(layout, member, type, &item))
+            return fail(state, MR_OTHER_ELEMENT, member, list);
+        put(&column, row, item);
+    }
+    state->left[list].members = left;
+    out->nulls = column.nulls;
+    *count = row;
+    return MR_OK;
+}
+
 /* Puts elements of one list into rows [*count, most) of its column, as far as it has some. */
 static inline mr_status take(mr_explode *state, uint32_t list, mr_string text, mr_column *out, size_t *count,
                              size_t most, uint8_t **spare)
 {
-    mr_elements left = state->left[list];
+    if (state->left[list].layout)
+        return take_members(state, list, text, out, count, most);
+    mr_elements left = state->left[list].elements;
     mr_column column = *out;
     size_t row = *count;
     for (; row < most && left.at < left.end; row++) {
@@ -54,7 +91,7 @@ static inline mr_status take(mr_explode *state, uint32_t list, mr_string text, m
             return fail(state, MR_OTHER_ELEMENT, element.text, list);
         put(&column, row, item);
     }
-    state->left[list] = left;
+    state->left[list].elements = left;
     out->nulls = column.nulls;
     *count = row;
     return MR_OK;
@@ -79,13 +116,11 @@ mr_status mr_explode_next(mr_explode *state, const mr_column *in, size_t rows, m
         for (uint32_t i = 0; i < state->lists; i++) {
             const mr_string text = in[places[i]].strings[row];
             size_t taken = count;
-            if (mr_is_null(&in[places[i]], row))
-                state->left[i] = (mr_elements){0, 0, 0};
-            else if (!state->is_open && !mr_elements_open(&state->left[i], text, '['))
+            if (!state->is_open && !open_list(&state->left[i], &in[places[i]], row))
                 return fail(state, MR_NO_LIST, text, i);
             if (take(state, i, text, &out[places[i]], &taken, most, &spare))
                 return MR_CORRUPT;
-            const int has_more = state->left[i].at != state->left[i].end;
+            const int has_more = state->left[i].members.count || state->left[i].elements.at != state->left[i].elements.end;
             if (i && (taken != end || has_more != more))
                 return fail(state, MR_OTHER_LENGTH, text, i);
             end = taken;

@@ -14,7 +14,9 @@
 typedef struct {
     mr_list_call *call;
     mr_string list;
-    mr_elements left;
+    mr_elements left;   /* of JSON   */
+    mr_members members; /* of a cell */
+    size_t count;       /* of the elements that were put into a new list */
     mr_arena *arena;
     uint8_t *spare;
     size_t lent;
@@ -47,13 +49,24 @@ static inline uint8_t *lend(walk *w, size_t size)
 /* These return 0 at the end of the list, and after a fault. */
 static inline int take(walk *w, mr_element *element)
 {
+    if (w->call->layout) {
+        element->is_plain = 0;
+        return w->members.count &&
+               (mr_members_take(&w->members, w->call->layout + 1, &element->text) || fail(w, MR_NO_LIST, w->list));
+    }
     return w->left.at < w->left.end && (mr_elements_take(&w->left, element, ',') || fail(w, MR_NO_LIST, w->list));
+}
+
+static inline int fits(walk *w, mr_element element, mr_item *item)
+{
+    if (w->call->layout)
+        return mr_member_read(w->call->layout + 1, element.text, w->call->type, item);
+    return mr_element_read(element, w->call->type, w->call->converts, &w->spare, item);
 }
 
 static inline int read_item(walk *w, mr_element element, mr_item *item)
 {
-    return mr_element_read(element, w->call->type, w->call->converts, &w->spare, item) ||
-           fail(w, MR_OTHER_ELEMENT, element.text);
+    return fits(w, element, item) || fail(w, MR_OTHER_ELEMENT, element.text);
 }
 
 static inline int next_item(walk *w, mr_item *item)
@@ -65,6 +78,11 @@ static inline int next_item(walk *w, mr_item *item)
 static inline int64_t skip(walk *w, int64_t most)
 {
     int64_t count = 0;
+    if (w->members.width && most > 0) {
+        count = most < w->members.count ? most : w->members.count;
+        w->members.at += (size_t)count * w->members.width;
+        w->members.count -= (uint32_t)count;
+    }
     for (mr_element element; count < most && take(w, &element);)
         count++;
     return count;
@@ -72,6 +90,8 @@ static inline int64_t skip(walk *w, int64_t most)
 
 static inline int64_t length_of(walk *w)
 {
+    if (w->call->layout)
+        return w->members.count;
     const mr_elements all = w->left;
     const int64_t count = skip(w, INT64_MAX);
     w->left = all;
@@ -126,10 +146,36 @@ static inline int put_text(walk *w, const void *text, size_t size)
     return 1;
 }
 
-/* Appends an element, and a comma. */
+static inline mr_room_left room_of(const walk *w)
+{
+    return (mr_room_left){w->arena->at + w->arena->used, w->arena->at + w->arena->room - w->lent};
+}
+
+static inline int put_member(walk *w, mr_item item)
+{
+    if (!has_room(w, MR_MEMBER_NUMBER_ROOM + (size_t)item.size))
+        return 0;
+    mr_room_left room = room_of(w);
+    if (item.is_null || mr_type_is_text(w->call->type))
+        mr_member_put(&room, (mr_string){item.is_null ? NULL : item.at, item.size});
+    else
+        mr_member_put_number(&room, w->call->type, item.number);
+    w->arena->used = (size_t)(room.at - w->arena->at);
+    w->count++;
+    return 1;
+}
+
+static inline int begin_list(walk *w)
+{
+    return !w->status && (w->call->layout ? put_text(w, "\0\0\0", MR_CELL_HEADER) : put_text(w, "[", 1));
+}
+
+/* Appends an element; in JSON, with a comma. */
 static inline int put_item(walk *w, mr_item item)
 {
     const mr_type type = w->call->type;
+    if (w->call->layout)
+        return put_member(w, item);
     if (!has_room(w, NUMBER_ROOM + (item.is_plain || type == MR_TYPE_JSON ? 1 : 6) * (size_t)item.size))
         return 0;
     uint8_t *at = w->arena->at + w->arena->used;
@@ -160,7 +206,13 @@ static inline mr_item made_since(const walk *w, size_t start)
 
 static inline mr_item end_list(walk *w, size_t start)
 {
-    if (!w->status) {
+    if (!w->status && w->call->layout) {
+        const mr_type type = w->call->type;
+        mr_room_left room = room_of(w);
+        const uint32_t width = type == MR_TYPE_JSON ? w->call->layout[1].width : mr_plain_width(type);
+        mr_list_cell_end(&room, w->arena->at + start, w->count, width);
+        w->arena->used = (size_t)(room.at - w->arena->at);
+    } else if (!w->status) {
         w->arena->used -= w->arena->used > start + 1; /* the last comma */
         put_text(w, "]", 1);
     }
@@ -171,7 +223,8 @@ static inline mr_item end_list(walk *w, size_t start)
 static inline mr_item kept(walk *w, mr_item item)
 {
     const size_t start = w->arena->used;
-    if (w->status || item.is_null || item.is_plain || w->call->type == MR_TYPE_JSON || !mr_type_is_text(w->call->type))
+    const int is_in_place = w->call->layout || item.is_plain || w->call->type == MR_TYPE_JSON;
+    if (w->status || item.is_null || is_in_place || !mr_type_is_text(w->call->type))
         return item;
     put_text(w, item.at, item.size);
     return made_since(w, start);
@@ -197,6 +250,24 @@ static mr_item field(walk *w, mr_string name)
     return found.text.size && read_item(w, found, &item) ? kept(w, item) : NO_ITEM;
 }
 
+static mr_item field_of_cell(walk *w)
+{
+    const mr_layout *layout = w->call->layout + 1;
+    mr_string member;
+    mr_item item = NO_ITEM;
+    for (uint32_t number = 0;; number++, layout += layout->nodes) {
+        if (!mr_members_take(&w->members, layout, &member)) {
+            fail(w, MR_NO_LIST, w->list);
+            return NO_ITEM;
+        }
+        if (number == w->call->field)
+            break;
+    }
+    if (!mr_member_read(layout, member, w->call->type, &item))
+        fail(w, MR_OTHER_ELEMENT, member);
+    return item;
+}
+
 static mr_item get(walk *w, int64_t index)
 {
     const int64_t at = index < 0 ? index + length_of(w) : index;
@@ -217,7 +288,7 @@ static mr_item has(walk *w, const mr_column *b, size_t row)
         wanted = mr_type_is_text(b->type) ? (mr_item){.at = b->strings[row].at, .size = (uint32_t)b->strings[row].size}
                                           : (mr_item){.number = b->numbers[row]};
     for (mr_element element; take(w, &element);) {
-        if (!mr_element_read(element, w->call->type, w->call->converts, &w->spare, &item)) {
+        if (!fits(w, element, &item)) {
             if (!w->call->second && !fail(w, MR_OTHER_ELEMENT, element.text))
                 break;
         } else if (are_equal(w->call->type, item, wanted)) {
@@ -280,7 +351,7 @@ static mr_item slice(walk *w, int64_t offset, int64_t length)
     offset += offset < 0 ? length_of(w) : 0;
     length = length < 0 ? INT64_MAX : offset < 0 ? length + offset : length;
     skip(w, offset);
-    if (!w->status && put_text(w, "[", 1))
+    if (begin_list(w))
         for (mr_item item; length > 0 && next_item(w, &item) && put_item(w, item);)
             length--;
     return end_list(w, start);
@@ -359,8 +430,8 @@ static mr_item rearranged(walk *w)
 {
     const mr_list_operation operation = w->call->operation;
     const size_t start = w->arena->used;
-    size_t count = 1;
-    for (size_t i = 0; i < w->list.size; i++)
+    size_t count = 1 + w->members.count;
+    for (size_t i = 0; !w->call->layout && i < w->list.size; i++)
         count += w->list.at[i] == ','; /* more than there are elements, or as many */
     uint8_t *room = lend(w, (count + 1) * sizeof(mr_item));
     if (!room)
@@ -374,7 +445,7 @@ static mr_item rearranged(walk *w)
         count = keep_unique(w->call, items, count);
     if (operation == MR_COUNT_UNIQUE)
         return (mr_item){.number = count};
-    if (!w->status && put_text(w, "[", 1))
+    if (begin_list(w))
         for (size_t i = 0; i < count && put_item(w, items[operation == MR_REVERSE ? count - 1 - i : i]);)
             i++;
     return end_list(w, start);
@@ -383,8 +454,8 @@ static mr_item rearranged(walk *w)
 static mr_item compute(walk *w, const mr_column *b, const mr_column *c, size_t row)
 {
     switch (w->call->operation) {
-    case MR_FIELD: return field(w, b->strings[row]);
-    case MR_LEN: return (mr_item){.number = (uint64_t)skip(w, INT64_MAX)};
+    case MR_FIELD: return w->call->layout ? field_of_cell(w) : field(w, b->strings[row]);
+    case MR_LEN: return (mr_item){.number = (uint64_t)length_of(w)};
     case MR_GET: return get(w, (int64_t)b->numbers[row]);
     case MR_HAS: return has(w, b, row);
     case MR_JOIN: return join(w, b->strings[row]);
@@ -409,7 +480,10 @@ mr_status mr_list_compute(mr_list_call *call, mr_column *out, const mr_column *a
         walk w = {.call = call, .list = a->strings[row], .arena = arena};
         mr_item made = NO_ITEM;
         if (!mr_is_null(out, row) && !mr_is_null(c, row)) {
-            if (mr_elements_open(&w.left, w.list, is_object ? '{' : '[')) {
+            if (call->layout) {
+                if (mr_members_open(&w.members, call->layout, w.list) || fail(&w, MR_NO_LIST, w.list))
+                    made = compute(&w, b, c, row);
+            } else if (mr_elements_open(&w.left, w.list, is_object ? '{' : '[')) {
                 if ((w.spare = lend(&w, w.list.size)))
                     made = compute(&w, b, c, row);
             } else if (!is_object) {

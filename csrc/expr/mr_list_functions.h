@@ -1,7 +1,8 @@
 /* The operations on lists, and those that split text. mrcore/engine/expr/list_operations.py says what they mean.
  *
- * Lists that they make have no blanks, and their values are written as mr_lines.h writes them, except that floats may
- * be NaN, Infinity and -Infinity.
+ * Of a cell they make cells, whose elements have the plain width of their type (mr_cell.h). Other lists that they make
+ * are JSON without blanks, whose values are written as mr_lines.h writes them, except that floats may be NaN, Infinity
+ * and -Infinity.
  */
 #ifndef MR_LIST_FUNCTIONS_H
 #define MR_LIST_FUNCTIONS_H
@@ -36,6 +37,8 @@ typedef struct {
     int converts;      /* as of mr_element_read()        */
     int first, second; /* options                        */
     mr_list_fault fault;
+    const mr_layout *layout; /* of the cells of the first argument; NULL: it has JSON */
+    uint32_t field;          /* for MR_FIELD of cells, its number in the struct       */
 } mr_list_call;
 
 /* Has the contract of mr_convert(). With MR_CORRUPT, call->fault says why. */

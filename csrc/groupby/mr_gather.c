@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "aggregates/mr_big.h"
+#include "values/mr_cell.h"
 #include "values/mr_ordered.h"
 #include "shuffle/mr_record.h"
 #include "aggregates/mr_series.h"
@@ -29,11 +30,52 @@ static mr_status keep_string(mr_gather *gather, uint32_t r, mr_string string)
     return status;
 }
 
-static void end_list(mr_gather *gather, uint32_t r)
+/* Whether the lists of a result are cells (mr_cell.h), and not JSON. */
+static int has_cells(const mr_gather *gather, uint32_t r) { return gather->table->column[r].type == MR_TYPE_BINARY; }
+
+static mr_status begin_list(mr_gather *gather, uint32_t r)
+{
+    static const uint8_t header[MR_CELL_HEADER];
+    mr_text *text = &gather->text[r];
+    return has_cells(gather, r) ? mr_text_add(text, (mr_string){header, sizeof header}) : mr_list_begin(text);
+}
+
+/* Appends a value `times` times. */
+static mr_status add_to_list(mr_gather *gather, uint32_t r, mr_value value, uint64_t times)
 {
     mr_text *text = &gather->text[r];
+    if (!has_cells(gather, r))
+        return mr_list_add(text, gather->style, value, times);
+    const int is_text = mr_type_is_text(value.type);
+    const size_t size = is_text ? value.text.size + 1 + (value.text.size >= 0x7F) * 4 : 1 + mr_plain_width(value.type);
+    text->want = SIZE_MAX / 2;
+    if (times > SIZE_MAX / 4 / size || !mr_text_has_room(text, times * size + MR_MEMBER_NUMBER_ROOM))
+        return MR_NEED_ROOM;
+    mr_room_left room = {text->at + text->used, text->at + text->room};
+    for (; times; times--) {
+        if (is_text) /* an empty string may have no address, which would make it a null */
+            mr_member_put(&room, value.text.size ? value.text : (mr_string){text->at, 0});
+        else
+            mr_member_put_number(&room, value.type, value.number);
+    }
+    text->used = (size_t)(room.at - text->at);
+    return MR_OK;
+}
+
+static void end_list(mr_gather *gather, uint32_t r)
+{
+    const mr_result *result = &gather->table->result[r];
+    mr_text *text = &gather->text[r];
     size_t start = gather->gathered[r].start;
-    mr_list_end(text, start, gather->table->result[r].kind == MR_RESULT_LARGEST);
+    if (has_cells(gather, r)) {
+        const mr_state *states = gather->table->folder->states->state;
+        const mr_type type = result->kind == MR_RESULT_TOP ? states[result->index].type : result->type;
+        mr_room_left room = {text->at + text->used, text->at + text->room};
+        mr_list_cell_finish(&room, text->at + start, mr_plain_width(type), result->kind == MR_RESULT_LARGEST);
+        text->used = (size_t)(room.at - text->at);
+    } else {
+        mr_list_end(text, start, result->kind == MR_RESULT_LARGEST);
+    }
     gather->table->column[r].strings[gather->rows] = (mr_string){(const uint8_t *)(uintptr_t)start, text->used - start};
 }
 
@@ -51,7 +93,7 @@ static mr_status list_top(mr_gather *gather, uint32_t r)
         else
             value.number =
                 state->type == MR_TYPE_FLOAT ? mr_float_of_ordered(words[1 + i]) : words[1 + i] ^ MR_ORDERED_SIGN;
-        status = mr_list_add(&gather->text[r], gather->style, value, 1);
+        status = add_to_list(gather, r, value, 1);
     }
     if (status == MR_OK)
         end_list(gather, r);
@@ -94,7 +136,7 @@ static mr_status begin_result(mr_gather *gather, uint32_t r)
             column->numbers[gather->rows] = 0;
         return MR_OK;
     }
-    mr_status status = mr_list_begin(&gather->text[r]);
+    mr_status status = begin_list(gather, r);
     return status == MR_OK && result->kind == MR_RESULT_TOP ? list_top(gather, r) : status;
 }
 
@@ -216,7 +258,7 @@ static mr_status take(mr_gather *gather, uint32_t r, const uint8_t *place, const
     if (!get_value(result, place, end, &found))
         return MR_CORRUPT;
     if (is_list(result))
-        return mr_list_add(&gather->text[r], gather->style, found, before < first ? behind - first : times);
+        return add_to_list(gather, r, found, before < first ? behind - first : times);
     if (mr_type_is_text(column->type))
         return keep_string(gather, r, found.text);
     if (result->kind == MR_RESULT_AT) {

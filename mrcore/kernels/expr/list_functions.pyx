@@ -1,8 +1,11 @@
 """The operations ``list.*`` of expressions (``csrc/expr/mr_list_functions.h``), and the errors of all work on lists."""
-from mrcore.kernels.base._c cimport MR_CORRUPT, mr_column, mr_status, mr_type
+from mrcore.kernels.base._c cimport MR_CORRUPT, mr_column, mr_status, mr_type, uint32_t
 from mrcore.kernels.expr._c cimport mr_arena
 from mrcore.kernels.expr.function cimport Function
+from mrcore.kernels.values.cells cimport CellCodec, mr_layout
 from mrcore.kernels.values.value cimport number_of_type
+
+import json
 
 
 cdef extern from "expr/mr_list_functions.h" nogil:
@@ -13,6 +16,8 @@ cdef extern from "expr/mr_list_functions.h" nogil:
         mr_type type
         int converts, first, second
         mr_list_fault fault
+        const mr_layout *layout
+        uint32_t field
     mr_status mr_list_compute(
         mr_list_call *, mr_column *, const mr_column *, const mr_column *, const mr_column *, size_t, mr_arena *
     )
@@ -53,8 +58,22 @@ cdef object error_of(const mr_list_fault *fault, str kind, str of):
     return list_error(fault.kind, text, kind, fault.number, of)
 
 
+def cell_error(int fault, bytes cell not None, layout, str kind, index, str of):
+    """Returns the error of a cell with a layout; for ``OTHER_ELEMENT``, the cell is an element or a field of one."""
+    from mrcore.kernels.values.cells import codec_of
+
+    faulty = layout.children[index if of == "field" else 0] if fault == OTHER_ELEMENT else layout
+    value = codec_of(faulty).decode(cell)  # which raises if the cell is damaged
+    try:
+        text = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+    except TypeError:
+        text = repr(value)
+    return list_error(fault, text, kind, index, of)
+
+
 cdef class _ListFunction(Function):
     cdef mr_list_call call
+    cdef object layout, codec
     cdef str name, kind
 
     cdef mr_status run(
@@ -63,12 +82,28 @@ cdef class _ListFunction(Function):
         cdef mr_status status = mr_list_compute(&self.call, out, a, b, c, rows, text)
         if status == MR_CORRUPT:
             with gil:
-                self.error = error_of(&self.call.fault, self.kind, self.name)
+                try:
+                    self.error = self.error_of_fault()
+                except Exception as error:
+                    self.error = error
         return status
 
+    cdef object error_of_fault(self):
+        cdef const mr_list_fault *fault = &self.call.fault
+        if self.layout is None:
+            return error_of(fault, self.kind, self.name)
+        index = self.call.field if self.name == "field" else fault.number
+        cell = (<const char *>fault.text.at)[:fault.text.size]
+        return cell_error(fault.kind, cell, self.layout, self.kind, index, self.name)
 
-def bind(str name not None, types, options):
-    """Returns an operation; see :mod:`mrcore.kernels.expr.function`. The last option is the type of the elements."""
+
+def bind(str name not None, types, options, layout=None, uint32_t field=0):
+    """Returns an operation; see :mod:`mrcore.kernels.expr.function`. The last option is the type of the elements.
+
+    Args:
+        layout: of the first argument, if it has cells. ``mr_member_read`` must be able to read them as that type.
+        field: the number of the one that ``field`` takes of such cells.
+    """
     cdef _ListFunction made = _ListFunction()
     *flags, kind = options
     name = "split_get" if name == "split_any" else name
@@ -82,4 +117,11 @@ def bind(str name not None, types, options):
     made.call.operation, made.call.type = <mr_list_operation><int>NAMES.index(name), <mr_type>number_of_type(kind)
     made.call.first, made.call.second = [*flags, False, False][:2]
     made.name, made.kind = name, kind
+    if layout is not None:
+        if layout.kind != ("struct" if name == "field" else "list") or field >= len(layout.children):
+            raise ValueError(f"{name} of cells of kind {layout.kind}")
+        made.layout = layout
+        made.codec = CellCodec(layout)
+        made.call.layout = (<CellCodec>made.codec).nodes
+        made.call.field = field
     return made

@@ -84,6 +84,7 @@ cdef class GroupReader:
         text_max: most bytes of the lists and other texts of a row, if there are lists or series.
         names: lists have NaN and infinities by their names, as Python reads them; else as null.
         selection: for series that have packs.
+        cell_types: by the index of a result, the type of its lists if they are to be cells, and not JSON.
 
     Attributes:
         columns: the rows of the last batch.
@@ -99,7 +100,7 @@ cdef class GroupReader:
     cdef Selection selection
 
     def __init__(self, keys, States states not None, results, *, bint apart=False, size_t text_max=1 << 30,
-                 bint names=False, Selection selection=None):
+                 bint names=False, Selection selection=None, dict cell_types=None):
         cdef _c.mr_type *key
         cdef _c.mr_result *result
         cdef int kind_number, type_number, value_number
@@ -121,7 +122,7 @@ cdef class GroupReader:
             for number, other in enumerate(others):
                 result[place].more[number] = other
             types.append(TYPES[<int>_c.mr_result_type(&result[place], key, &states.states)])
-        self.columns = Columns(types)
+        self.columns = Columns([(cell_types or {}).get(place, kind) for place, kind in enumerate(types)])
         self.table.key, self.table.key_count, self.table.folder = key, len(keys), &states.folder
         self.table.result, self.table.results, self.table.column = result, len(results), self.columns.column
         self.table.apart, self.spare, self.entries = apart, Pages(), Pages()

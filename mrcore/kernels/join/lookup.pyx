@@ -29,7 +29,7 @@ cdef uint64_t serial = <uint64_t>c"J" << 56  # the last one of a dictionary; oth
 
 
 cdef inline bint is_text(str kind):
-    return kind in ("string", "json", "binary")
+    return kind in ("string", "json", "binary") or ":" in kind  # cells are bytes, too
 
 
 cdef inline bint is_plain(tuple types):

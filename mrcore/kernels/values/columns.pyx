@@ -24,15 +24,24 @@ def _load_json(text):
     return json.loads(text)
 
 
+cdef object decoder_at(Columns columns, uint32_t column):
+    """Returns what makes an object of the bytes of a value; None if the type of the column alone says that."""
+    if ":" in <str>columns.types[column]:
+        from mrcore.kernels.values.cells import decoder_of
+
+        return decoder_of(columns.types[column])
+    return columns.decode if columns.column[column].type == _c.MR_TYPE_JSON else None
+
+
 cdef object value_at(mr_column *column, size_t row, object decode):
     cdef double real
     if column.nulls and column.null[row]:
         return None
     if _c.mr_type_is_text(column.type):
         text = (<const char *>column.strings[row].at)[:column.strings[row].size]
-        if column.type == _c.MR_TYPE_BINARY:
-            return text
-        return text.decode() if column.type == _c.MR_TYPE_STRING else decode(text)
+        if decode is not None:
+            return decode(text)
+        return text.decode() if column.type == _c.MR_TYPE_STRING else text
     if column.type != _c.MR_TYPE_FLOAT:
         return object_of(column.type, <int64_t>column.numbers[row])
     memcpy(&real, &column.numbers[row], sizeof(real))
@@ -49,7 +58,7 @@ cdef class Columns:
     """The values of some columns in up to :data:`BATCH` rows.
 
     Args:
-        types: for each column one of :data:`TYPES`.
+        types: for each column one of :data:`TYPES`, or a type of cells (:mod:`mrcore.kernels.values.cell_types`).
         decode: makes an object of a value of type ``json``, which is given as bytes.
         formats: for each column, the format in which readers of text find its dates or timestamps, or an empty text.
 
@@ -85,7 +94,8 @@ cdef class Columns:
         """Returns the values of a column as a list."""
         if column >= self.count:
             raise IndexError(f"column {column} of {self.count}")
-        return [value_at(&self.column[column], row, self.decode) for row in range(self.rows)]
+        decode = decoder_at(self, column)
+        return [value_at(&self.column[column], row, decode) for row in range(self.rows)]
 
     def address(self, uint32_t column):
         """Returns where a column has its numbers, 64 bits for each of :data:`BATCH` rows, for code that fills them."""
@@ -190,11 +200,12 @@ cdef class Columns:
         cdef dict made
         if <uint32_t>len(names) != self.count:
             raise ValueError(f"{len(names)} names of {self.count} columns")
+        cdef list decoders = [decoder_at(self, column) for column in range(self.count)]
         found = []
         for row in range(start, self.rows if stop is None else min(stop, self.rows)):
             made = {}
             for column in range(self.count):
-                made[names[column]] = value_at(&self.column[column], row, self.decode)
+                made[names[column]] = value_at(&self.column[column], row, decoders[column])
             found.append(made)
         return found
 

@@ -30,6 +30,8 @@ numbers.update(dict.fromkeys(["uint64", "uuid", *[f"decimal(38,{scale})" for sca
 
 cdef int number_of_type(str name) except -1:
     found = numbers.get(name)
+    if found is None and ":" in name:  # of cells; see mrcore.kernels.values.cell_types
+        return _c.MR_TYPE_JSON if name == "json:text" else _c.MR_TYPE_BINARY
     if found is None:
         raise ValueError(f"no type {name!r}")
     return found

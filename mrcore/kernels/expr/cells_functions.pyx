@@ -1,0 +1,190 @@
+"""The operations of expressions on cells (``csrc/expr/mr_cell_functions.h``).
+
+A row that the kernel does not compute goes to a Python function, with only the arguments as objects. So an operation
+that has no kernel costs its own time, and leaves the rest of its stage native.
+"""
+from cpython.bytes cimport PyBytes_AS_STRING
+from libc.string cimport memcpy
+
+from mrcore.kernels.base._c cimport (
+    MR_CORRUPT, MR_NEED_ROOM, MR_OK, MR_TYPE_FLOAT, int64_t, mr_column, mr_status, mr_string, mr_type_is_text,
+    uint64_t,
+)
+from mrcore.kernels.expr._c cimport mr_arena
+from mrcore.kernels.expr.function cimport Function
+from mrcore.kernels.values.cells cimport CellCodec, mr_layout, mr_room_left, mr_room_put
+from mrcore.kernels.values.value cimport object_of
+
+from mrcore.kernels.values.cell_objects import decode_text, encoder_of, units_of
+from mrcore.kernels.values.cell_types import is_cell, layout_in, scale_of
+from mrcore.kernels.values.cells import codec_of, decoder_of
+from mrcore.kernels.values.value import counted
+
+
+cdef extern from "expr/mr_cell_functions.h" nogil:
+    enum:
+        MR_LIMB_BITS
+    ctypedef enum mr_cell_operation:
+        MR_CELL_PYTHON
+    ctypedef struct mr_cell_call:
+        mr_cell_operation operation
+        const mr_layout *layout
+        unsigned number, scale_a, scale_b, scale_out
+    mr_status mr_cell_compute(
+        const mr_cell_call *, mr_column *, const mr_column *, const mr_column *, const mr_column *, size_t *, size_t,
+        mr_room_left *,
+    )
+
+
+cdef extern from "expr/mr_nulls.h" nogil:
+    bint mr_is_null(const mr_column *column, size_t row)
+    void mr_nulls_join(mr_column *out, const mr_column *a, const mr_column *b, size_t rows)
+    void mr_nulls_add(mr_column *out, size_t row, size_t rows)
+    void mr_nulls_clear(mr_column *out, size_t rows)
+
+
+KERNELS = (  # by their number in mr_cell_functions.h
+    "python", "same", "json", "finite_json", "json_field", "uuid_text", "text", "key", "of_key", "limb", "of_limbs",
+    "float", "mean", "int", "rescale", "equal", "less", "add", "subtract", "multiply",
+)
+LIMB_BITS = MR_LIMB_BITS
+INT_MIN = -9_223_372_036_854_775_808
+
+
+cdef object object_in(const mr_column *column, size_t row, object decode):
+    cdef double real
+    if mr_is_null(column, row):
+        return None
+    if mr_type_is_text(column.type):
+        text = (<const char *>column.strings[row].at)[:column.strings[row].size]
+        return text if decode is None else decode(text)
+    if column.type != MR_TYPE_FLOAT:
+        return object_of(column.type, <int64_t>column.numbers[row])
+    memcpy(&real, &column.numbers[row], sizeof(real))
+    return real
+
+
+cdef bint repeats(const mr_column *column, size_t row) noexcept:
+    """Whether a row certainly has the value of the one before it, as those of a literal do."""
+    if mr_is_null(column, row) != mr_is_null(column, row - 1):
+        return False
+    if not mr_type_is_text(column.type):
+        return column.numbers[row] == column.numbers[row - 1]
+    cdef const mr_string *string = &column.strings[row]
+    return string.at == string[-1].at and string.size == string[-1].size
+
+
+def _decoder(str kind):
+    return decoder_of(kind) if is_cell(kind) else {"string": bytes.decode, "json": decode_text}.get(kind)
+
+
+def _text_bytes(value):
+    return value if type(value) is bytes else value.encode()
+
+
+cdef class CellFunction(Function):
+    """An operation of up to three columns.
+
+    Args:
+        kernel: one of :data:`KERNELS`.
+        types: of the arguments, and then of the result.
+        compute: takes the arguments as objects, and returns one of the result's type; of text, also its bytes. An
+            ``OverflowError`` is the user's, as for :class:`mrcore.kernels.expr.function.Function`.
+        number: an option of the kernel.
+        takes_nulls: ``compute`` gets nulls; otherwise they give null.
+    """
+
+    cdef mr_cell_call call
+    cdef CellCodec codec
+    cdef list decoders
+    cdef object compute, encode
+    cdef bint takes_nulls
+
+    def __init__(self, str kernel not None, types, compute, unsigned number=0, bint takes_nulls=False):
+        *arguments, result = types
+        self.call.operation = <mr_cell_operation><int>KERNELS.index(kernel)
+        self.call.number = number
+        self.call.scale_a = scale_of(arguments[0])
+        self.call.scale_b = scale_of(arguments[min(1, len(arguments) - 1)])
+        self.call.scale_out = scale_of(result)
+        if (kernel == "rescale" and self.call.scale_out < self.call.scale_a) or (takes_nulls and kernel != "python"):
+            raise ValueError(f"the kernel {kernel} cannot compute this call")
+        if kernel == "json":
+            self.codec = codec_of(layout_in(arguments[0]))
+            self.call.layout = self.codec.nodes
+        self.decoders = [_decoder(kind) for kind in arguments]
+        self.compute = compute
+        self.encode = encoder_of(result) if is_cell(result) else _text_bytes
+        self.takes_nulls = takes_nulls
+        self.is_cached = False  # a value of a dictionary that is in no row must not fail
+
+    cdef mr_status run(
+        self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
+    ) noexcept nogil:
+        cdef mr_room_left room = mr_room_left(text.at + text.used, text.at + text.room)
+        cdef size_t row = 0, computed = rows  # the last row that Python has computed
+        cdef mr_status status
+        out.nulls = 0
+        if not self.takes_nulls:
+            mr_nulls_join(out, a, b, rows)
+            for row in range(rows if c.nulls else 0):
+                if c.null[row]:
+                    mr_nulls_add(out, row, rows)
+        row = 0
+        while True:
+            status = mr_cell_compute(&self.call, out, a, b, c, &row, rows, &room)
+            if status != MR_CORRUPT:
+                break
+            with gil:
+                try:
+                    if row == computed + 1 and repeats(a, row) and repeats(b, row) and repeats(c, row):
+                        status = self.repeat(out, row, rows)
+                    else:
+                        status = self.put(out, row, rows, self.value_of(a, b, c, row), &room)
+                except BaseException as error:
+                    self.error = error
+            if status:
+                break
+            computed = row
+            row += 1
+        text.used = text.room + 1 if status == MR_NEED_ROOM else room.at - text.at
+        mr_nulls_clear(out, rows)
+        return status
+
+    cdef object value_of(self, const mr_column *a, const mr_column *b, const mr_column *c, size_t row):
+        cdef size_t count = len(self.decoders)
+        values = [object_in(a, row, self.decoders[0])]
+        if count > 1:
+            values.append(object_in(b, row, self.decoders[1]))
+        if count > 2:
+            values.append(object_in(c, row, self.decoders[2]))
+        return self.compute(*values)
+
+    cdef mr_status repeat(self, mr_column *out, size_t row, size_t rows) noexcept:
+        if mr_is_null(out, row - 1):
+            mr_nulls_add(out, row, rows)
+        elif mr_type_is_text(out.type):
+            out.strings[row] = out.strings[row - 1]
+        else:
+            out.numbers[row] = out.numbers[row - 1]
+        return MR_OK
+
+    cdef mr_status put(self, mr_column *out, size_t row, size_t rows, object value, mr_room_left *room) except *:
+        cdef double real
+        cdef bytes cell
+        if value is None:
+            mr_nulls_add(out, row, rows)
+        elif mr_type_is_text(out.type):
+            cell = self.encode(value)
+            out.strings[row] = mr_string(room.at, len(cell))
+            return MR_OK if mr_room_put(room, PyBytes_AS_STRING(cell), len(cell)) else MR_NEED_ROOM
+        elif out.type == MR_TYPE_FLOAT:
+            real = value
+            memcpy(&out.numbers[row], &real, sizeof(real))
+        else:
+            is_time = not hasattr(value, "as_integer_ratio")
+            units = counted(value)[1] if is_time else units_of(value, self.call.scale_out)
+            if not INT_MIN <= units < -INT_MIN:
+                raise OverflowError
+            out.numbers[row] = <uint64_t><int64_t>units
+        return MR_OK

@@ -1,0 +1,182 @@
+"""Converts between cells (:mod:`mrcore.kernels.values.cell_types`) and Python objects, which are those of pyarrow.
+
+Decoding is on the path of ``collect()``, so :mod:`mrcore.kernels.values.cells` does most of it. Encoding is needed only
+for rows that Python steps hand back to the kernels, and is the plain-Python reference of the format.
+"""
+
+from __future__ import annotations
+
+import datetime
+import functools
+import json
+import struct
+from decimal import Decimal
+from typing import Any
+
+import msgspec
+
+from mrcore.kernels.values.cell_types import JSON_TEXT, TICKS_A_SECOND, is_nested, layout_in, logical_type, scale_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.kernels.values.cell_types import Layout
+
+    Decoder = Callable[[bytes], Any]
+    Encoder = Callable[[Any], bytes]
+
+WIDE_BYTES = 16
+_PACKED = 1 << 31
+_DAY_MS = 86_400_000
+_EPOCH = datetime.datetime(1970, 1, 1)
+_MICROSECOND = datetime.timedelta(microseconds=1)
+_FLOATS = {2: "<e", 4: "<f", 8: "<d"}
+
+_canonical_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+
+
+# ---- decoding
+
+
+def decode_text(text: bytes | str) -> Any:
+    """Returns the value of canonical JSON."""
+    try:
+        return msgspec.json.decode(text)
+    except msgspec.DecodeError:  # it has NaN or an infinity
+        return json.loads(text)
+
+
+def wide_decoder(kind: str) -> Decoder:
+    """Returns the function that makes an object of a cell of a wide type."""
+    if logical_type(kind) == "uuid":
+        return _decode_uuid
+    return lambda cell: number_of_units(int.from_bytes(cell, signed=True), kind)
+
+
+def number_of_units(units: int, kind: str) -> int | Decimal:
+    """Returns the value of a type of exact numbers that has so many units of its last place."""
+    return Decimal(f"{units}E-{scale_of(kind)}") if kind.startswith("decimal") else units
+
+
+def _decode_uuid(cell: bytes) -> Any:
+    import uuid
+
+    return uuid.UUID(bytes=cell)
+
+
+def leaf_decoder(layout: Layout) -> Decoder | None:
+    """Returns the function that makes an object of a leaf; None if the kernel does that itself."""
+    if layout.kind == "uuid":
+        return _decode_uuid
+    if layout.kind == "decimal":
+        return lambda leaf: Decimal(f"{int.from_bytes(leaf, 'little', signed=True)}E{-layout.scale}")
+    if layout.kind not in ("time", "duration") and not layout.zone:
+        return None
+    ticks = TICKS_A_SECOND[layout.unit]
+
+    def duration(leaf: bytes) -> datetime.timedelta:
+        return _MICROSECOND * (int.from_bytes(leaf, "little", signed=True) * 10**6 // ticks)
+
+    if layout.kind == "time":
+        return lambda leaf: (_EPOCH + duration(leaf)).time()
+    if layout.kind == "duration":
+        return duration
+    epoch = _EPOCH.replace(tzinfo=datetime.UTC)
+    return lambda leaf: (epoch + duration(leaf)).astimezone(_zone(layout.zone))
+
+
+@functools.lru_cache(64)
+def _zone(name: str) -> datetime.tzinfo | None:
+    if name.startswith(("+", "-")):
+        return datetime.datetime.strptime(name, "%z").tzinfo
+    import zoneinfo
+
+    try:
+        return zoneinfo.ZoneInfo(name)
+    except zoneinfo.ZoneInfoNotFoundError:
+        if name.upper() != "UTC":  # which needs no database of zones
+            raise
+        return datetime.UTC
+
+
+# ---- encoding
+
+
+@functools.lru_cache(256)
+def encoder_of(kind: str) -> Encoder:
+    """Returns the function that makes a cell of a value, which must not be None and must have this type."""
+    if kind == JSON_TEXT:
+        return lambda value: _canonical_json(value).encode()
+    if is_nested(kind):
+        return _layout_encoder(layout_in(kind))
+    if logical_type(kind) == "uuid":
+        return lambda value: value.bytes
+    scale = scale_of(kind)
+
+    def encode_wide(value: int | Decimal) -> bytes:
+        units = units_of(value, scale)
+        return units.to_bytes(max(WIDE_BYTES, units.bit_length() // 8 + 1), signed=True)
+
+    return encode_wide
+
+
+def units_of(value: int | Decimal, scale: int) -> int:
+    """Returns how many units of the last of so many places a number has. It does not depend on the decimal context."""
+    numerator, denominator = value.as_integer_ratio()
+    if scale < 0:
+        return int(numerator // (denominator * 10**-scale))
+    return int(numerator * 10**scale // denominator)
+
+
+def _member(cell: bytes | None) -> bytes:
+    if cell is None:
+        return b"\0"
+    length = len(cell) + 1
+    prefix = bytearray()
+    while length >= 0x80:
+        prefix.append(length & 0x7F | 0x80)
+        length >>= 7
+    return b"%b%c%b" % (prefix, length, cell)
+
+
+def _layout_encoder(layout: Layout) -> Encoder:
+    encoders = [_layout_encoder(child) for child in layout.children]
+
+    def encode_list(values: Any) -> bytes:
+        cells = [None if value is None else encoders[0](value) for value in values]
+        if layout.children[0].width and None not in cells:
+            return (len(cells) | _PACKED).to_bytes(4, "little") + b"".join(filter(None, cells))
+        return len(cells).to_bytes(4, "little") + b"".join(map(_member, cells))
+
+    def encode_fields(values: Any) -> bytes:
+        fields = zip(encoders, values, strict=True)
+        return b"".join([_member(None if value is None else encode(value)) for encode, value in fields])
+
+    if layout.kind == "struct":
+        return lambda fields: encode_fields([fields[name] for name in layout.names])
+    return {"list": encode_list, "pair": encode_fields}.get(layout.kind) or _leaf_encoder(layout)
+
+
+def _leaf_encoder(layout: Layout) -> Encoder:
+    def of_int(number: int) -> bytes:
+        return number.to_bytes(layout.width, "little", signed=layout.kind != "uint")
+
+    def of_duration(duration: datetime.timedelta) -> bytes:
+        return of_int(duration // _MICROSECOND * TICKS_A_SECOND[layout.unit] // 10**6)
+
+    def of_timestamp(time: datetime.datetime) -> bytes:
+        return of_duration(time - (_EPOCH if time.tzinfo is None else _EPOCH.replace(tzinfo=datetime.UTC)))
+
+    encoders: dict[str, Encoder] = {
+        "float": lambda number: struct.pack(_FLOATS[layout.width], number),
+        "string": str.encode,
+        "binary": bytes,
+        "date": lambda day: of_int((day - _EPOCH.date()).days * (_DAY_MS if layout.width == 8 else 1)),
+        "timestamp": of_timestamp,
+        "time": lambda time: of_timestamp(datetime.datetime.combine(_EPOCH, time)),
+        "duration": of_duration,
+        "decimal": lambda number: of_int(units_of(number, layout.scale)),
+        "uuid": lambda value: value.bytes,
+    }
+    return encoders.get(layout.kind, of_int)

@@ -1,0 +1,436 @@
+"""Converts cells (``csrc/values/mr_cell.h``) from and to the buffers of Arrow, from JSON, and to Python objects.
+
+This module knows addresses alone, so it needs no Arrow; :mod:`mrcore.formats.arrow.arrow_cells` finds them.
+"""
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
+from cpython.bytearray cimport PyByteArray_FromStringAndSize, PyByteArray_Resize
+from cpython.unicode cimport PyUnicode_DecodeUTF8
+from libc.string cimport memcmp, memcpy
+
+from mrcore.kernels.base._c cimport (
+    MR_CORRUPT, MR_NEED_ROOM, MR_OK, MR_TYPE_DATE, MR_TYPE_TIMESTAMP, mr_column, mr_status, mr_type_is_text,
+)
+from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.values.value cimport object_of
+
+import functools
+import json
+
+from mrcore.errors import CorruptionError
+from mrcore.kernels.values import cell_objects, cell_types
+
+
+cdef extern from "values/mr_cell_arrow.h" nogil:
+    ctypedef struct mr_arrow_source:
+        const uint8_t *valid
+        const uint8_t *values
+        const uint8_t *text
+        uint64_t offset, length, text_size
+        uint32_t offset_width, list_size
+    ctypedef struct mr_arrow_target:
+        uint8_t *valid
+        uint8_t *values
+        uint8_t *text
+        uint64_t length, nulls, text_size
+        uint32_t offset_width, list_size
+    mr_status mr_cells_from_arrow(
+        const mr_layout *, const mr_arrow_source *, int, size_t *, size_t, const uint8_t *, mr_room_left *, uint64_t *
+    )
+    mr_status mr_cell_to_arrow(const mr_layout *, mr_arrow_target *, mr_string, int)
+
+
+cdef extern from "values/mr_cell_json.h" nogil:
+    ctypedef enum mr_list_style:
+        MR_LIST_NAMES
+    mr_status mr_cell_from_json(const mr_layout *, mr_string, mr_room_left *)
+    mr_status mr_json_normalize(mr_string, mr_list_style, mr_room_left *)
+
+
+cdef extern from "values/mr_wide.h" nogil:
+    enum:
+        MR_WIDE_BYTES
+    ctypedef long long mr_wide  # of 128 bits
+    bint mr_wide_load(mr_string cell, mr_wide *value)
+    void mr_wide_store(uint8_t *cell, mr_wide value)
+    mr_wide mr_wide_power(unsigned exponent)
+
+
+cdef enum:
+    SPARE = 256  # bytes beyond its result that a conversion of JSON may ask for
+    OFFSET_MAX = 0x7FFFFFFF
+    DAY_MS = 86_400_000
+
+
+cdef object damaged():
+    return CorruptionError("a nested value of an intermediate file is damaged: run the job again")
+
+
+cdef inline bint has_bit(const uint8_t *bits, size_t index) noexcept:
+    return bits == NULL or bits[index >> 3] >> (index & 7) & 1
+
+
+cdef inline bint is_null(const mr_column *column, size_t row) noexcept:
+    return column.nulls and column.null[row]
+
+
+cdef inline uint8_t *start_of(bytearray memory) noexcept:
+    return <uint8_t *>memory
+
+
+cdef inline mr_room_left room_in(bytearray memory, size_t used) noexcept:
+    return mr_room_left(start_of(memory) + used, start_of(memory) + len(memory))
+
+
+cdef mr_column *cells_at(Columns columns, uint32_t index) except NULL:
+    if index >= columns.count or not mr_type_is_text(columns.column[index].type):
+        raise ValueError(f"column {index} is not one of cells")
+    return &columns.column[index]
+
+
+cdef bytes valid_bits(const mr_column *column, size_t rows):
+    cdef bytearray bits = bytearray((rows + 7) >> 3)
+    cdef size_t row
+    for row in range(rows):
+        start_of(bits)[row >> 3] |= <uint8_t>((not column.null[row]) << (row & 7))
+    return bytes(bits)
+
+
+cdef object copied_bits(const uint8_t *valid, size_t offset, size_t rows):
+    """Returns the bits of some values from the first bit on; None if there are none."""
+    if valid == NULL:
+        return None
+    cdef bytearray bits = bytearray((rows + 7) >> 3)
+    cdef size_t row
+    for row in range(rows):
+        start_of(bits)[row >> 3] |= <uint8_t>(has_bit(valid, offset + row) << (row & 7))
+    return bits
+
+
+cdef class CellCodec:
+    """Converts the cells of a :class:`mrcore.kernels.values.cell_types.Layout`."""
+
+    def __init__(self, layout):
+        self.memory = bytearray(len(layout.nodes()) * sizeof(mr_layout))
+        self.nodes = <mr_layout *>start_of(self.memory)
+        self.keys = []
+        self.names = []
+        self.decoders = []
+        self.add(layout, "")
+
+    cdef int add(self, layout, name) except -1:
+        cdef size_t first = len(self.names)
+        cdef mr_layout *node = &self.nodes[first]
+        cdef bytes key = json.dumps(name, ensure_ascii=False).encode() + b":"
+        self.keys.append(key)
+        self.names.append(name)
+        self.decoders.append(cell_objects.leaf_decoder(layout))
+        kind = "opaque" if layout.kind in ("time", "duration") else layout.kind
+        node.kind = <mr_layout_kind><int>cell_types.KINDS.index(kind)
+        node.width = layout.width
+        node.children = len(layout.children)
+        node.scale = layout.scale
+        node.is_zoned = bool(layout.zone)
+        node.ticks = cell_types.TICKS_A_SECOND.get(layout.unit) or (DAY_MS if layout.width == 8 else 1)
+        node.key = mr_string(<const uint8_t *><const char *>key, len(key))
+        for index, child in enumerate(layout.children):
+            self.add(child, layout.names[index] if layout.names else "")
+        node.nodes = len(self.names) - first
+        return 0
+
+    def decode(self, bytes cell not None):
+        """Returns the object of a cell, as pyarrow makes it.
+
+        Raises:
+            CorruptionError: the cell is faulty.
+        """
+        cdef mr_string whole = mr_string(<const uint8_t *>PyBytes_AS_STRING(cell), len(cell))
+        if not mr_cell_fits(self.nodes, whole):
+            raise damaged()
+        try:
+            return self.object_at(0, whole)
+        except UnicodeDecodeError:
+            raise damaged() from None
+
+    cdef object object_at(self, size_t node, mr_string cell):
+        cdef const mr_layout *layout = &self.nodes[node]
+        cdef size_t child = node + 1
+        cdef mr_members members
+        cdef mr_string member
+        cdef dict fields = None
+        cdef list values = None
+        if cell.at == NULL:
+            return None
+        if mr_layout_is_leaf(layout):
+            return self.leaf_at(node, cell)
+        if not mr_members_open(&members, layout, cell):
+            raise damaged()
+        if layout.kind == MR_LAYOUT_STRUCT:
+            fields = {}
+        else:
+            values = []
+        while members.count:
+            if not mr_members_take(&members, &self.nodes[child], &member):
+                raise damaged()
+            if fields is None:
+                values.append(self.object_at(child, member))
+            else:
+                fields[self.names[child]] = self.object_at(child, member)
+            if layout.kind != MR_LAYOUT_LIST:
+                child += self.nodes[child].nodes
+        if fields is not None:
+            return fields
+        return values if layout.kind == MR_LAYOUT_LIST else tuple(values)
+
+    cdef object leaf_at(self, size_t node, mr_string leaf):
+        cdef const mr_layout *layout = &self.nodes[node]
+        cdef int64_t count = 0
+        if layout.kind == MR_LAYOUT_STRING:
+            return PyUnicode_DecodeUTF8(<const char *>leaf.at, leaf.size, NULL)
+        if layout.kind == MR_LAYOUT_INT:
+            return mr_cell_int(leaf)
+        if layout.kind == MR_LAYOUT_FLOAT:
+            return mr_cell_float(leaf)
+        if layout.kind == MR_LAYOUT_UINT:
+            return mr_cell_uint(leaf)
+        if layout.kind == MR_LAYOUT_BOOL:
+            return leaf.at[0] != 0
+        decode = self.decoders[node]
+        if layout.kind == MR_LAYOUT_DATE or layout.kind == MR_LAYOUT_TIMESTAMP:
+            if not mr_cell_time(layout, leaf, &count):
+                raise damaged()
+            if decode is None:
+                return object_of(MR_TYPE_DATE if layout.kind == MR_LAYOUT_DATE else MR_TYPE_TIMESTAMP, count)
+        raw = PyBytes_FromStringAndSize(<const char *>leaf.at, leaf.size)
+        return raw if decode is None else decode(raw)
+
+    def from_arrow(self, arrays, size_t size, bint checks_values):
+        """Returns the cells of an array as the three buffers of an array of ``large_binary``.
+
+        Args:
+            arrays: for each node of the layout, the fields of ``mr_arrow_source``, with addresses for pointers.
+            size: about the bytes of the cells.
+            checks_values: text must be UTF-8, and times must be of the years 1 to 9999.
+
+        Raises:
+            ValueError: the offsets of a value are invalid. The argument is its index.
+            OverflowError: a value fails that check, or has 2 GiB or more. The argument is the same.
+        """
+        cdef bytearray memory = bytearray(len(self.names) * sizeof(mr_arrow_source))
+        cdef mr_arrow_source *source = <mr_arrow_source *>start_of(memory)
+        cdef size_t valid, values, text, node, row = 0
+        cdef mr_room_left room
+        cdef mr_status status = MR_NEED_ROOM
+        if len(arrays) != len(self.names):
+            raise TypeError(f"{len(arrays)} arrays for {len(self.names)} nodes")
+        for node, (valid, values, text, offset, length, text_size, offset_width, list_size) in enumerate(arrays):
+            source[node] = mr_arrow_source(
+                <const uint8_t *>valid, <const uint8_t *>values, <const uint8_t *>text, offset, length, text_size,
+                offset_width, list_size,
+            )
+        cdef bytearray offsets = bytearray((source.length + 1) * sizeof(uint64_t))
+        cdef uint64_t *starts = <uint64_t *>start_of(offsets)
+        cdef bytearray cells = PyByteArray_FromStringAndSize(NULL, size + SPARE)
+        while True:
+            room = room_in(cells, starts[row])
+            status = mr_cells_from_arrow(
+                self.nodes, source, checks_values, &row, source.length, start_of(cells), &room, starts + 1
+            )
+            if status != MR_NEED_ROOM:
+                break
+            PyByteArray_Resize(cells, len(cells) + len(cells) // 2)
+        if status:
+            raise ValueError(row) if status == MR_CORRUPT else OverflowError(row)
+        return copied_bits(source.valid, source.offset, source.length), offsets, cells
+
+    def to_arrow(self, shapes, size_t rows, size_t offset, size_t valid, size_t offsets, size_t text):
+        """Returns for each node of the layout the length of its array, its number of nulls, and its three buffers.
+
+        Args:
+            shapes: for each node, ``offset_width`` and ``list_size`` of ``mr_arrow_target``.
+            rows, offset, valid, offsets, text: the cells, as an array of ``binary`` has them.
+
+        Raises:
+            CorruptionError: a cell is faulty.
+            OverflowError: an array is too long for the width of its offsets.
+        """
+        cdef size_t node, row, count = len(self.names)
+        cdef bytearray memory = bytearray(count * sizeof(mr_arrow_target))
+        cdef mr_arrow_target *target = <mr_arrow_target *>start_of(memory)
+        cdef const uint32_t *starts = <const uint32_t *>offsets + offset
+        cdef const uint8_t *base = <const uint8_t *>text if text else start_of(memory)  # only a null has no address
+        cdef mr_string cell
+        cdef int fills
+        for node in range(count):
+            target[node].offset_width, target[node].list_size = shapes[node]
+        for fills in range(2):
+            if fills:
+                arrays = [make_buffers(&self.nodes[node], &target[node]) for node in range(count)]
+            for row in range(rows):
+                cell = mr_string(NULL, 0)
+                if has_bit(<const uint8_t *>valid, offset + row):
+                    cell = mr_string(base + starts[row], starts[row + 1] - starts[row])
+                if mr_cell_to_arrow(self.nodes, target, cell, fills):
+                    raise damaged()
+        return arrays
+
+    def from_json(self, Columns columns not None, uint32_t index):
+        """Returns the cells of a column of JSON, as :func:`mrcore.kernels.values.arrow.buffers_of` would.
+
+        Returns None if a value does not have this layout, or if Python must convert it.
+        """
+        cdef const mr_column *column = cells_at(columns, index)
+        cdef bytearray offsets = bytearray((columns.rows + 1) * sizeof(uint32_t))
+        cdef uint32_t *starts = <uint32_t *>start_of(offsets)
+        cdef size_t row, size = SPARE
+        cdef mr_room_left room
+        cdef mr_status status
+        for row in range(columns.rows):
+            size += column.strings[row].size
+        cdef bytearray cells = PyByteArray_FromStringAndSize(NULL, size)
+        row = 0
+        while row < columns.rows:
+            room = room_in(cells, starts[row])
+            status = MR_OK if is_null(column, row) else mr_cell_from_json(self.nodes, column.strings[row], &room)
+            if status == MR_NEED_ROOM:
+                PyByteArray_Resize(cells, 2 * len(cells))
+            elif status or room.at - start_of(cells) > OFFSET_MAX:
+                return None
+            else:
+                row += 1
+                starts[row] = <uint32_t>(room.at - start_of(cells))
+        text = PyBytes_FromStringAndSize(<const char *>start_of(cells), starts[row])
+        return valid_bits(column, columns.rows) if column.nulls else None, bytes(offsets), text
+
+
+cdef tuple make_buffers(const mr_layout *layout, mr_arrow_target *target):
+    """Gives an array the buffers for what was counted, and sets the counts back. Its children must follow."""
+    cdef uint64_t end = target[1].length if layout.kind == MR_LAYOUT_LIST else target.text_size
+    cdef size_t bitmap_size = (target.length + 7) >> 3
+    cdef size_t size = bitmap_size if layout.kind == MR_LAYOUT_BOOL else target.length * layout.width
+    if target.offset_width == sizeof(uint32_t) and end > OFFSET_MAX:
+        raise OverflowError(f"{end:,} elements or bytes in one array")
+    cdef bytearray valid = bytearray(bitmap_size) if target.nulls else None
+    cdef bytearray values = bytearray(size or (target.length + 1) * target.offset_width)
+    cdef bytearray text = PyByteArray_FromStringAndSize(NULL, target.text_size)
+    array = target.length, target.nulls, valid, values, text
+    target.valid = NULL if valid is None else start_of(valid)
+    target.values = start_of(values)
+    target.text = start_of(text)
+    target.length = target.nulls = target.text_size = 0
+    return array
+
+
+@functools.lru_cache(256)
+def codec_of(layout):
+    """Returns the :class:`CellCodec` of a layout."""
+    return CellCodec(layout)
+
+
+@functools.lru_cache(256)
+def decoder_of(str kind not None):
+    """Returns the function that makes an object of a cell of a type (:mod:`mrcore.kernels.values.cell_types`)."""
+    if cell_types.is_nested(kind):
+        return codec_of(cell_types.layout_in(kind)).decode
+    return cell_objects.decode_text if kind == cell_types.JSON_TEXT else cell_objects.wide_decoder(kind)
+
+
+def wide_from_arrow(size_t rows, size_t offset, size_t valid, size_t values, size_t width):
+    """Returns wide cells as :meth:`CellCodec.from_arrow` does, of ``decimal128`` or, with a width of 8, of ``uint64``."""
+    cdef bytearray offsets = bytearray((rows + 1) * sizeof(uint64_t))
+    cdef bytearray cells = PyByteArray_FromStringAndSize(NULL, rows * MR_WIDE_BYTES)
+    cdef mr_wide units
+    cdef size_t row
+    if width != sizeof(uint64_t) and width != MR_WIDE_BYTES:
+        raise ValueError(f"numbers of {width} bytes")
+    for row in range(rows):
+        if width == MR_WIDE_BYTES:
+            memcpy(&units, <const uint8_t *>values + (offset + row) * MR_WIDE_BYTES, MR_WIDE_BYTES)
+        else:
+            units = (<const uint64_t *>values)[offset + row]
+        mr_wide_store(start_of(cells) + row * MR_WIDE_BYTES, units)
+        (<uint64_t *>start_of(offsets))[row + 1] = (row + 1) * MR_WIDE_BYTES
+    return copied_bits(<const uint8_t *>valid, offset, rows), offsets, cells
+
+
+def wide_to_leaves(Columns columns not None, uint32_t index, unsigned precision):
+    """Returns wide cells as :meth:`CellCodec.from_json` does: as leaves of ``decimal128`` with a precision, or with a
+    precision of 0 as those of ``uint64``. Returns None if a number does not fit.
+    """
+    cdef const mr_column *column = cells_at(columns, index)
+    cdef size_t row, width = MR_WIDE_BYTES if precision else sizeof(uint64_t)
+    cdef bytearray offsets = bytearray((columns.rows + 1) * sizeof(uint32_t))
+    cdef uint32_t *starts = <uint32_t *>start_of(offsets)
+    cdef bytearray leaves = bytearray(columns.rows * width)
+    cdef mr_wide units, limit = mr_wide_power(min(precision, 38))
+    for row in range(columns.rows):
+        starts[row + 1] = starts[row]
+        if is_null(column, row):
+            continue
+        if not mr_wide_load(column.strings[row], &units):
+            return None
+        if not (-limit < units < limit if precision else units >> 64 == 0):
+            return None
+        memcpy(start_of(leaves) + starts[row], &units, width)
+        starts[row + 1] += width
+    text = bytes(leaves[:starts[columns.rows]])
+    return valid_bits(column, columns.rows) if column.nulls else None, bytes(offsets), text
+
+
+cdef class JsonNormalizer:
+    """Checks the JSON in a column of each batch, and makes it canonical (``csrc/values/mr_cell_json.h``).
+
+    Args:
+        normalize: does that for a text that the kernel leaves to Python. It returns None if the text is no JSON.
+    """
+
+    cdef bytearray texts  # that differ from those of the batch
+    cdef object normalize
+
+    def __init__(self, normalize):
+        self.normalize = normalize
+        self.texts = bytearray()
+
+    def run(self, Columns columns not None, uint32_t index):
+        """Changes the column. Its texts are valid until the next call. Returns whether all were JSON; others stay."""
+        cdef mr_column *column = cells_at(columns, index)
+        cdef size_t[1024] starts
+        cdef size_t row, size, used = 0
+        cdef bint are_sound = True
+        cdef mr_string text
+        cdef mr_room_left room
+        cdef mr_status status
+        assert columns.rows <= 1024
+        for row in range(columns.rows):
+            text = column.strings[row]
+            starts[row] = <size_t>-1
+            if is_null(column, row):
+                continue
+            size = text.size + SPARE
+            status = MR_NEED_ROOM
+            while status == MR_NEED_ROOM:
+                self.reserve(used + size)
+                room = room_in(self.texts, used)
+                status = mr_json_normalize(text, MR_LIST_NAMES, &room)
+                size = 2 * (len(self.texts) - used)
+            if status:
+                canonical = self.normalize((<const char *>text.at)[:text.size])
+                if canonical is None:
+                    are_sound = False
+                    continue
+                self.reserve(used + len(canonical))
+                room = room_in(self.texts, used)
+                mr_room_put(&room, PyBytes_AS_STRING(canonical), len(canonical))
+            size = room.at - start_of(self.texts) - used
+            if size != text.size or memcmp(start_of(self.texts) + used, text.at, size):
+                starts[row] = used
+                column.strings[row].size = size
+                used += size
+        for row in range(columns.rows):  # only now, because the texts move when they grow
+            if starts[row] != <size_t>-1:
+                column.strings[row].at = start_of(self.texts) + starts[row]
+        return are_sound
+
+    cdef inline int reserve(self, size_t size) except -1:
+        if size > <size_t>len(self.texts):
+            PyByteArray_Resize(self.texts, size + size // 4)
+        return 0
