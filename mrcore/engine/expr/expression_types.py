@@ -9,6 +9,7 @@ from typing import Any
 from mrcore.engine.expr.expressions import (
     INT_MAX,
     IS_IN,
+    LET,
     OPERATIONS,
     PARSES,
     SET,
@@ -18,6 +19,7 @@ from mrcore.engine.expr.expressions import (
     Col,
     Expression,
     Lit,
+    columns_in,
     compact,
     entries_of,
     fold,
@@ -64,6 +66,23 @@ def typed(expression: Expression, types: Mapping[str, str]) -> Expression:
 
 
 def _typed(expression: Expression, types: Mapping[str, str]) -> tuple[Expression, str]:
+    if type(expression) is Call and expression.operation == LET:
+        column_types = tuple([(name, type_of_leaf(Col(name), types)) for name in columns_in(expression)])
+        return _typed_large(expression, repr(expression), column_types)
+    return _typed_anew(expression, types)
+
+
+@functools.lru_cache(maxsize=8)
+def _typed_large(expression: Call, text: str, column_types: tuple[tuple[str, str], ...]) -> tuple[Expression, str]:
+    """The planner and each task ask many times, and hundreds of operations take longer to type than to compute.
+
+    Args:
+        text: of the expression. It tells the literals 1, 1.0 and True apart, which are equal as keys of the cache.
+    """
+    return _typed_anew(expression, dict(column_types))
+
+
+def _typed_anew(expression: Expression, types: Mapping[str, str]) -> tuple[Expression, str]:
     return fold(expression, lambda leaf: (leaf, type_of_leaf(leaf, types)), typed_call)
 
 

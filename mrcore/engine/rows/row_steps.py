@@ -31,6 +31,7 @@ from mrcore.engine.expr.expressions import (
     out_of_range,
 )
 from mrcore.engine.row_spec import RowStep, Select, Where
+from mrcore.engine.rows.value_maps import MAPPED_MIN, VALUE_MAP, bind_value_map, with_value_maps
 from mrcore.errors import BudgetError
 from mrcore.findings import Findings
 from mrcore.kernels.base.memory import BATCH_ROOM, ROOM, TASK_MEMORY, NoRoom
@@ -155,7 +156,9 @@ def _product(factors: list[int | Lit], kind: str) -> Lit | None:
     return Lit(a * b, kind) if type(a) is int and type(b) is int and abs(a * b) <= INT_MAX and kind != "int" else None
 
 
-class _Step(NamedTuple):
+class Step(NamedTuple):
+    """An operation on registers: it reads ``a``, ``b`` and ``c``, and writes ``out``."""
+
     operation: str
     out: int
     a: int
@@ -179,7 +182,7 @@ class CompiledSteps:
         self.types = [column.type for column in columns]
         self.constants: list[tuple[int, bool | int | float | str | None]] = []
         self.sets: list[tuple[int, list[Any]]] = []
-        self.steps: list[_Step] = []
+        self.steps: list[Step] = []
         self._known: dict[tuple[object, ...], int] = {}
         self._places = {column.name: index for index, column in enumerate(columns)}
         self._kinds = {column.name: column.type for column in columns}
@@ -198,6 +201,8 @@ class CompiledSteps:
             self._places |= made
             self._kinds |= {name: self.types[register] for name, register in made.items()}
         self.results = [*self._places.values(), *numbers]
+        if sum(step.operation.startswith("choose ") for step in self.steps) >= MAPPED_MIN:
+            self._map_values()
         self._take_kept()
         self._reuse_registers(len(columns))
 
@@ -206,9 +211,11 @@ class CompiledSteps:
         """The numbers of the steps that report values which they make null."""
         return [at for at, one in enumerate(self.steps) if may_fail_on(one.operation.split()[0], self.types[one.a])]
 
-    def operation_of(self, step: _Step) -> str | Function:
+    def operation_of(self, step: Step) -> str | Function:
         """Returns the operation of a step as the kernel takes it; see :mod:`mrcore.kernels.expr.function`."""
         call: Any = step.expression
+        if step.operation == VALUE_MAP:
+            return bind_value_map(call, self.types[step.a], self.types[step.out])
         if step.operation.startswith(("extract ", "regex.")):  # patterns are compiled above the kernels
             from mrcore.engine.expr.regex_operations import bind_call
 
@@ -244,7 +251,7 @@ class CompiledSteps:
 
     def _add(self, operation: str, out: int, registers: tuple[int, ...], expression: Expression) -> None:
         a, b, c = (*registers, registers[0], registers[0])[:3]
-        self.steps.append(_Step(operation, out, a, b, c, expression))
+        self.steps.append(Step(operation, out, a, b, c, expression))
 
     def _register(self, expression: Expression, wanted: str) -> int:
         """Returns the register of an expression; ``wanted`` is the type of a null, if the expression does not say."""
@@ -296,14 +303,19 @@ class CompiledSteps:
         self.types.append(kind)
         return len(self.types) - 1
 
+    def _map_values(self) -> None:
+        sets = dict(self.sets)
+        repeated = {step.out: sets[step.a][0] for step in self.steps if step.operation == "repeat"}
+        self.steps = with_value_maps(self.steps, dict(self.constants) | repeated, self.results)
+
     def _take_kept(self) -> None:
         """Has each register take the kept rows that is read behind a ``keep``."""
         fixed = dict.fromkeys([register for register, _ in (*self.constants, *self.sets)])
         live = dict.fromkeys([register for register in self.results if register not in fixed])
-        made = list[_Step]()
+        made = list[Step]()
         for step in reversed(self.steps):
             if step.operation == "keep":
-                made += [_Step("take", one, one, one, one, step.expression) for one in live]
+                made += [Step("take", one, one, one, one, step.expression) for one in live]
             live |= {one: None for one in (step.a, step.b, step.c) if one not in fixed}
             if step.operation != "keep":
                 live.pop(step.out, None)
@@ -324,7 +336,7 @@ class CompiledSteps:
                     free[kind].append(len(types))
                     types.append(kind)
                 places[out] = free[kind].pop()
-            self.steps[at] = _Step(operation, places[out], places[a], places[b], places[c], expression)
+            self.steps[at] = Step(operation, places[out], places[a], places[b], places[c], expression)
             for one in (out, a, b, c):
                 if last[one] == at:
                     last[one] = -1

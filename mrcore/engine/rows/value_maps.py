@@ -1,0 +1,86 @@
+"""Turns a long chain of ``if x == key then value``, which ``replace()`` and ``when()`` make, into a hash table lookup.
+
+It works on the steps of :class:`mrcore.engine.rows.row_steps.CompiledSteps`, while each register is written only once.
+Plans keep the chain, so their types, their text and the Python implementation need no further operation.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Any
+
+from mrcore.engine.expr.expressions import Call, entries_of, set_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from mrcore.engine.rows.row_steps import Step
+    from mrcore.kernels.expr.value_map import ValueMap
+
+VALUE_MAP = "map"  # the operation of the step that replaces a chain
+MAPPED_MIN = 6  # choices, from which a hash table is faster than a comparison for each
+
+
+def with_value_maps(steps: Sequence[Step], constants: Mapping[int, Any], results: Sequence[int]) -> list[Step]:
+    """Returns steps that compute the same results.
+
+    Args:
+        constants: the values of the registers that have the same one in all rows.
+    """
+    writers = {step.out: step for step in steps if step.operation != "keep"}
+    readers = Counter(results)
+    for step in steps:
+        readers.update({step.a, step.b, step.c})
+
+    def case_of(step: Step | None) -> tuple[int, Any] | None:
+        """Returns the compared register and its key, if a step chooses a constant where these are equal."""
+        if step is None or not step.operation.startswith("choose ") or step.b not in constants:
+            return None
+        test = writers.get(step.a)
+        # Equal floats need not have equal bits.
+        if test is None or not test.operation.startswith("equal ") or test.operation == "equal float":
+            return None
+        return None if constants.get(test.b) is None else (test.a, constants[test.b])
+
+    def fused(step: Step) -> Step:
+        if (first_case := case_of(step)) is None:
+            return step
+        compared = first_case[0]
+        mapping: dict[Any, Any] = {}
+        link: Step | None = step
+        links = 0
+        otherwise = step.c
+        while link is not None and (case := case_of(link)) is not None and case[0] == compared:
+            mapping.setdefault(case[1], constants[link.b])  # the first equal key counts
+            links += 1
+            otherwise = link.c
+            link = writers.get(otherwise) if readers[otherwise] == 1 else None
+        if links < MAPPED_MIN:
+            return step
+        description = Call(VALUE_MAP, (set_of([*mapping]), set_of([*mapping.values()])))
+        return step._replace(operation=VALUE_MAP, a=compared, b=otherwise, c=compared, expression=description)
+
+    # Going backwards meets the end of a chain first. Its other links then have no reader, and cannot fail.
+    needed = set(results)
+    kept_steps = []
+    for step in reversed(steps):
+        if step.out in needed or not step.operation.startswith(("choose ", "equal ", "repeat")):
+            kept_steps.append(fused(step))
+            needed.update((kept_steps[-1].a, kept_steps[-1].b, kept_steps[-1].c))
+    return kept_steps[::-1]
+
+
+def bind_value_map(description: Call, key_type: str, value_type: str) -> ValueMap:
+    """Returns the kernel of a step that :func:`with_value_maps` has made."""
+    from mrcore.kernels.expr.value_map import ValueMap
+
+    keys, values = map(entries_of, description.arguments)
+    pairs = zip(keys, values, strict=True)
+    return ValueMap({_native(key, key_type): _native(value, value_type) for key, value in pairs})
+
+
+def _native(constant: Any, kind: str) -> Any:
+    if isinstance(constant, str):
+        return constant.encode("latin-1" if kind == "binary" else "utf-8")
+    return float(constant) if kind == "float" and constant is not None else constant
