@@ -40,6 +40,10 @@ class Kind(msgspec.Struct, frozen=True, array_like=True, order=True):
     is_told: bool = True
 
 
+PYTHON_ROWS = Kind("", "rows that operators without a function of the user's took in Python", is_told=False)
+"""The driver sums these for each stage, and adds them to no counter."""
+
+
 class Finding(msgspec.Struct, frozen=True, array_like=True):
     """How often something was found, and the first example in the order of the input. A count of 0: nobody counts."""
 

@@ -28,7 +28,7 @@ from __future__ import annotations
 
 import contextlib
 
-from mrcore.findings import Findings
+from mrcore.findings import PYTHON_ROWS, Findings
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -47,6 +47,7 @@ class Counters:
         memory_peak: the most bytes that a task held.
         left_out: the reports of all tasks about rows and records that they left out, stage by stage.
         findings: what they have found in the data.
+        python_rows: how many rows fell back to Python, for the map tasks and for the reduce tasks of each stage.
     """
 
     def __init__(self) -> None:
@@ -54,6 +55,7 @@ class Counters:
         self.left_out: list[SkipReport] = []
         self.memory_peak = 0
         self.findings = Findings()
+        self.python_rows: list[int] = []
         self._faults = {"records_skipped"}  # the names of the counters of what is wrong with the data
 
     def add_maps(self, maps: Sequence[TaskResult], *, native: bool, reads_input: bool) -> None:
@@ -121,11 +123,14 @@ class Counters:
             self._add("row_groups_skipped", pruned)
         if not native:
             self._add("records_skipped", sum(result.skipped for result in results))
+        self.python_rows.append(0)
         for result in results:
             for name, value in result.counters:
                 self._add(name, value)
             self.findings.merge(result.findings)
             for found in result.findings:
-                if found.count:
+                if found.kind == PYTHON_ROWS:
+                    self.python_rows[-1] += found.count
+                elif found.count:
                     self._faults.add(found.kind.counter)
                     self._add(found.kind.counter, found.count)

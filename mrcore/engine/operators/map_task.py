@@ -34,6 +34,7 @@ from mrcore.engine.spec import (
     TextSource,
 )
 from mrcore.errors import shown
+from mrcore.findings import PYTHON_ROWS, report
 from mrcore.formats.row_form import Columnar, Csv, Parquet
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.output import elements_of
@@ -360,8 +361,24 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
     finally:
         task.skipped = feed.skipped + reader.skipped
         task.pruned = reader.pruned
+    _report_python_rows(task, feed)
     filtered = cast("ParquetReader", reader).filtered if is_filtered else 0
     return bytes_in, feed.records + filtered + (0 if native is None else native.rows)
+
+
+def _report_python_rows(task: MapTask, feed: ElementFeed | RowBatches | RowFeed) -> None:
+    """Tells the driver how many rows fell back to Python. Rows that only become the objects of a result did not."""
+    plan = task.plan
+    if plan.calls_user or not plan.operators:
+        return
+    rows = feed.records
+    if plan.feeding is not None:
+        row_feed = cast("RowFeed", feed)
+        rows = row_feed.rejected_rows
+        if len(plan.feeding.steps) < len(plan.operators):
+            rows += row_feed.passed_rows
+    if rows:
+        report(PYTHON_ROWS, rows)
 
 
 def _row_feed(task: MapTask, chain: Chain) -> ElementFeed | RowBatches:

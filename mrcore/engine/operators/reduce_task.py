@@ -22,6 +22,7 @@ from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.rows.row_output import write_merged
 from mrcore.engine.rows.spilled_rows import HeldRows, HoldsRows
 from mrcore.engine.spec import PartWrite, RunSource, TaskResult
+from mrcore.findings import PYTHON_ROWS, report
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec
 from mrcore.kernels.python.pairs import PREFIX_BYTES
@@ -78,6 +79,8 @@ def write_rows(
             with contextlib.suppress(Enough):
                 write_merged(records.rows(plan.merging[0]), plan.merging[1], output, env.progress, target.folders)
         output.finish()
+    if plan.merging is None and plan.row_shuffle is not None and records.records and not plan.calls_user:
+        report(PYTHON_ROWS, records.records)
     merging = records.merging
     return TaskResult(
         spec.task, path or env.output, merging.bytes_in, part.size, records.records, output.records, part.check,

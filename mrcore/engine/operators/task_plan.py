@@ -66,6 +66,12 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether a function gets what is scanned in batches, of rows or of lines."""
         return any(operator.method == "map_batches" for operator in self.operators[:1])
 
+    @property
+    def calls_user(self) -> bool:
+        """Whether a map or a reduce task runs code of the user's."""
+        operators = [*self.operators, *filter(None, [self.reducer]), *self.after]
+        return self.partitioner is not None or any(operator.calls_user for operator in operators)
+
     def compile(self) -> Program:
         """Returns the Python implementation of all operators."""
         steps = [operator.python_step() for operator in self.operators]

@@ -83,6 +83,16 @@ class RowFeed:
         return self._all.records + self._rest.records + self._left_out
 
     @property
+    def rejected_rows(self) -> int:
+        """Number of rows whose steps native code has left to the functions."""
+        return self._all.records
+
+    @property
+    def passed_rows(self) -> int:
+        """Number of rows that were left after the native steps."""
+        return self._rest.records
+
+    @property
     def offset(self) -> int:
         """The place of the row at work."""
         return self._last.offset

@@ -5,25 +5,21 @@ Every job with workers records this text, so what a fused stage does not need is
 
 from __future__ import annotations
 
-from typing import Any
-
 import msgspec
 
-from mrcore.engine.expr.expressions import is_native, show
+from mrcore.engine.expr.expressions import show
 from mrcore.engine.operators.user_functions import MapRowBatches
-from mrcore.engine.row_spec import Lookup, Select, Where
-from mrcore.formats.row_form import PLAIN_TYPES, JsonLines
-from mrcore.plan.physical.outputs import Lines, Runs
+from mrcore.engine.row_spec import Lookup
+from mrcore.plan.physical.outputs import Runs
 from mrcore.plan.physical.reducers import Count, HashAggregate, MultiPass
 from mrcore.plan.physical.scan_conditions import conditions_on
-from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled, Stored, Text
+from mrcore.plan.physical.scans import Rows, Shuffled, Stored
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from mrcore.engine.operators import Operator
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
 IN_PYTHON = " [python]"
@@ -142,50 +138,12 @@ def _joined(texts: Iterable[str]) -> str:
 def _show_tier(stage: Stage) -> str:
     if isinstance(stage.sources[0].read, Stored) and stage.sources[0].read.columns:
         return "no tasks: the rows are already available"
-    reason = "" if stage.is_fused else _why_python(stage)
-    return f"python: {reason}" if reason else "native"
+    if stage.is_fused:
+        return "native"
+    from mrcore.plan.physical.python_causes import planned_cause
 
-
-def _why_python(stage: Stage) -> str:
-    """Returns why a stage that is not fused calls Python for each element or batch; empty if it does not."""
-    from mrcore.engine.operators.builtins import Builtin
-    from mrcore.plan.physical.fusion import native_map, native_reduce
-
-    mapped = [operator for source in stage.sources for operator in source.operators]
-    for operator in (*mapped, *stage.after):
-        if operator.calls_user:
-            return f"{operator.method}() calls a Python function"
-    for operator in mapped:
-        if isinstance(operator, Builtin) and operator.name == "Extracted" and not _function_of(operator).is_native:
-            return "only re can match the pattern of extract()"
-    for source in stage.sources:
-        if isinstance(source.read, Text) and source.read.encoding is not None:
-            return f"text in {source.read.encoding} is decoded"
-    scanning = [source for source in stage.sources if not isinstance(source.read, Shuffled)]
-    if all(native_map(stage, source) for source in scanning):
-        is_reduced = stage.exchange is None or isinstance(stage.emit, Runs) or native_reduce(stage) is not None
-        return "" if is_reduced else "its reduce tasks create Python objects"
-    reasons = map(_why_unwritten, stage.sources) if isinstance(stage.emit, Lines) else ()
-    return next(filter(None, reasons), "its elements are Python objects")
-
-
-def _function_of(operator: Operator) -> Any:
-    return operator.python_step()[1]
-
-
-def _why_unwritten(source: Source) -> str:
-    """Returns the column or the expression of a source that the kernels cannot take; empty if there is none."""
-    if not isinstance(source.read, Rows | LeftRows):
-        return ""
-    from mrcore.plan.physical.fusion import scanned
-
-    for column in scanned(source).columns:
-        if column.type not in PLAIN_TYPES:
-            return f"column {column.name!r} is of type {column.type}"
-    expressions = [operator.condition for operator in source.operators if isinstance(operator, Where)]
-    selects = [operator for operator in source.operators if isinstance(operator, Select)]
-    expressions += [value for select in selects for _, value in select.columns]
-    return next((f"only Python computes {show(value)}" for value in expressions if not is_native(value)), "")
+    cause = planned_cause(stage)
+    return "native" if cause is None else f"python: {cause.reason}"
 
 
 # ---- what may happen at run time
@@ -214,8 +172,6 @@ def _remarks(graph: StageGraph, index: int) -> list[tuple[str, str]]:
 
 
 def _may_fall_back(stage: Stage, source: Source) -> bool:
-    from mrcore.plan.physical.fusion import scanned
+    from mrcore.plan.physical.python_causes import reads_unknown_keys
 
-    read = source.read
-    is_open_json = isinstance(read, Rows) and isinstance(read.form, JsonLines) and not read.form.is_closed
-    return is_open_json and source.row_batches is None and scanned(source).is_whole and _count_native(stage, source) > 0
+    return reads_unknown_keys(source) and _count_native(stage, source) > 0

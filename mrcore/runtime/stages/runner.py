@@ -10,6 +10,7 @@ import functools
 import importlib
 
 from mrcore.executors.base import Step
+from mrcore.notes import note
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.reducers import FusedReducer, HashAggregate, MultiPass
 from mrcore.plan.physical.scans import Earlier, Shuffled
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.plan_files import PlanFiles
     from mrcore.runtime.stages.reduce_ranges import Reduced
     from mrcore.runtime.stages.stage_steps import StageSteps
+
+QUIET_PYTHON_ROWS_MAX = 1_000_000  # that may fall back to Python in a stage without a note; they take some seconds
 
 STAGE_TASKS: dict[type, str] = {
     MultiPass: "mrcore.corpus.passes.Passes",
@@ -80,11 +83,21 @@ class StageRunner:
 
             provide_sides(self.steps, index)
         tasks = self.tasks(index)
+        earlier_steps = len(self.steps.counters.python_rows)
         parts = tasks.run_instead()
         if parts is None:
             parts = self.run_as_planned(index)
         self.steps.clock.lap(tasks.last_phase)
+        self._note_fallback(index, max(self.steps.counters.python_rows[earlier_steps:], default=0))
         return parts
+
+    def _note_fallback(self, index: int, python_rows: int) -> None:
+        if python_rows <= QUIET_PYTHON_ROWS_MAX:
+            return
+        from mrcore.plan.physical.python_causes import fallback_cause
+
+        cause = fallback_cause(self.steps.graph.stages[index])
+        note(f"stage {index} ran in Python, which is many times slower, because {cause.reason}: {cause.remedy}")
 
     def run_as_planned(self, index: int) -> int:
         """Runs a stage with the shuffle that the plan gives it, or without one if it has none."""
