@@ -84,6 +84,10 @@ def _optimize_rows(plan: Node, memory: int | None) -> Node:
     from mrcore.plan.rewrite.build_sides import choose_build_sides
     from mrcore.plan.rewrite.ordered_joins import expand_ordered_joins
 
+    if plan.is_bounded:
+        from mrcore.plan.rewrite.join_order import optimize_joins
+
+        plan = optimize_joins(plan)
     plan = choose_build_sides(expand_ordered_joins(plan))
     joined = [below.digest for node in walk(plan) if isinstance(node, nodes.Join) for below in node.inputs]
     if len(set(joined)) == len(joined):  # no node is an input of several joins

@@ -1,16 +1,14 @@
 """Chooses the build side of a shuffled hash join, whose keys serve as a runtime filter for the other side.
 
 The build side is computed first. Map tasks of the other side then drop unmatched rows before they shuffle them,
-which pays off if the build side is selective or small. There are no statistics, so the selectivities are the
-defaults of Selinger et al., "Access Path Selection in a Relational Database Management System", SIGMOD 1979, table 1. A
-wrong estimate costs time, but never changes the result.
+which pays off if the build side is selective or small. The choice reads no statistics, so it takes the default
+selectivities. A wrong estimate costs time, but never changes the result.
 """
 
 from __future__ import annotations
 
 import msgspec
 
-from mrcore.engine.expr.expressions import IS_IN, Call, Col, Lit, entries_of, fold
 from mrcore.plan.joins import SPARED
 from mrcore.plan.nodes import (
     Explode,
@@ -26,15 +24,11 @@ from mrcore.plan.nodes import (
     cached_in_nodes,
     rebuild,
 )
+from mrcore.plan.selectivity import selectivity
 from mrcore.tuples import NamedTuple
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from mrcore.engine.expr.expressions import Expression
 
 MOST = 0.5  # the highest selectivity of a build side
 SMALL = 1 / 16  # of the other side: so small a side costs little, even if its keys filter nothing
-EQUAL, LESS, UNKNOWN = 0.1, 1 / 3, 0.5
 ROW_BYTES = 100
 
 
@@ -79,24 +73,3 @@ def _estimate(node: Node) -> _Estimate:
     if isinstance(node, Select | Explode | GroupBy | Order | RowIndex):
         return _estimate(node.input)
     return _Estimate(0, 1)
-
-
-def selectivity(condition: Expression) -> float:
-    """Returns an estimate of the fraction of rows for which a condition is true."""
-    return fold(condition, _of_leaf, _of_call)
-
-
-def _of_leaf(leaf: Col | Lit) -> float:
-    return UNKNOWN if isinstance(leaf, Col) else float(bool(leaf.value))
-
-
-def _of_call(condition: Call, parts: list[float]) -> float:
-    if condition.operation == IS_IN:
-        return 1 - (1 - EQUAL) ** len(entries_of(condition.arguments[1]))
-    if condition.operation == "and":
-        return parts[0] * parts[1]
-    if condition.operation == "or":
-        return parts[0] + parts[1] - parts[0] * parts[1]
-    if condition.operation == "not":
-        return 1 - parts[0]
-    return {"less": LESS, "choose": UNKNOWN}.get(condition.operation, EQUAL)

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from mrcore.engine.row_spec import Lookup, Where, columns_after
 from mrcore.engine.spec import RowSource
 from mrcore.formats.row_form import ColumnFiles
-from mrcore.plan.rewrite.build_sides import selectivity
+from mrcore.plan.selectivity import selectivity
 from mrcore.runtime.stages.left_parts import spans_of
 from mrcore.runtime.stages.left_splits import equal_splits
 from mrcore.tuples import NamedTuple

@@ -5,7 +5,7 @@ import pytest
 import mrcore as mr
 from mrcore import col
 from mrcore.dataflow.expr.expressions import expression_of
-from mrcore.plan.rewrite.build_sides import selectivity
+from mrcore.plan.selectivity import selectivity
 from mrcore.runtime.stages import table_steps
 
 

@@ -1,0 +1,152 @@
+"""Cardinality estimation: how many rows a node has, and how many distinct values a column.
+
+Files have no counts of distinct values. A column is therefore taken to have as many as its rows and its range allow,
+and of two columns that are joined, the one with fewer to be the key to which the other refers.
+"""
+
+from __future__ import annotations
+
+import math
+
+from mrcore.engine.expr.expressions import Col
+from mrcore.plan import nodes
+from mrcore.plan.joins import renamed
+from mrcore.plan.properties import columns_of
+from mrcore.plan.selectivity import selectivity
+from mrcore.plan.table_statistics import statistics_of_table
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.plan.nodes import Node
+    from mrcore.plan.table_statistics import Bounds, TableStatistics
+
+DEPTH_MAX = 48  # of the nodes through which a column is traced to its files
+ANTI_MIN = 0.1  # the least share of rows that an anti join is taken to keep
+_KEEPS_ROWS = nodes.Select | nodes.Order | nodes.Checkpoint | nodes.Cache | nodes.RowIndex
+
+
+class Values(NamedTuple):
+    """The estimate for a column.
+
+    Attributes:
+        domain: its distinct values in the files.
+        distinct: those that filters and joins have left.
+    """
+
+    domain: float
+    distinct: float
+    bounds: Bounds | None = None
+
+
+class Estimator:
+    """Estimates the nodes of one plan, each once. It reads the footers of Parquet files when it first needs them."""
+
+    def __init__(self) -> None:
+        self._rows: dict[bytes, float | None] = {}
+        self._values: dict[tuple[bytes, str], Values] = {}
+        self._tables: dict[bytes, TableStatistics] = {}
+
+    def rows(self, node: Node) -> float | None:
+        """Returns the row count of a node, at least 1; None if a user's function or a pipe decides it."""
+        stack = [node]
+        while node.digest not in self._rows:
+            if missing := [source for source in stack[-1].inputs if source.digest not in self._rows]:
+                stack += missing
+            elif (top := stack.pop()).digest not in self._rows:
+                count = self._count(top)
+                self._rows[top.digest] = None if count is None else max(1.0, count)
+        return self._rows[node.digest]
+
+    def values(self, node: Node, name: str, depth: int = 0) -> Values:
+        """Returns the estimate for a column of a node whose :meth:`rows` are known."""
+        if (node.digest, name) not in self._values:
+            self._values[node.digest, name] = self._trace(node, name, depth)
+        return self._values[node.digest, name]
+
+    def known_rows(self, node: Node) -> float:
+        """Returns the row count of a node that has one."""
+        rows = self.rows(node)
+        assert rows is not None
+        return rows
+
+    def _count(self, node: Node) -> float | None:
+        if isinstance(node, nodes.Table):
+            self._tables[node.digest] = statistics_of_table(node)
+            return self._tables[node.digest].rows
+        if not node.inputs or any(self._rows[source.digest] is None for source in node.inputs):
+            return None
+        rows = sum(map(self.known_rows, node.inputs))
+        match node:
+            case nodes.Where():
+                return rows * selectivity(node.condition, lambda name: self.values(node.input, name).bounds)
+            case nodes.GroupBy():
+                return min(rows, math.prod(self.values(node.input, name).distinct for name in node.by))
+            case nodes.Limit():
+                return min(rows, node.limit)
+            case nodes.Join():
+                return self._count_joined(node)
+        return rows if isinstance(node, _KEEPS_ROWS | nodes.Union) else None
+
+    def _count_joined(self, join: nodes.Join) -> float:
+        left_rows, right_rows = map(self.known_rows, join.inputs)
+        pairs = [
+            (self.values(join.left, left_key), self.values(join.right, right_key))
+            for left_key, right_key in zip(join.left_on, join.right_on, strict=True)
+        ]
+        domains = [min(left.domain, right.domain) for left, right in pairs]
+        if join.how in ("semi", "anti"):
+            matched = min(right.distinct / max(left.domain, right.domain) for left, right in pairs)
+            return left_rows * share_kept(join.how, matched)
+        # Several keys are seldom independent, so only the finest counts.
+        rows = left_rows * right_rows / max(domains, default=1.0)
+        if len(domains) > 1:
+            rows = min(rows, max(left_rows, right_rows))
+        padded = {"left": left_rows, "right": right_rows, "outer": max(left_rows, right_rows)}
+        return max(rows, padded.get(join.how, 0.0))
+
+    def _trace(self, node: Node, name: str, depth: int) -> Values:
+        rows = self.known_rows(node)
+        if isinstance(node, nodes.Table):
+            column = next((column for column in node.columns if column.name == name), None)
+            bounds = None if column is None else self._tables[node.digest].bounds(column)
+            domain = rows if bounds is None else min(rows, bounds[1] - bounds[0] + 1)
+            return Values(domain, domain, bounds)
+        origin = _origin_of(node, name) if depth < DEPTH_MAX else None
+        if origin is None:
+            return Values(rows, rows)
+        source, source_name = origin
+        values = self.values(source, source_name, depth + 1)
+        distinct = min(values.distinct, rows)
+        if isinstance(node, nodes.Where | nodes.Join):
+            distinct = distinct_left(values.distinct, self.known_rows(source), rows)
+        if isinstance(node, nodes.Join) and node.how in ("inner", "semi") and name in node.left_on:
+            partners = self.values(node.right, node.right_on[node.left_on.index(name)], depth + 1)
+            return Values(min(values.domain, partners.domain), min(distinct, partners.distinct), values.bounds)
+        return values._replace(distinct=distinct)
+
+
+def distinct_left(distinct: float, rows_before: float, rows_after: float) -> float:
+    """Returns how many distinct values remain in a random selection of rows (Cardenas, CACM 18(5), 1975)."""
+    if rows_after >= rows_before:
+        return distinct
+    share_missed: float = (1 - rows_after / rows_before) ** (rows_before / distinct)
+    return max(1.0, distinct * (1 - share_missed))
+
+
+def share_kept(how: str, share_matched: float) -> float:
+    """Returns the share of its left rows that a semi or anti join keeps."""
+    return min(1.0, share_matched) if how == "semi" else max(ANTI_MIN, 1 - share_matched)
+
+
+def _origin_of(node: Node, name: str) -> tuple[Node, str] | None:
+    """Returns the input and its column whose values a column has; None if it is computed."""
+    if isinstance(node, nodes.Select):
+        value = dict(node.columns).get(name, Col(name))
+        return (node.input, value.name) if isinstance(value, Col) else None
+    if isinstance(node, nodes.GroupBy):
+        return (node.input, name) if name in node.by else None
+    if isinstance(node, nodes.Join):
+        left, right = [[column.name for column in columns_of(side) or ()] for side in node.inputs]
+        return (node.left, name) if name in left else (node.right, dict(renamed(node, left, right)).get(name, name))
+    return (node.inputs[0], name) if len(node.inputs) == 1 else None

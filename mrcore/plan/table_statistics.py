@@ -1,0 +1,105 @@
+"""Estimates the row count of a table and the ranges of its columns, for the optimizer and for join strategies.
+
+Parquet's come from the footers of a few files; those of other formats from their size. Nothing here may decide a
+result: the files are a sample, and may change before they are read.
+"""
+
+from __future__ import annotations
+
+from mrcore.errors import InputError
+from mrcore.formats.discovery.inputs import find_inputs
+from mrcore.formats.row_form import Parquet
+from mrcore.kernels.values.value import DECIMALS
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import open_input
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from typing import TypeVar
+
+    from mrcore.formats.discovery.inputs import Input
+    from mrcore.formats.parquet.parquet_footer import Footer
+    from mrcore.formats.row_form import Column, RowForm
+    from mrcore.plan.nodes import Table
+
+    T = TypeVar("T")
+
+Bounds = tuple[int, int]
+"""The least and the largest value, as the int64 that a batch has."""
+
+SAMPLE = 3  # files, and row groups of each: the first and the last, which have the ends of sorted data, and one between
+VALUE_BYTES = 8  # assumed of a value in text, with its separator
+_COUNTED = ("int", "date", "timestamp", *DECIMALS)
+_MICROSECONDS = {"ms": 1000, "us": 1, "ns": 0.001}
+
+
+class TableStatistics:
+    """What is known of some files without reading their rows.
+
+    Attributes:
+        rows: None if there is no estimate.
+    """
+
+    def __init__(self, rows: float | None, footers: Sequence[Footer] = ()) -> None:
+        self.rows = rows
+        self._footers = footers
+        self._bounds: dict[str, Bounds | None] = {}
+
+    def bounds(self, column: Column) -> Bounds | None:
+        """Returns about the range of a column of ints, decimals or times; None if it is unknown."""
+        if column.name not in self._bounds:
+            try:
+                self._bounds[column.name] = self._find_bounds(column) if column.type in _COUNTED else None
+            except InputError:  # the job reports the damage, if it reads that part
+                self._bounds[column.name] = None
+        return self._bounds[column.name]
+
+    def _find_bounds(self, column: Column) -> Bounds | None:
+        ends: list[int] = []
+        for footer in self._footers:
+            from mrcore.formats.parquet.parquet_statistics import counts_of
+
+            leaf = footer.schema.columns.get(column.name)
+            if leaf is None or leaf.type is None or leaf.type.kind != column.type:
+                return None
+            for group in _sample_of(footer.row_groups):
+                counts = counts_of(footer.statistics(group, leaf), leaf) or ()
+                ends += [int(count * _MICROSECONDS.get(leaf.unit, 1)) for count in counts]
+        return (min(ends), max(ends)) if ends else None
+
+
+def statistics_of_table(table: Table) -> TableStatistics:
+    """Returns the statistics of a scan in a plan."""
+    if not isinstance(table.form, Parquet):
+        return TableStatistics(None if table.size is None else table.size / (VALUE_BYTES * max(1, len(table.columns))))
+    try:
+        return statistics_of_files(find_inputs(table.paths), table.form)
+    except InputError:  # the job reports it
+        return TableStatistics(None)
+
+
+def statistics_of_files(inputs: Sequence[Input], form: RowForm) -> TableStatistics:
+    """Returns the statistics in the footers of some inputs; there are none unless these are files of Parquet."""
+    if not isinstance(form, Parquet) or any(source.is_stream for source in inputs):
+        return TableStatistics(None)
+    from mrcore.formats.parquet.parquet_footer import expect_footers, open_footer
+
+    sample = _sample_of(inputs)
+    footers = []
+    try:
+        with expect_footers(sample):
+            for source in sample:
+                with open_input(source.path) as fd, reading(source.path):
+                    footers.append(open_footer(fd, source.path, form))
+        rows = sum(group.rows for footer in footers for group in footer.row_groups)
+    except InputError:
+        return TableStatistics(None)
+    sampled_bytes = sum(source.bytes for source in sample)
+    return TableStatistics(rows * sum(source.bytes for source in inputs) / max(1, sampled_bytes), footers)
+
+
+def _sample_of(items: Sequence[T]) -> Sequence[T]:
+    if len(items) <= SAMPLE:
+        return items
+    return [items[index * (len(items) - 1) // (SAMPLE - 1)] for index in range(SAMPLE)]

@@ -1,0 +1,256 @@
+"""Joins are reordered and aggregations reduced where that pays, and no row, file, error or counter shows it."""
+
+import csv
+import math
+import random
+from pathlib import Path
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+from plan_reference import interpret
+
+import mrcore as mr
+from mrcore import col
+from mrcore.plan.nodes import Collect, GroupBy, Join, Table, first_source, walk
+from mrcore.plan.rewrite import broadcast_joins, join_order, prepare, semi_join_reduction
+
+HERE = mr.Inline()
+KEYS = ("a", "b", "s")
+
+
+def write(folder, name, **columns):
+    pq.write_table(pa.table({column: list(values) for column, values in columns.items()}), folder / f"{name}.parquet")
+    return mr.read_parquet(folder / f"{name}.parquet")
+
+
+@pytest.fixture
+def always(monkeypatch):
+    """Applies both rules wherever they are allowed."""
+    monkeypatch.setattr(join_order, "INPUT_BYTES_MIN", 0)
+    monkeypatch.setattr(join_order, "COST_RATIO_MAX", math.inf)
+    monkeypatch.setattr(semi_join_reduction, "ROWS_MIN", 0)
+    monkeypatch.setattr(semi_join_reduction, "SHARE_MAX", math.inf)
+    monkeypatch.setattr(broadcast_joins, "BROADCAST_BYTES", 0)
+
+
+def never(monkeypatch):
+    monkeypatch.setattr(join_order, "optimize_joins", lambda plan: plan)
+
+
+# ---- the law of all rules
+
+
+@pytest.fixture(scope="module")
+def tables(tmp_path_factory):
+    """The rows of small files by path. All have the same names, so that joins need suffixes."""
+    folder = tmp_path_factory.mktemp("random")
+    rng = random.Random(57)
+    rows_by_path = {}
+    for number, count in enumerate((3, 5, 8, 12, 20)):
+        choices = {"a": [*range(4), None], "b": range(3), "s": ["x", "y"], "f": [0.0, -0.0, 1.0], "v": range(50)}
+        rows = [{name: rng.choice(values) for name, values in choices.items()} for _ in range(count)]
+        rows[-1]["a"] = 1
+        rows[0]["v"] = 1 << 62 if number == 2 else 0
+        path = folder / f"{number}.{'csv' if number == 3 else 'parquet'}"
+        if number == 3:
+            with path.open("w") as file:
+                writer = csv.DictWriter(file, choices)
+                writer.writeheader()
+                writer.writerows(rows)
+        else:
+            pq.write_table(pa.Table.from_pylist(rows), path)
+        rows_by_path[str(path)] = rows
+    return rows_by_path
+
+
+class RandomJoins:
+    """Makes a tree of joins, with filters and projections between them."""
+
+    def __init__(self, seed, sources):
+        self.rng = random.Random(seed)
+        self.sources = sources
+        self.names = 0
+
+    def query(self):
+        rows = self.tree(self.rng.randint(3, 6))
+        key, value = self.column(rows), self.column(rows, "int")
+        ending = self.rng.choice(["groups"] * 6 + ["first", "rows"])
+        if ending == "rows":
+            return rows
+        aggregate = mr.first(value) if ending == "first" else mr.max(value)
+        return rows.group_by(key=col(key).cast(str)).agg(n=mr.count(), value=aggregate)
+
+    def column(self, rows, kind=None):
+        return self.rng.choice([name for name, own in rows.schema.items() if kind in (own, None)])
+
+    def tree(self, count):
+        if count == 1:
+            rows = self.rng.choice(self.sources)
+            if self.rng.random() < 0.25:
+                rows = self.step(rows).group_by(*KEYS).agg(f=mr.max("f"), v=mr.count())
+            return self.step(rows)
+        left_count = self.rng.choice([count - 1, self.rng.randrange(1, count)])
+        left, right = self.tree(left_count), self.tree(count - left_count)
+        kinds = self.rng.choice([["a"]] * 4 + [["b"], ["s"], ["a", "b"], ["a", "s"], ["f"]])
+        left_on, right_on = [
+            [self.rng.choice([name for name in side.columns if name[0] == kind]) for kind in kinds]
+            for side in (left, right)
+        ]
+        self.names += 1
+        how = self.rng.choice(["inner"] * 7 + ["semi", "anti", "left"])
+        return self.step(left.join(right, how=how, left_on=left_on, right_on=right_on, suffix=f"_{self.names}"))
+
+    def step(self, rows):
+        first, second = col(self.column(rows, "int")), col(self.column(rows, "int"))
+        self.names += 1
+        return self.rng.choice([
+            rows, rows, rows, rows, rows.filter(first <= second), rows.filter((first > 0) | (second == 0)),
+            rows.filter(first * 2 >= second), rows.with_columns(**{f"a{self.names}": first}),
+            rows.select(*reversed(rows.columns)), rows.with_columns(**{f"v{self.names}": first * 2}),
+        ])  # fmt: skip
+
+
+def read_all(tables):
+    return [mr.read_csv(path) if path.endswith(".csv") else mr.read_parquet(path) for path in tables]
+
+
+def outcome_of(plan, tables):
+    try:
+        return repr(interpret(plan, tables))
+    except OverflowError:
+        return "overflow"
+
+
+@pytest.mark.sampled(20)
+@pytest.mark.parametrize("search_cost", [0, math.inf], ids=["exhaustive", "greedy"])
+@pytest.mark.parametrize("first_seed", range(0, 200, 20))
+def test_random_joins_keep_their_rows_and_errors(tables, always, monkeypatch, first_seed, search_cost):
+    monkeypatch.setattr(join_order, "SEARCH_COST", search_cost)
+    sources = read_all(tables)
+    plans = {seed: Collect(RandomJoins(seed, sources).query().plan) for seed in range(first_seed, first_seed + 20)}
+    optimized = {seed: prepare(plan) for seed, plan in plans.items()}
+    never(monkeypatch)
+    written = {seed: prepare(plan) for seed, plan in plans.items()}
+    assert sum(optimized[seed] != written[seed] for seed in plans) >= 4
+    for seed in plans:
+        assert outcome_of(optimized[seed], tables) == outcome_of(written[seed], tables), seed
+
+
+def files_and_counters(rows, folder):
+    try:
+        result = rows.write_csv(folder, executor=HERE)
+    except mr.MrcoreError as error:
+        return "overflow" in str(error)
+    is_pruned = "row_groups_skipped" in result.counters  # by the keys of a join, which depends on its strategy
+    read = None if is_pruned else result.counters["records_in"]
+    parts = [(path.name, path.read_bytes()) for path in sorted(folder.glob("part*"))]
+    return parts, result.counters["bytes_in"], read
+
+
+@pytest.mark.sampled(20)
+@pytest.mark.parametrize("first_seed", range(1000, 1100, 5))
+def test_random_joins_keep_their_files_and_counters(tables, always, monkeypatch, tmp_path, first_seed):
+    queries = [RandomJoins(seed, read_all(tables)).query() for seed in range(first_seed, first_seed + 5)]
+    optimized = [files_and_counters(rows, tmp_path / f"new{index}") for index, rows in enumerate(queries)]
+    never(monkeypatch)
+    for index, rows in enumerate(queries):
+        written = files_and_counters(rows, tmp_path / f"old{index}")
+        count = 2 if isinstance(written, tuple) and None in (written[2], optimized[index][2]) else 3
+        assert written is optimized[index] is True or written[:count] == optimized[index][:count], first_seed + index
+
+
+# ---- what is chosen
+
+
+@pytest.fixture(scope="module")
+def shop(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("shop")
+    lines = range(200_000)
+    orders = range(50_000)
+    return {
+        "lines": write(folder, "lines", order=[n // 4 for n in lines], item=[n % 1000 for n in lines], price=lines),
+        "orders": write(folder, "orders", order=orders, buyer=[n % 500 for n in orders], day=[n % 100 for n in orders]),
+        "buyers": write(folder, "buyers", buyer=range(500), age=[n % 50 for n in range(500)]),
+        "items": write(folder, "items", item=range(1000), size=[n % 100 for n in range(1000)]),
+    }
+
+
+@pytest.fixture
+def large(monkeypatch):
+    """Takes the orders for too large to be broadcast by the plan."""
+    monkeypatch.setattr(broadcast_joins, "BROADCAST_BYTES", 100_000)
+
+
+def shape_of(rows):
+    """Returns the joins of a plan as nested pairs of table names."""
+
+    def shape(node):
+        while len(node.inputs) == 1:
+            node = node.input
+        return Path(node.paths[0]).stem if isinstance(node, Table) else (shape(node.left), shape(node.right))
+
+    return shape(prepare(Collect(rows.plan)))
+
+
+WRITTEN = (("lines", "orders"), "buyers")
+
+
+def sales(shop):
+    return shop["lines"].join(shop["orders"], "order").join(shop["buyers"], "buyer")
+
+
+def test_a_selective_join_comes_first(shop, large):
+    totals = sales(shop).filter(col("age") == 7).group_by("day").agg(n=mr.count())
+    assert shape_of(totals) == ("lines", ("orders", "buyers"))
+    assert totals.collect(HERE) == [{"day": 7, "n": 2000}, {"day": 57, "n": 2000}]
+
+
+def test_the_written_order_stays_if_no_other_is_far_cheaper(shop, large):
+    assert shape_of(sales(shop).group_by("day").agg(n=mr.count())) == WRITTEN
+
+
+@pytest.mark.parametrize("ending", [
+    lambda rows: rows,
+    lambda rows: rows.sort("day").head(3),
+    lambda rows: rows.group_by("day").agg(price=mr.first("price")),
+    lambda rows: rows.with_row_index().group_by("day").agg(n=mr.max("index")),
+], ids=["rows", "ties", "first", "row numbers"])  # fmt: skip
+def test_the_written_order_stays_if_a_result_shows_it(shop, large, ending):
+    assert shape_of(ending(sales(shop).filter(col("age") == 7))) == WRITTEN
+
+
+def test_broadcast_joins_stay_if_their_scan_decides_the_part_files(shop):
+    assert shape_of(sales(shop).filter(col("age") == 7).group_by("day").agg(n=mr.count())) == WRITTEN
+
+
+def test_no_join_passes_an_expression_that_may_fail(shop, large):
+    rows = shop["lines"].join(shop["orders"], "order").filter(col("price") * col("day") * (1 << 50) >= 0)
+    totals = rows.join(shop["buyers"], "buyer").filter(col("age") == 7).group_by("day").agg(n=mr.count())
+    assert shape_of(totals) == WRITTEN
+
+
+@pytest.mark.parametrize(("size_max", "is_reduced"), [(2, True), (90, False)])
+def test_an_aggregation_computes_only_the_groups_that_are_joined(shop, large, size_max, is_reduced):
+    totals = shop["lines"].group_by("item").agg(n=mr.count())
+    rows = shop["items"].filter(col("size") < size_max).join(totals, "item").agg(n=mr.sum("n"))
+    (groups,) = [node for node in walk(prepare(Collect(rows.plan))) if isinstance(node, GroupBy) and node.by]
+    assert any(isinstance(node, Join) for node in walk(groups)) == is_reduced
+    assert first_source(groups).paths == shop["lines"].plan.paths
+    assert rows.collect(HERE) == [{"n": size_max * 2000}]
+
+
+def test_the_search_grows_linearly_with_a_chain(shop, large, monkeypatch):
+    joined = join_order._Search._joined
+    calls = []
+    monkeypatch.setattr(join_order._Search, "_joined", lambda *arguments: calls.append(1) or joined(*arguments))
+
+    def candidates(length):
+        calls.clear()
+        rows = shop["lines"].join(shop["orders"], "order")
+        for number in range(length):
+            rows = rows.join(shop["items"].filter(col("size") != number), "item", how="semi")
+        prepare(Collect(rows.agg(n=mr.count()).plan))
+        return len(calls)
+
+    assert 0 < candidates(89) < 3.5 * candidates(29)
