@@ -322,9 +322,9 @@ class Dataset(CorpusMethods, Generic[T_co]):
     def head(self, n: int = 5) -> Dataset[T_co]:
         """Keeps the first ``n`` elements, as :meth:`limit` does; if ``n`` is negative, all rows but the last ``-n``."""
         if type(n) is int and n < 0:
-            from mrcore.dataflow.methods.row_methods import reversed_rows
+            from mrcore.dataflow.methods.slicing import rows_between
 
-            return reversed_rows(reversed_rows(self._rows()).slice(-n))
+            return rows_between("head", self._rows(), 0, n)
         return self.limit(whole_number(n, 0, "the count of head()"))
 
     def lazy(self) -> Dataset[T_co]:
@@ -906,16 +906,28 @@ class Dataset(CorpusMethods, Generic[T_co]):
         return unique_rows(self._rows(), subset, keep, maintain_order=maintain_order)
 
     def slice(self, offset: int, length: int | None = None) -> Dataset[dict[str, Any]]:
-        """Keeps ``length`` rows from position ``offset`` on, counted from 0, or from the end if it is negative."""
-        from mrcore.dataflow.methods.row_methods import sliced
+        """Keeps ``length`` rows from position ``offset`` on, counted from 0, or from the end if it is negative.
 
-        return sliced(self._rows(), offset, length)
+        Directly after a Parquet reader or :meth:`cache`, the job reads only these rows. After a sort it is a top-N
+        query.
+        """
+        from mrcore.dataflow.methods.slicing import slice_of
+
+        return slice_of("slice", self._rows(), offset, length)
 
     def tail(self, n: int = 5) -> Dataset[dict[str, Any]]:
-        """Keeps the last ``n`` rows; if ``n`` is negative, all but the first ``-n``. The job reads all of them."""
+        """Keeps the last ``n`` rows, as :meth:`slice` does; if ``n`` is negative, all but the first ``-n``."""
+        from mrcore.dataflow.methods.slicing import slice_of
+
         if type(n) is int and n < 0:
-            return self.slice(-n)
-        return self.slice(-whole_number(n, 0, "the count of tail()"), n)
+            return slice_of("tail", self._rows(), -n, None)
+        return slice_of("tail", self._rows(), -whole_number(n, 0, "the count of tail()"), n)
+
+    def gather_every(self, n: int, offset: int = 0) -> Dataset[dict[str, Any]]:
+        """Keeps every ``n``-th row from position ``offset`` on. The rows pass through an intermediate file."""
+        from mrcore.dataflow.methods.slicing import every_nth
+
+        return every_nth(self._rows(), n, offset)
 
     def top_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]:
         """Keeps the ``k`` rows with the largest values of ``by``, largest first; with ``reverse``, the smallest."""

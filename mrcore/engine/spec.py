@@ -94,6 +94,8 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
     reader_bytes: int = 0  # of Parquet: about what the native scan holds; 0: pyarrow may read it
     schemas: tuple[int, ...] = ()  # of an object: the digests that its column names may have; empty: any
     left: bytes = b""  # of an intermediate file, whose path is made up: its name in the job's folder
+    row_range: tuple[int, int] | None = None  # of Parquet and column files: only the rows [first, stop) of the file
+    backward: bool = False  # of a column file: its rows, and the offsets above, count from its end
 
     @property
     def place(self) -> bytes:
@@ -436,6 +438,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
         measures_text: the payload of a column file of groups is the size that they have as CSV.
         partition_by: the columns by which a column file is partitioned.
         seed: with ``samples``, chooses the keys that are sampled.
+        last_rows: a column file needs to have only so many last rows; 0: all.
     """
 
     form: str = "lines"
@@ -452,6 +455,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
     measures_text: bool = False
     partition_by: tuple[str, ...] = ()
     seed: int = 0
+    last_rows: int = 0
 
     @property
     def kind(self) -> str:

@@ -153,6 +153,8 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return LineSort(node.order).describe()
     if isinstance(node, nodes.Limit | nodes.Best | nodes.Sample):
         return _show_part(node)
+    if isinstance(node, nodes.Slice):
+        return _show_slice(node)
     if isinstance(node, nodes.RowIndex):
         return f"with_row_index({node.name!r}{f', offset={node.offset}' if node.offset else ''})"
     if isinstance(node, nodes.Distinct):
@@ -190,6 +192,17 @@ def _show_part(node: nodes.Limit | nodes.Best | nodes.Sample) -> str:
         return f"sample({node.fraction}{f', seed={node.seed}' if node.seed else ''})"
     order = ", ".join([f"-{name}" if descends else name for name, descends in node.order])
     return f"group_by({', '.join(map(repr, node.by))}).top({node.limit}, {order})"
+
+
+def _show_slice(node: nodes.Slice) -> str:
+    calls = []
+    if node.stop is None and node.start:
+        calls.append(f"tail({-node.start})" if node.start < 0 else f"slice({node.start})")
+    elif node.stop is not None:
+        calls.append(f"slice({node.start}, {node.stop - node.start})" if node.start else f"head({node.stop})")
+    if node.is_reversed:
+        calls.append("reverse()")
+    return ".".join(calls)
 
 
 def _show_read_options(table: nodes.FollowedTable) -> str:

@@ -286,6 +286,20 @@ class Limit(Step, frozen=True, eq=False):
     columns: tuple[Column, ...] = ()  # of many rows that column files can hold; set by choose_tiers()
 
 
+class Slice(Step, frozen=True, eq=False):
+    """The rows ``[start:stop]`` of its input, as of a list; with ``is_reversed``, these from the last to the first."""
+
+    start: int = 0
+    stop: int | None = None
+    is_reversed: bool = False
+    columns: tuple[Column, ...] = ()  # the schema; set by state_columns()
+
+    @property
+    def rows_read(self) -> int | None:
+        """How many first rows of the input decide the result; None if all do."""
+        return self.stop if self.start >= 0 and self.stop is not None and self.stop >= 0 else None
+
+
 class RowIndex(Step, frozen=True, eq=False):
     """The rows with a first column that counts them from ``offset``; see :mod:`mrcore.plan.row_index`."""
 

@@ -69,7 +69,7 @@ def _required_of_each_input(node: Node, of_output: Required) -> Required:
     match node:
         case nodes.Where() | nodes.Select() | nodes.Explode() | nodes.Union():
             return of_output
-        case nodes.Collect() | nodes.Cache() | nodes.Limit() | nodes.RowIndex() | nodes.SortedRows():
+        case nodes.Collect() | nodes.Cache() | nodes.Limit() | nodes.Slice() | nodes.RowIndex() | nodes.SortedRows():
             return Required.LOGICAL
         case nodes.Write(single=True):
             return Required.LOGICAL

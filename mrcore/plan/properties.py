@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 _SAME = (  # nodes that leave elements as they are
     nodes.Verify, nodes.Checkpoint, nodes.Cache, nodes.Collect, nodes.Where, nodes.Order, nodes.Best, nodes.Limit,
-    nodes.Sample, nodes.EventTime, nodes.Changes, nodes.LateForDays, nodes.Curate,
+    nodes.Sample, nodes.EventTime, nodes.Changes, nodes.LateForDays, nodes.Curate, nodes.Slice,
 )  # fmt: skip
 _KEEPS_TYPE = nodes.Distinct | nodes.SortLines
 _TIMED = nodes.Clocked | nodes.InWindows | nodes.InSessions

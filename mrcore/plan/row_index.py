@@ -7,10 +7,12 @@ column files cannot hold, such as those with lists, go through them as pickles.
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from mrcore.engine.operators.builtins import Builtin
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
-from mrcore.plan.nodes import Node, Operate, RowIndex
+from mrcore.plan.nodes import Node, Operate, RowIndex, Slice
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import unused_name
 
@@ -41,9 +43,10 @@ def with_row_index(rows: Node, name: str = "index", offset: int = 0) -> Node:
     return RowIndex(rows, name, offset)
 
 
-def through_pickles(node: RowIndex) -> Node:
-    """Returns the same rows, of which only one binary column is numbered."""
-    column = Column(unused_name("row", (node.name,)), "binary")
+def through_pickles(node: RowIndex | Slice) -> Node:
+    """Returns the same rows, of which only one binary column is numbered or sliced."""
+    index = node.name if isinstance(node, RowIndex) else ""
+    column = Column(unused_name("row", (index,)), "binary")
     pickled = Operate(node.input, Builtin("map", "PickleRow", (column.name,)))
-    numbered = RowIndex(pickled, node.name, node.offset, (column,))
-    return Operate(numbered, Builtin("map", "UnpickleRow", (column.name, node.name)))
+    chosen = replace(node, input=pickled, columns=(column,))
+    return Operate(chosen, Builtin("map", "UnpickleRow", (column.name, index)))

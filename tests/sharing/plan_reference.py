@@ -274,6 +274,7 @@ _MEANINGS: dict[type[nodes.Node], Any] = {
     nodes.Distinct: lambda node, inputs, texts: sorted(set(inputs[0])),
     nodes.Union: lambda node, inputs, texts: [element for branch in inputs for element in branch],
     Limit: lambda node, inputs, texts: inputs[0][: node.limit],
+    nodes.Slice: lambda node, inputs, texts: inputs[0][node.start : node.stop][:: -1 if node.is_reversed else 1],
     nodes.Ends: lambda node, inputs, texts: inputs,
     nodes.Verify: lambda node, inputs, texts: inputs[0],
     nodes.Cache: lambda node, inputs, texts: inputs[0],

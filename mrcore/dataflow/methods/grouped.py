@@ -215,11 +215,11 @@ class OrderedGroups(Grouped[Any]):
     __slots__ = ()
 
     def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
-        from mrcore.dataflow.methods.row_methods import column, numbered
+        from mrcore.dataflow.methods.row_methods import by_position, column, numbered
 
         rows, number = numbered(self._make(plan))
         groups = super()._grouped(rows.plan, {**results, number: Min(number)})
-        return groups.sort_by(number).drop(column(number))
+        return by_position(groups, number).drop(column(number))
 
     def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> NoReturn:
         """Raises an error."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.dataflow.arguments import whole_number
 from mrcore.dataflow.expr.expressions import Expr, lit
 from mrcore.dataflow.expr.selection import column_names, existing_names, expressions_of
 from mrcore.engine.expr.expressions import Col, Lit
@@ -117,10 +116,20 @@ def _is_never_null(rows: nodes.Node, key: Any) -> bool:
     return any(key == Col(one.name) and one.definition.returns == "int" for one in counts)
 
 
-def numbered(rows: Rows) -> tuple[Rows, str]:
-    """Returns rows with a temporary column of their positions, and its name."""
+def numbered(rows: Rows, *, shows_order: bool = False) -> tuple[Rows, str]:
+    """Returns rows with a temporary column of their positions, and its name.
+
+    Args:
+        shows_order: the result depends on the positions themselves. Otherwise they only serve to sort by them.
+    """
     name = new_name(rows, "row number")
-    return rows.with_row_index(name), name
+    indexed = rows.with_row_index(name)
+    return indexed if shows_order else type(rows)(nodes.RowPosition(indexed.plan.inputs[0], name)), name
+
+
+def by_position(rows: Rows, name: str) -> Rows:
+    """Sorts rows by a column of :func:`numbered`, in which no value may repeat."""
+    return type(rows)(nodes.PositionOrder(rows.plan, ((name, False),)))
 
 
 def per_partition(rows: Rows, keys: Iterable[str], purpose: object, change: Callable[[Rows], Rows]) -> Rows:
@@ -166,7 +175,7 @@ def _one_per_key(rows: Rows, keys: Sequence[str], keep: str, maintain_order: boo
         kept = join_equal(rows, once, keys, "semi")
     else:
         kept = type(rows)(nodes.Best(rows.plan, tuple(keys), ((order, keep == "last"),), 1))
-    return restored(kept.sort_by(order) if maintain_order else kept, names)
+    return restored(by_position(kept, order) if maintain_order else kept, names)
 
 
 def _are_scalars(rows: Rows) -> bool:
@@ -197,38 +206,14 @@ def join_apart(left: Rows, right: Rows, keys: Sequence[Sequence[str]], suffix: s
 
 def cross_join(left: Rows, right: Rows, suffix: str, maintain_order: str) -> Rows:
     """Returns each left row with each right one. Like ``drop()``, it has no keys of JSON outside the schema."""
-    left, right = [rows if has_all_columns(rows.plan) else _with_known_columns("join", rows) for rows in (left, right)]
+    left, right = [rows if has_all_columns(rows.plan) else with_known_columns("join", rows) for rows in (left, right)]
     pairs = nodes.Join(left.plan, right.plan, (), (), "cross", suffix, maintain_order=maintain_order)
-    return _with_known_columns("join", type(left)(pairs))
+    return with_known_columns("join", type(left)(pairs))
 
 
-def _with_known_columns(method: str, rows: Rows) -> Rows:
+def with_known_columns(method: str, rows: Rows) -> Rows:
     """Returns rows behind a projection that names all columns, so a scan of text checks the values of all."""
     return with_only(method, rows, {name: name for name in column_names(method, rows.plan)})
-
-
-def sliced(rows: Rows, offset: int, length: int | None) -> Rows:
-    """Implements :meth:`mrcore.Dataset.slice`."""
-    if type(offset) is not int:
-        raise UsageError(f"the offset of slice() must be an integer, got {offset!r}")
-    if length is not None:
-        length = whole_number(length, 0, "the length of slice()")
-        rows = rows.limit(offset + length) if offset >= 0 else rows
-    if not offset:
-        return rows
-    rows, number = numbered(rows)
-    if offset > 0:
-        return rows.where(column(number) >= offset).drop(column(number))
-    rows = rows.sort_by(number, descending=True).limit(-offset)
-    if length is not None and length < -offset:
-        rows = sliced(rows, -offset - length, None)
-    return rows.sort_by(number).drop(column(number))
-
-
-def reversed_rows(rows: Rows) -> Rows:
-    """Returns rows from the last to the first."""
-    rows, number = numbered(rows)
-    return rows.sort_by(number, descending=True).drop(column(number))
 
 
 def sampled(rows: Rows, count: int, seed: int) -> Rows:

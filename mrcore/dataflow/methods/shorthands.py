@@ -11,7 +11,8 @@ from typing import Any
 
 from mrcore.dataflow.diagnostics.guesses import CallError
 from mrcore.dataflow.expr.expressions import row_count
-from mrcore.dataflow.methods.row_methods import column, null_of, reversed_rows
+from mrcore.dataflow.methods.row_methods import column, null_of
+from mrcore.dataflow.methods.slicing import reversed_rows
 from mrcore.dataflow.methods.summary import is_number
 from mrcore.errors import UsageError
 from mrcore.plan.properties import columns_of

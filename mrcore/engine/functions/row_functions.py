@@ -145,7 +145,7 @@ class PickleRow:
 
 
 class UnpickleRow:
-    """Undoes :class:`PickleRow` for a row that has got the column ``index`` meanwhile, which comes first."""
+    """Undoes :class:`PickleRow`. If the row has got a column ``index`` meanwhile, that comes first."""
 
     def __init__(self, column: str, index: str) -> None:
         self.column = column
@@ -153,6 +153,8 @@ class UnpickleRow:
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
         own = pickle.loads(row[self.column])
+        if not self.index:
+            return own  # type: ignore[no-any-return]
         if self.index in own:  # a key of JSON that schema inference did not see
             raise UsageError(f"with_row_index(): row {row[self.index]} has the key {self.index!r}: pass another name")
         return {self.index: row[self.index], **own}

@@ -27,7 +27,14 @@ class ColumnPart(RowPart):
         self._types = [kind for _, kind in schema]
         self._text_bytes = 0
         self._formatter = LineWriter() if self.target.measures_text else None
-        writer = ColumnWriter(self.path, schema, self.target.partition_by, sync=self._sync, disk=self._disk)
+        if self.target.last_rows:
+            from mrcore.storage.intermediate.column_slices import LastRowsWriter
+
+            writer: ColumnWriter = LastRowsWriter(
+                self.path, schema, self.target.last_rows, sync=self._sync, disk=self._disk
+            )
+        else:
+            writer = ColumnWriter(self.path, schema, self.target.partition_by, sync=self._sync, disk=self._disk)
         self._file = self._opened.enter_context(writer)
 
     def write(self, data: bytes | memoryview) -> None:
@@ -49,12 +56,11 @@ class ColumnPart(RowPart):
 
     def append_first(self, path: bytes, count: int) -> None:
         """Appends the first rows of a column file."""
-        for batch in self._batches_of(path):
-            batch.keep(list(range(min(batch.rows, count))))
+        from mrcore.storage.intermediate.column_slices import read_slice
+
+        batch = Columns(self._types)
+        for _ in read_slice(path, self._names, batch, range(count)):
             self._append(batch)
-            count -= batch.rows
-            if not count:
-                break
 
     def _batches_of(self, path: bytes) -> Iterator[Columns]:
         batch = Columns(self._types)

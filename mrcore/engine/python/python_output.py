@@ -46,8 +46,8 @@ class PythonOutput:
 
     @property
     def records(self) -> int:
-        """Number of elements and rows."""
-        return self.sink.records + self._rows
+        """Number of elements and rows. A part that may drop all but its last rows counts them when it is closed."""
+        return self.part.rows if self.part.target.last_rows else self.sink.records + self._rows
 
     def write_rows(self, columns: Columns) -> None:
         """Appends a batch of rows, behind the elements that ``sink`` has taken.

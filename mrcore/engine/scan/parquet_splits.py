@@ -92,6 +92,13 @@ def pieces_of(
     Args:
         may_divide: the reader can begin inside a row group.
     """
+    if span.row_range is not None:
+        first, stop = span.row_range
+        pieces = [
+            Piece(group, max(0, first - group.first_row), min(group.rows, stop - group.first_row))
+            for group in footer.row_groups
+        ]
+        return [piece for piece in pieces if piece.start < piece.stop], 0
     if not span.balanced_bytes or span.stop - span.start == span.size:
         owned = owned_groups(footer.row_groups, span)
         wanted = pruner.wanted(footer, owned)

@@ -26,7 +26,7 @@ from mrcore.plan.physical import reducers
 from mrcore.plan.physical.grouped_stages import group_where_made
 from mrcore.plan.physical.operator_choice import operator_for, operator_of
 from mrcore.plan.physical.orders import below_clocks, part_orders
-from mrcore.plan.physical.outputs import Elements, Lines, Number, Top
+from mrcore.plan.physical.outputs import Elements, Lines, Number, RowSlice, Top
 from mrcore.plan.physical.scans import LeftRows, Objects, Output, Rows, Text
 from mrcore.plan.physical.session_stages import find_sessions
 from mrcore.plan.physical.shared_shuffles import share_shuffles
@@ -49,9 +49,10 @@ Columns = tuple[Column, ...]
 
 FLAT_MAPS_MAX = 5000  # in one task: each takes some hundred bytes of the stack
 BROADCAST_JOINS_MAX = 32  # in one stage; each also takes a batch of all columns
-TOP_ROWS_MAX = 10_000  # that a sort leaves in one column file; more may be divided among part files
+ONE_TASK_ROWS_MAX = 250_000  # of a limit for which one reduce task stops early; for more, all slots write all rows
+FEW_ROWS = 1000  # that Python merges in less time than another stage takes
 NESTED_UNIONS_MAX = 32  # with steps between them in one stage, whose size is the square of that
-_REREAD = (nodes.Scan, nodes.Table, nodes.Items, nodes.Tokens, nodes.Cached, nodes.Limit)
+_REREAD = (nodes.Scan, nodes.Table, nodes.Items, nodes.Tokens, nodes.Cached, nodes.Limit, nodes.RowIndex)
 """Several stages can read these as they are."""
 _PLACEHOLDER = Column("row", "int")
 
@@ -162,6 +163,8 @@ class _Lowering:
                 return _tokenized(stage, node.keys)
             case nodes.Limit():
                 return self._limit(node, stage)
+            case nodes.Slice():
+                return self._slice(node, stage)
             case nodes.RowIndex():
                 return self._row_index(node, stage)
             case nodes.Checkpoint() | nodes.Cache():
@@ -345,14 +348,28 @@ class _Lowering:
         return Stage(tuple(sources))
 
     def _limit(self, node: nodes.Limit, stage: Stage) -> Stage:
-        """Rows of a scan and groups stay rows. So do the first ones of a sort, in one reduce task."""
-        columns = node.columns if stage.exchange is None or stage.grouping is not None else ()
-        if not columns and node.limit <= TOP_ROWS_MAX and (columns := _sorted_columns(stage)):
-            stage = msgspec.structs.replace(stage, exchange=Exchange(partitions=1))
+        """Rows stay rows, unless Python merges them behind a shuffle."""
+        columns = node.columns or _sorted_columns(stage)
+        if stage.exchange is None or stage.grouping is not None:
+            stage = self._close_fused(stage, ordered=True) if columns else stage
+        elif not _is_reduced_natively(_then(stage, selection_of(columns)), columns):
+            columns = ()
+        elif node.limit > ONE_TASK_ROWS_MAX:
+            return self._slice(nodes.Slice(node.input, 0, min(node.limit, 1 << 62), columns=columns), stage)
         if not columns:
             return self._close(stage, Elements(node.limit), ordered=True)
+        return self._close_as_rows(_then(stage, selection_of(columns)), columns, ordered=True, limit=node.limit)
+
+    def _slice(self, node: nodes.Slice, stage: Stage) -> Stage:
+        """The rows are left in order, and the driver cuts their files."""
+        columns = tuple([Column(column.name, column.type) for column in node.columns])
         stage = _then(self._close_fused(stage, ordered=True), selection_of(columns))
-        return self._close_as_rows(stage, columns, ordered=True, limit=node.limit)
+        limit = node.rows_read
+        if stage.exchange is not None and limit is not None:
+            limit = limit if limit <= ONE_TASK_ROWS_MAX and _is_reduced_natively(stage, columns) else None
+        emit = RowSlice("rows", columns=columns, limit=limit, start=node.start, stop=node.stop)
+        self._close(stage, msgspec.structs.replace(emit, is_reversed=node.is_reversed), ordered=True)
+        return Stage((Source(LeftRows(len(self._stages) - 1, ColumnFiles(), columns)),))
 
     def _row_index(self, node: nodes.RowIndex, stage: Stage) -> Stage:
         """The rows are left in order, and their scan counts them."""
@@ -408,8 +425,11 @@ class _Lowering:
             stage = msgspec.structs.replace(stage, reducer=reducers.Size())
         elif isinstance(node, nodes.Collect):
             emit = Elements(node.limit)
-            if node.limit is None and _is_reduced_natively(stage, node.columns):
-                stage = self._materialize(stage, node.columns, ordered=ordered)  # Python only builds the objects
+            is_native_result = _is_reduced_natively(stage, node.columns)  # then Python only builds the objects
+            if is_native_result and node.limit is None:
+                stage = self._materialize(stage, node.columns, ordered=ordered)
+            elif is_native_result and node.limit is not None and node.limit > FEW_ROWS:
+                stage = self._limit(nodes.Limit(node.input, node.limit, node.columns), stage)
         elif isinstance(node, nodes.Write):
             emit = Lines(node.format, node.partitions, node.columns, node.folders, text=node.text)
             is_scalar_row = stage.grouping is not None and not stage.grouping.by and node.format in ROW_FORMATS

@@ -89,6 +89,35 @@ class Lines(Operator, msgspec.Struct, frozen=True):
         return head_of(self.format, self.columns)
 
 
+class RowSlice(Lines, frozen=True):
+    """Column files of which later stages get the rows ``[start:stop]``; see :class:`mrcore.plan.nodes.Slice`.
+
+    With ``limit``, tasks stop after so many rows, too.
+    """
+
+    start: int = 0
+    stop: int | None = None
+    is_reversed: bool = False
+
+    @property
+    def cuts(self) -> bool:
+        """Whether it may leave out rows."""
+        return bool(self.start) or self.stop is not None
+
+    @property
+    def last_rows(self) -> int:
+        """How many last rows of each task include all that are wanted of it; 0 if any may be."""
+        return max(0, -self.start)
+
+    def positions(self, count: int) -> range:
+        """Returns which of so many rows are wanted."""
+        return range(count)[self.start : self.stop]
+
+    def describe(self) -> str:
+        steps = [f"rows [{self.start or ''}:{'' if self.stop is None else self.stop}]"] if self.cuts else []
+        return " ▸ ".join([*steps, "column file, read backward" if self.is_reversed else "column file"])
+
+
 class Top(Operator, msgspec.Struct, frozen=True):
     """The pairs of a fused stage with the largest numbers, largest first; pairs with equal numbers are sorted by key.
 

@@ -13,7 +13,8 @@ from typing import Any
 
 from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.user_functions import MapRowBatches, PythonFunction
-from mrcore.plan.physical.outputs import Lines
+from mrcore.formats.row_form import ColumnFiles, Parquet
+from mrcore.plan.physical.outputs import Lines, RowSlice
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,7 +37,7 @@ def has_visible_splits(graph: StageGraph, index: int) -> bool:
         if functions_see_tasks(stage):
             return True
         if stage.exchange is None:  # each task leaves a part, and each part is the split of a reader
-            if stage.cell is not None or stage.limit is not None or _shows_parts(stage):
+            if stage.cell is not None or stage.limit is not None or _shows_parts(stage) or _may_skip_rows(stage):
                 return True
             pending += [reader for reader in graph.readers[index] if reader not in seen]
             seen.update(graph.readers[index])
@@ -81,6 +82,13 @@ def _shows_parts(stage: Stage) -> bool:
     if not isinstance(emit, Lines) or emit.format == "rows":
         return False
     return not stage.ordered or emit.table is not None or emit.text is not None
+
+
+def _may_skip_rows(stage: Stage) -> bool:
+    """Whether the driver may look up the rows of each split, which must then be whole row groups or column files."""
+    if not isinstance(stage.emit, RowSlice) or not stage.emit.cuts:
+        return False
+    return isinstance(getattr(stage.sources[0].read, "form", None), Parquet | ColumnFiles)
 
 
 def _sees_task(operator: Operator) -> bool:

@@ -32,6 +32,7 @@ from mrcore.plan.nodes import (
     RowIndex,
     Sample,
     Select,
+    Slice,
     Table,
     Union,
     Where,
@@ -50,7 +51,8 @@ if TYPE_CHECKING:
     from mrcore.plan.nested_types import JsonTypes
     from mrcore.plan.schemas import Field
 
-_CARRIERS = Where | Order | Best | Limit | RowIndex | Sample | EventTime | Clocked | LateForDays  # of hidden columns
+_CARRIERS = Where | Order | Best | Limit | Slice | RowIndex | Sample | EventTime | Clocked | LateForDays
+"""The steps that take hidden columns along."""
 
 
 class _Rows(NamedTuple):

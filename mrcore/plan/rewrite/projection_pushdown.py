@@ -95,7 +95,7 @@ class _Projections:
         """Whether an operator gets only the required columns. Some have the text below them checked in all columns."""
         if isinstance(node, nodes.Union | nodes.Limit):
             return not _text_forms(node)
-        if isinstance(node, nodes.RowIndex):
+        if isinstance(node, nodes.RowIndex | nodes.Slice):
             return Csv not in _text_forms(node)
         return isinstance(node, _SHUFFLES)
 
@@ -136,7 +136,7 @@ class _Projections:
             names.update(node.by, TIMES)
         elif isinstance(node, nodes.RowIndex) and self._projects_inputs(node):
             names.discard(node.name)
-        elif not isinstance(node, nodes.Limit | nodes.SortedRows):
+        elif not isinstance(node, nodes.Limit | nodes.Slice | nodes.SortedRows):
             return [None] * len(node.inputs)
         return [names if names or isinstance(node, _ROW_STEPS) else _any_column(node.inputs[0])]
 
@@ -214,7 +214,7 @@ class _PruningProjections(_Projections):
             return replace(node, columns=None)
         if isinstance(node, nodes.Order | nodes.Best):
             return replace(node, names=(), columns=())
-        if isinstance(node, nodes.GroupBy | nodes.RowIndex | nodes.SortedRows):
+        if isinstance(node, nodes.GroupBy | nodes.RowIndex | nodes.Slice | nodes.SortedRows):
             return replace(node, columns=())
         return node
 

@@ -125,7 +125,9 @@ def _definitions(node: Node, name: str) -> list[tuple[Expression, Node]]:
         definitions = [(Col(name), source) for source in node.inputs]
     elif isinstance(node, nodes.RowIndex) and name == node.name:
         definitions = [(Lit(node.offset), node.input), (Lit(node.offset + COUNT_MAX), node.input)]
-    elif isinstance(node, nodes.RowIndex) or (isinstance(node, nodes.Explode) and name not in node.step.names):
+    elif isinstance(node, nodes.RowIndex | nodes.Slice) or (
+        isinstance(node, nodes.Explode) and name not in node.step.names
+    ):
         definitions = [(Col(name), node.input)]
     elif isinstance(node, nodes.GroupBy):
         definitions = [(value, node.input) for value in _group_definitions(node, name)]

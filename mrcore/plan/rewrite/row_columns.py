@@ -16,13 +16,14 @@ from mrcore.plan.nodes import (
     Order,
     RowIndex,
     Select,
+    Slice,
     Where,
     rebuild,
     walk,
 )
 from mrcore.plan.properties import columns_of, fields_of, has_all_columns, schema_of
 
-_KEEPERS = Cache | Checkpoint | Collect | RowIndex  # whose rows may be left in column files
+_KEEPERS = Cache | Checkpoint | Collect | RowIndex | Slice  # whose rows may be left in column files
 
 
 def state_columns(plan: Node) -> Node:

@@ -29,6 +29,7 @@ from mrcore.plan.nodes import (
     RowIndex,
     Select,
     Size,
+    Slice,
     Sort,
     SortLines,
     Table,
@@ -68,7 +69,7 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
             from mrcore.plan.physical.row_shuffles import plan_row_shuffle
 
             return plan_row_shuffle(node, mixed)
-        if isinstance(node, RowIndex) and not (node.columns and can_be_left(node.columns)):
+        if isinstance(node, RowIndex | Slice) and not (node.columns and can_be_left(node.columns)):
             from mrcore.plan.row_index import through_pickles
 
             return through_pickles(node)
@@ -124,5 +125,8 @@ def _with_other_keys(node: Limit | RowIndex, rows: Node) -> Node:
 def _is_filtered(node: Node) -> bool:
     """Whether a Python function has had the rows, and may have changed them."""
     if isinstance(node, Apply):
-        return not getattr(node.code, "is_implied", False)
+        from mrcore.engine.functions.known_columns import KnownColumns
+
+        if not isinstance(node.code, KnownColumns):  # which only drops other keys
+            return not getattr(node.code, "is_implied", False)
     return not isinstance(node, GroupBy) and any(map(_is_filtered, node.inputs))

@@ -10,6 +10,7 @@ of a number                 added up
 of a top                    the best lines of all                        the best lines of all, in one file
 to be merged by key         merged (:mod:`.merged_parts`)                merged into one file
 of a limit                  delivered until the caller has enough        kept up to the limit; the last one is cut
+of a slice                                                               cut (:mod:`.row_slices`)
 all others                  delivered in order, with one type a column   kept
 ==========================  ===========================================  =========================================
 
@@ -21,7 +22,7 @@ from __future__ import annotations
 import itertools
 
 from mrcore.engine.spec import PartWrite, ShuffleWrite
-from mrcore.plan.physical.outputs import Elements, Number, Top
+from mrcore.plan.physical.outputs import Elements, Number, RowSlice, Top
 from mrcore.runtime.stages.left_parts import LeftPart, left_part, remove_file, run_parts
 
 TYPE_CHECKING = False
@@ -86,6 +87,8 @@ class PartJoiner:
             self._deliver(self._delivery, parts[self._delivered :], by_key=by_key)
         elif by_key:
             self._leave_merged(parts)
+        elif isinstance(emit, RowSlice):
+            self._leave_slice([left_part(part) for part in parts], emit)
         elif self._stage.limit is not None:
             self._leave_first(parts, self._stage.limit)
         else:
@@ -171,13 +174,21 @@ class PartJoiner:
         if columns is not None:
             with self._open_part(PartWrite(columns=columns)) as rows:
                 self._merger().write_lines(parts, rows)
-            left.put(self._index, [_left_of(rows)])
+            if isinstance(self._stage.emit, RowSlice):
+                self._leave_slice([_left_of(rows)], self._stage.emit)
+            else:
+                left.put(self._index, [_left_of(rows)])
             left.drop(self._index, paths)
             return
         merged = self._merger().write_merged(parts, self._new_path(), limit)
         left.put(self._index, [self._left(part) for part in parts] if limit is None else [merged], merged)
         if limit is not None or left.readers_in_order(self._index) == self._steps.graph.readers[self._index]:
             left.drop(self._index, paths)  # nobody reads them
+
+    def _leave_slice(self, parts: Sequence[LeftPart], wanted: RowSlice) -> None:
+        from mrcore.runtime.stages.row_slices import leave_slice
+
+        leave_slice(self._steps, self._index, parts, wanted)
 
     def _leave_first(self, parts: Sequence[TaskResult], limit: int) -> None:
         """Keeps the parts that hold the first elements. That is at least one, even if no element is wanted."""

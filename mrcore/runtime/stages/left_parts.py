@@ -40,6 +40,7 @@ class LeftPart(NamedTuple):
         sizes: the rows of each of its partitions, if it is partitioned.
         first_row: how many rows the parts before it have, if a stage numbers them; else -1.
         name: of an intermediate file, below the made-up folder in which its readers scan it.
+        is_reversed: the rows of a column file count from its last to its first.
     """
 
     path: bytes
@@ -55,6 +56,7 @@ class LeftPart(NamedTuple):
     sizes: tuple[int, ...] = ()
     first_row: int = -1
     name: str = ""
+    is_reversed: bool = False
 
 
 def left_part(result: TaskResult) -> LeftPart:
@@ -191,7 +193,7 @@ def spans_of(parts: Sequence[LeftPart]) -> tuple[Span, ...]:
 def span_of(part: LeftPart) -> Span:
     """Returns the file that a stage left, or that a cache has."""
     name = part.path if part.is_cached else os.path.basename(part.path)
-    return Span(name, 0, part.size, part.size, NO_DOCUMENT, raw=True, rows=part.first_row)
+    return Span(name, 0, part.size, part.size, NO_DOCUMENT, raw=True, rows=part.first_row, backward=part.is_reversed)
 
 
 def remove_file(path: bytes, disk: DiskBudget) -> None:

@@ -11,12 +11,12 @@ from mrcore.engine.spec import ElementSource, PartWrite, RunOperators, RunSource
 from mrcore.errors import UserCodeError
 from mrcore.executors.base import Merge, Step
 from mrcore.formats.row_form import ColumnFiles
-from mrcore.plan.physical.outputs import Lines, Runs
+from mrcore.plan.physical.outputs import Lines, RowSlice, Runs
 from mrcore.plan.physical.partitions import python_partitions, shuffle_of
 from mrcore.plan.physical.scans import LeftRows, Objects, Shuffled, Stored
 from mrcore.plan.physical.stages import Source
 from mrcore.plan.physical.task_plans import task_plans
-from mrcore.runtime.stages.left_parts import LeftPart
+from mrcore.runtime.stages.left_parts import LeftPart, left_part
 from mrcore.runtime.stages.reduce_ranges import with_samples
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import row_sources, task_sources
@@ -67,6 +67,7 @@ class OperatorTasks(StageTasks):
             text=stage.part_options,
             columns=stage.left_columns,
             partition_by=stage.partition_by,
+            last_rows=stage.emit.last_rows if isinstance(stage.emit, RowSlice) and stage.exchange is None else 0,
         )
 
     def tasks_most(self) -> int:
@@ -254,11 +255,25 @@ class OperatorTasks(StageTasks):
                 for part in read.parts
             ])  # fmt: skip
             return 0
+        if isinstance(self.stage.emit, RowSlice) and self.stage.exchange is None:
+            return self._run_slice_alone(self.stage.emit)
         if not any(source.key is not None and source.key.is_of_join for source in self.stage.sources):
             return None
         from mrcore.runtime.stages.join_strategy import JoinStrategy
 
         return JoinStrategy(self).run()
+
+    def _run_slice_alone(self, wanted: RowSlice) -> int | None:
+        """Reads only the rows of a slice, if the input says where they are."""
+        from mrcore.runtime.stages.row_slices import leave_slice, skip_to_slice
+
+        specs = skip_to_slice(self.steps, self.index, self._specs_writing(self.target), wanted)
+        if specs is None:
+            return None
+        maps = self.steps.run(self.index, Step("map", specs, reads_input=self.reads_input))[0] if specs else []
+        self.count_maps(maps)
+        leave_slice(self.steps, self.index, [left_part(result) for result in maps], replace(wanted, start=0, stop=None))
+        return len(maps)
 
 
 def _key_type(runs: Sequence[LeftPart], maps: Sequence[TaskResult]) -> str:

@@ -32,15 +32,21 @@ class Change(NamedTuple):
 
 DELIBERATE = [
     Change(
-        "a job is named after its steps, and agg() and a cross join are one step each now",
+        "a slice of Parquet reads only its own rows",
+        example="pushdown-50",
+        program=r"parquet.*(\.(slice|tail)\(|head\(-)",
+        aspect="^counter (records_in|bytes_in)$",
+    ),
+    Change(
+        "a job is named after its steps, and agg(), a cross join and a slice are one step each now",
         example="rows-99",
-        program=r"rows\.agg\(|how='cross'",
+        program=r"rows\.agg\(|how='cross'|\.(slice|tail|reverse)\(|head\(-",
         aspect=r"_manifest.json \.job\.(name|stages|verb|by|agg)",
     ),
     Change(
-        "a cross join has no shuffle, and a job without one has no counters of reduce tasks",
+        "a cross join or a slice has no shuffle, and a job without one has no counters of reduce tasks",
         example="joins-31",
-        program=r"how='cross'",
+        program=r"how='cross'|\.tail\(|head\(-",
         aspect="^counter (reduce_tasks|merge_passes|merged_bytes|fetched_bytes)$",
         today="absent",
     ),
