@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-import contextlib
 from typing import Any
 
 import msgspec
 from xxhash import xxh3_128_digest
 
-from mrcore.engine.expr.expressions import Call, Col
+from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.operators.user_functions import UserObject
 from mrcore.formats.row_form import Column
 
-_PLAIN = (type(None), bool, int, float, str, bytes)
+_PLAIN = frozenset([type(None), bool, int, float, str, bytes])
+_ENCODABLE = frozenset([Call, Col, Lit, Column])  # all their parts are plain, and there may be thousands
+_encode = msgspec.msgpack.encode
 
 
 class Digested(msgspec.Struct, frozen=True, eq=False, kw_only=True):
@@ -45,7 +46,12 @@ class Identity:
 
 def digest_of(parts: list[Any] | tuple[Any, ...]) -> bytes:
     """Returns 16 bytes that identify values: plain ones by type and value, structs by fields, others as objects."""
-    return xxh3_128_digest(b"".join([_part(part) for part in parts]))
+    # A digest stands in a list, so that no plain value is encoded like it.
+    plain = [part if type(part) in _PLAIN else [_part(part)] for part in parts]
+    try:
+        return xxh3_128_digest(_encode(plain))
+    except (UnicodeEncodeError, OverflowError):  # a lone surrogate, or an int of over 64 bits
+        return xxh3_128_digest(ascii(plain).encode())
 
 
 def _part(value: Any) -> bytes:
@@ -54,10 +60,12 @@ def _part(value: Any) -> bytes:
         return value.digest
     kind = type(value)
     if kind in _PLAIN:
-        return xxh3_128_digest(f"{kind.__name__} {value!r}".encode())
-    if kind in (Call, Col) or (kind is tuple and {*map(type, value)} in ({Column}, {str})):
-        with contextlib.suppress(UnicodeEncodeError):  # these may have thousands of parts, which are all plain
-            return xxh3_128_digest(b"encoded " + msgspec.msgpack.encode(value))
+        return digest_of([value])
+    if kind in _ENCODABLE or (kind is tuple and _is_encodable(value)):
+        try:
+            return xxh3_128_digest(b"encoded " + kind.__name__.encode() + _encode(value))
+        except (UnicodeEncodeError, OverflowError):
+            pass
     if isinstance(value, tuple):
         return xxh3_128_digest((kind.__name__ + getattr(value, "decoding", "")).encode() + digest_of(value))
     if kind is UserObject:
@@ -65,3 +73,11 @@ def _part(value: Any) -> bytes:
     if isinstance(value, msgspec.Struct):
         return digest_of([kind.__name__, *(one for one in msgspec.structs.astuple(value) if one is not msgspec.UNSET)])
     return xxh3_128_digest(b"object %d" % id(value.of if kind is Identity else value))
+
+
+def _is_encodable(values: tuple[Any, ...]) -> bool:
+    """Whether a tuple has only names, only columns, or only named expressions."""
+    kinds = set(map(type, values))
+    if kinds == {tuple}:
+        return all(len(pair) == 2 and type(pair[0]) is str and type(pair[1]) in (Call, Col, Lit) for pair in values)
+    return kinds <= {str} or kinds == {Column}

@@ -40,6 +40,8 @@ if TYPE_CHECKING:
 MAGIC, ENCRYPTED = b"PAR1", b"PARE"
 DEFAULT_FORM = Parquet()
 TAIL_BYTES = 64 << 10  # the first read, which contains most footers
+RECENT_MAX = 8  # footers that are cached besides the last one
+RECENT_BYTES_MAX = 128 << 10  # of each of them
 RECORD_BATCH_ROWS, RECORD_BATCH_BYTES = 1 << 16, 32 << 20  # functions on batches see these
 _DICTIONARY_ENCODINGS = 1 << 2 | 1 << 8  # PLAIN_DICTIONARY and RLE_DICTIONARY
 _OLD_HEADER_BYTES = 100  # parquet-mr before 1.2.9 left the dictionary's page header out of a chunk's size (PARQUET-816)
@@ -374,20 +376,24 @@ class Footer:
         return ends and (max(map(abs, ends)), group.rows)
 
 
-_last: tuple[Hashable, Footer] | None = None
+_recent: tuple[tuple[Hashable, Footer], ...] = ()  # the last one first
 
 
 def read_footer(source: ByteRanges, path: bytes, form: Parquet = DEFAULT_FORM) -> Footer:
     """Returns the footer of a file. The last one is cached, because consecutive tasks mostly read the same file.
 
+    So are a few small ones before it, because the planner returns to each table of a join several times.
+
     Raises:
         InputError: the file is not Parquet, or is damaged.
     """
-    global _last
-    last = _last  # another thread may replace it
-    if last is None or last[0] != (source.version, path, form):
-        last = _last = (source.version, path, form), Footer(source, path, form)
-    return last[1]
+    global _recent
+    recent = _recent  # another thread may replace it
+    key = (source.version, path, form)
+    footer = next((footer for known, footer in recent if known == key), None) or Footer(source, path, form)
+    earlier = [entry for entry in recent if entry[1] is not footer and entry[1].size <= RECENT_BYTES_MAX]
+    _recent = ((key, footer), *earlier[:RECENT_MAX])
+    return footer
 
 
 def open_footer(fd: int, path: bytes, form: Parquet = DEFAULT_FORM) -> Footer:

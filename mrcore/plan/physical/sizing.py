@@ -79,6 +79,7 @@ class Sizing(NamedTuple):
     ceiling: int  # bytes that a worker process with users' functions may map in all
     slots: int = 1  # tasks at a time for which the job is planned; a resumed job has the number of its first run
     is_legacy: bool = False  # mrcore 0.9.0 or older began the job, so its tasks are those of that release; slots is 1
+    available: int = 0  # bytes of memory that the machine had to give when the job was planned
 
     @property
     def inputs(self) -> list[Input]:
@@ -103,7 +104,7 @@ class Sizing(NamedTuple):
     def compresses_buckets(self, options: Options) -> bool:
         """Whether the runs of a distribution shuffle are compressed. Those that stay in the page cache are not."""
         size = sum(splits.text_bytes for splits in self.splits.values())
-        return options.cluster is not None or options.tmp_limit is not None or 2 * size > resources.available_memory()
+        return options.cluster is not None or options.tmp_limit is not None or 2 * size > self.available
 
 
 def size_graph(
@@ -380,6 +381,7 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     ceiling = max(2 * config.GIB, available // max(1, workers)) + share + config.GIB // 2
     share -= steps + min(wanted, (share - least) // 2)
     sizing = sizing._replace(workers=workers, memory=memory, share=share, memory_least=memory_least, ceiling=ceiling)
+    sizing = sizing._replace(available=available)
     if not is_native or any(source.files_of is not None for stage in graph.stages for source in stage.sources):
         return sizing
     estimates = [_estimate_tmp(graph, index, sizing) for index in range(len(graph.stages))]
