@@ -21,7 +21,7 @@ SANITIZE = os.environ.get("MRCORE_SANITIZE", "")
 # time, so each kernel gets the level that its hottest code needs. -O2 takes twice as long as -O1, and -Og about half.
 # A kernel in neither set gets -O1.
 INNER_LOOPS = {  # these spend their time in the .pyx itself, a record or a row at a time
-    "accumulate", "adder", "arrow_builder", "best", "chain", "codec", "contamination", "dedup", "documents",
+    "accumulate", "adder", "arrow_builder", "best", "cells", "chain", "codec", "contamination", "dedup", "documents",
     "flat_rows", "fold", "groups", "key_index", "line_merge", "line_rows", "matcher", "memory", "merge", "ordered_rows",
     "output", "pairs", "reduce", "regex_functions", "rows", "value_map",
 }  # fmt: skip

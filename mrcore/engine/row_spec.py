@@ -10,16 +10,18 @@ import functools
 import itertools
 import os
 from collections.abc import Mapping
+from typing import cast
 
 import msgspec
 from xxhash import xxh3_64_intdigest
 
 from mrcore.engine.column_names import BOUNDS, HIDDEN, PIECE_KEY, PIECES, TIMES
-from mrcore.engine.expr.expressions import Col, Expression, columns_in, is_native, show
+from mrcore.engine.expr.expressions import Call, Col, Expression, columns_in, is_native, show
 from mrcore.engine.operators import Operator
 from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import HELD, INTERMEDIATE
 from mrcore.formats.row_form import PLAIN_TYPES, Column
+from mrcore.kernels.values.cell_types import list_layout, logical_type, nested_type
 from mrcore.windowing.times import TIME_MAX, UNITS
 
 TYPE_CHECKING = False
@@ -27,6 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence
 
     from mrcore.engine.aggregates.registry import Definition
+    from mrcore.engine.expr.expressions import Lit
     from mrcore.engine.operators import Step
 
 
@@ -38,12 +41,14 @@ class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
         function: a key of :data:`mrcore.engine.aggregates.registry.AGGREGATES`.
         column: the column that it reads; empty for ``count``, which then counts rows instead of values.
         argument: of a quantile its place, as ``0.95``; of ``top`` how many values; of ``corr`` the other column.
+        as_cells: its lists are cells, and not JSON; see :mod:`mrcore.plan.rewrite.cells`.
     """
 
     name: str
     function: str
     column: str = ""
     argument: str = ""
+    as_cells: bool = False
 
     @property
     def definition(self) -> Definition:
@@ -126,6 +131,8 @@ class Grouping(msgspec.Struct, frozen=True, array_like=True, dict=True):
     def _result_of(self, aggregate: RowAggregate) -> Column:
         """Returns the column of a result; if the function does not decide its type, that of the values."""
         definition = aggregate.definition
+        if aggregate.as_cells:
+            return Column(aggregate.name, nested_type(list_layout(self.type_of(aggregate.column))))
         if fixed := {"int": "int", "float": "float", "list": "json"}.get(definition.returns):
             return Column(aggregate.name, fixed)
         column = self.columns[self.index_of(aggregate.column)]
@@ -254,7 +261,8 @@ class Explode(Operator, msgspec.Struct, frozen=True, array_like=True, tag="explo
 
     def __str__(self) -> str:
         options = ", empty_as_null=True" * self.empty_as_null + ", keep_nulls=False" * (not self.keep_nulls)
-        return f"explode({', '.join([f'{column.name} {column.type}' for column in self.columns])}{options})"
+        columns = [f"{column.name} {logical_type(column.type)}" for column in self.columns]
+        return f"explode({', '.join(columns)}{options})"
 
     @property
     def method(self) -> str:
@@ -555,6 +563,8 @@ def columns_made(known: Mapping[str, Column], made: Iterable[tuple[str, Expressi
 
 
 def _computed(name: str, expression: Expression, kind: str) -> Column:
+    if isinstance(expression, Call) and expression.operation.startswith("cells."):  # its last option is its type
+        return Column(name, str(cast("Lit", expression.arguments[-1]).value))
     if kind != "json" or not is_native(expression):
         return Column(name, kind.replace("null", "string"))
     from mrcore.engine.expr.list_operations import type_of_elements

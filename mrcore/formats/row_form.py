@@ -8,6 +8,7 @@ import msgspec
 
 from mrcore.errors import UsageError
 from mrcore.formats.registry import FORMATS, FileFormat
+from mrcore.kernels.values.cell_types import is_cell, logical_type
 from mrcore.kernels.values.value import TYPES
 
 TYPE_CHECKING = False
@@ -21,7 +22,12 @@ PLAIN_TYPES = tuple(kind for kind in TYPES if kind != "json")
 WIDE_DECIMALS = tuple([f"decimal(38,{scale})" for scale in range(39)])
 """Decimals of Parquet and Arrow that may need more than 64 bits, by their number of places."""
 WIDE_TYPES = (*WIDE_DECIMALS, "uint64", "uuid")
-"""Types of Parquet and Arrow whose values only Python compares and computes with."""
+"""Types of Parquet and Arrow whose values need more than 64 bits; the kernels have them as cells."""
+
+
+def is_native_type(kind: str) -> bool:
+    """Whether the kernels carry the values of a type without loss: plain ones, and cells."""
+    return kind in PLAIN_TYPES or is_cell(kind)
 
 
 def check_type(kind: str, *, is_json: bool = False) -> None:
@@ -54,6 +60,7 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
         separators: of ``numbers``, the decimal separator and that of thousands, unless they are plain.
         is_empty: all its values are null, so that it fits any type.
         is_sampled: its type was guessed by a part of the rows.
+        is_unified: files have its nested values in different types, and ``arrow`` is the one that holds them all.
     """
 
     name: str
@@ -70,6 +77,12 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     separators: str = ""
     is_empty: bool = False
     is_sampled: bool = False
+    is_unified: bool = False
+
+
+def logical_column(column: Column) -> Column:
+    """Returns a column with the type that users see, if it has cells (:mod:`mrcore.kernels.values.cell_types`)."""
+    return msgspec.structs.replace(column, type=logical_type(column.type)) if is_cell(column.type) else column
 
 
 ROW_NUMBER = Column("\0row number", "int")

@@ -6,13 +6,16 @@ result. A new kind of node needs a function here, and a line in :func:`infer_sch
 
 from __future__ import annotations
 
+from typing import cast
+
 from msgspec.structs import replace
 
 from mrcore.engine import row_spec
 from mrcore.engine.column_names import BOUNDS, HIDDEN, TIMES
-from mrcore.engine.expr.expressions import Call, Col, Lit
+from mrcore.engine.expr.expressions import ON_CELLS, Call, Col, Lit
 from mrcore.engine.row_spec import Grouping, columns_after, columns_made
 from mrcore.formats.row_form import Column
+from mrcore.kernels.values.cell_types import logical_type
 from mrcore.plan import nodes
 from mrcore.plan.logical_types import (
     TIMEDELTA_LINEAGE,
@@ -66,6 +69,8 @@ def infer_schema(node: nodes.Node, inputs: Sequence[Schema | None]) -> Schema | 
     match node:
         case nodes.Select():
             fields = _selected_fields(schemas[0], node.columns)
+            if node.keeps and node.columns and all(_only_retypes(name, value) for name, value in node.columns):
+                return Schema(schemas[0].with_fields(fields).fields, schemas[0].inner_fields)
             return schemas[0].with_fields(fields) if node.keeps else Schema(fields)
         case nodes.Union():
             return _of_union(schemas)
@@ -157,6 +162,12 @@ def _selected_fields(given: Schema, named: Sequence[tuple[str, Expression]]) -> 
         else:
             fields.append(Field(column, value.logical, value.lineage))
     return fields
+
+
+def _only_retypes(name: str, value: Expression) -> bool:
+    """Whether a column gets its own values as cells or as objects, so that the fields inside them stay."""
+    is_retyped = isinstance(value, Call) and value.operation in (ON_CELLS, "cells.objects")
+    return is_retyped and cast("Call", value).arguments[0] == Col(name)
 
 
 def _of_groups(node: nodes.GroupBy, given: Schema) -> Schema | None:
@@ -260,7 +271,7 @@ def _merged(column: Column, fields: Sequence[Field]) -> Field:
 
 def _with_visible_inner_fields(fields: Sequence[Field], inner: Sequence[Field]) -> Schema:
     """Returns a schema without the inner fields that no object can have, or whose names are those of columns."""
-    if all(field.column.type != "json" for field in fields):
+    if all(logical_type(field.column.type) != "json" for field in fields):
         return Schema(fields)
     names = {field.name for field in fields}
     return Schema(fields, [field for field in inner if field.name not in names])

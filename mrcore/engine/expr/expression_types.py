@@ -31,6 +31,7 @@ from mrcore.engine.expr.float_bounds import compared_exactly
 from mrcore.engine.expr.wide_types import common_wide, is_wide, typed_wide, widened
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import WIDE_TYPES
+from mrcore.kernels.values.cell_types import is_cell, logical_type
 from mrcore.kernels.values.value import DECIMALS, read_value
 
 TYPE_CHECKING = False
@@ -97,7 +98,12 @@ def type_of_leaf(leaf: Col | Lit, types: Mapping[str, str]) -> str:
 
 
 def typed_call(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
-    """Returns a call as :func:`typed` does, and its type, given the same of its arguments."""
+    """Returns a call as :func:`typed` does, and its type, given the same of its arguments.
+
+    Arguments may have cells, but the type of a call is a logical one (:mod:`mrcore.kernels.values.cell_types`).
+    """
+    if any(is_cell(kind) for _, kind in made):
+        made = [(argument, logical_type(kind)) for argument, kind in made]
     if "." in expression.operation and (own := OPERATIONS[expression.operation].typed) is not None:
         return own(expression, made)
     if expression.operation == "add" and "string" in (made[0][1], made[1][1]):

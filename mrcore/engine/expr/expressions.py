@@ -65,6 +65,10 @@ text is hashed, compared and sent much faster than as many objects."""
 ANNOTATE = "dt.annotate"
 """The operation that gives its first argument, whose logical type the others state. Typing removes it."""
 
+ON_CELLS = "cells.typed"
+"""The operation that gives its first argument in the type that the second one names, which may be one of cells. The
+kernels compute all calls inside it, also those that are not ``native``; see :mod:`mrcore.plan.rewrite.cells`."""
+
 
 class Col(msgspec.Struct, frozen=True, array_like=True, tag="col"):
     """The value of a column."""
@@ -500,6 +504,12 @@ OPERATIONS |= {  # see mrcore.engine.expr.wide_types
 }
 
 
+_UNWRITTEN = (  # operations that nobody has written, and that are shown as their first argument
+    *PARSES, ANNOTATE, "math.required", "math.addend", "str.to_bool", ON_CELLS, "cells.objects", "cells.to_bytes",
+    "cells.from_bytes",
+)  # fmt: skip
+
+
 def show(expression: Expression, most: int = SHOWN_MAX) -> str:
     """Returns an expression as a user may have written it. One of more than ``most`` characters is cut."""
     pieces, size = list[str](), 0
@@ -528,7 +538,7 @@ def _pieces(expression: Expression) -> Iterator[str]:
             yield str(one.object) if one.kind else repr(one.value)
         elif one.operation == LET:
             left.append(_expanded(one))
-        elif one.operation in (*PARSES, ANNOTATE, "math.required", "math.addend", "str.to_bool"):  # nobody wrote it
+        elif one.operation in _UNWRITTEN:
             left.append(one.arguments[0])
         elif one.operation == IS_IN:
             value, values = one.arguments
@@ -576,7 +586,7 @@ def kind_of_failures(call: Expression) -> Kind:
 
 def is_native(expression: Expression) -> bool:
     """Whether native code can compute an expression; otherwise functions do."""
-    if not isinstance(expression, Call):
+    if not isinstance(expression, Call) or expression.operation == ON_CELLS:
         return True
     is_known = expression.operation in (LET, IS_IN, *PARSES) or OPERATIONS[expression.operation].native
     if expression.operation == "extract" and type(pattern := expression.arguments[1]) is Lit:
@@ -611,7 +621,7 @@ def function_of(expression: Expression, value_of: Callable[[Any, str], Any]) -> 
         value = expression.object
         return lambda row: value
     if expression.operation != LET:
-        return _function(expression, [function_of(one, value_of) for one in expression.arguments])
+        return function_of_call(expression, [function_of(one, value_of) for one in expression.arguments])
     steps: list[Callable[[Any], Any]] = []  # each takes a list: the row, and the results of the steps before
 
     def of_leaf(leaf: Col | Lit) -> Callable[[Any], Any]:
@@ -619,7 +629,7 @@ def function_of(expression: Expression, value_of: Callable[[Any, str], Any]) -> 
         return function if isinstance(leaf, Lit) else lambda results: function(results[0])
 
     def of_call(call: Call, functions: list[Callable[[Any], Any]]) -> Callable[[Any], Any]:
-        steps.append(_function(call, functions))
+        steps.append(function_of_call(call, functions))
         return operator.itemgetter(len(steps))
 
     def compute(row: Any) -> Any:
@@ -632,7 +642,7 @@ def function_of(expression: Expression, value_of: Callable[[Any, str], Any]) -> 
     return compute
 
 
-def _function(expression: Call, functions: Sequence[Callable[[Any], Any]]) -> Callable[[Any], Any]:
+def function_of_call(expression: Call, functions: Sequence[Callable[[Any], Any]]) -> Callable[[Any], Any]:
     """Returns the function of a call, given those of its arguments."""
     if expression.operation == IS_IN:
         first, test = functions[0], _test_of_set(expression.arguments[1])

@@ -60,7 +60,7 @@ def element(value: Any, kind: str, *, converts: bool = False, of: str = "") -> A
     if kind == "timestamp" and isinstance(value, datetime.datetime):  # a column has it in UTC, without nanoseconds
         value = value if value.tzinfo is None else value.astimezone(datetime.UTC)
         return datetime.datetime.combine(value.date(), value.time())
-    if kind.startswith("decimal") and found is Decimal:
+    if (kind.startswith("decimal") and found is Decimal) or kind in ("uint64", "uuid"):
         return value
     raise list_error(OTHER_ELEMENT, shown(value), kind, of=of)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.engine.functions.row_functions import value_of_column
+from mrcore.kernels.values.cell_types import logical_type
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -20,6 +21,7 @@ class Exploded:
         from mrcore.engine.expr import list_values  # every plan of rows loads this module
 
         self.step, self._elements = step, list_values.exploded
+        self._types = [logical_type(column.type) for column in step.columns]
 
     def __reduce__(self) -> tuple[type[Exploded], tuple[Explode]]:
         return Exploded, (self.step,)
@@ -30,10 +32,10 @@ class Exploded:
     def __call__(self, row: dict[str, Any]) -> Iterator[dict[str, Any]]:
         step, lists = self.step, list[list[Any]]()
         names = step.names
-        for column in step.columns:
+        for column, kind in zip(step.columns, self._types, strict=True):
             values = value_of_column(row, column.name)
             try:
-                lists.append(self._elements(values, column.type, len(lists[0]) if lists else None))
+                lists.append(self._elements(values, kind, len(lists[0]) if lists else None))
             except OverflowError as error:
                 raise OverflowError(f"explode({column.name!r}): {error}") from None
         if not lists[0] and (step.keep_nulls if value_of_column(row, names[0]) is None else step.empty_as_null):

@@ -13,12 +13,14 @@ from mrcore.engine.aggregates import Several
 from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.functions.row_functions import Packed, value_of_column
 from mrcore.engine.rows.spilled_rows import BLOCK_ROWS, HoldsRows
+from mrcore.kernels.values.cell_objects import encoder_of
+from mrcore.kernels.values.cells import decoder_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator
 
-    from mrcore.engine.operators.row_shuffles import SortMergeJoin
+    from mrcore.engine.operators.row_shuffles import ShuffleKey, SortMergeJoin
     from mrcore.engine.shuffle.least_keys import LeastKeys
     from mrcore.kernels.python.codec import ValueCodec
     from mrcore.kernels.python.fold import Folder
@@ -27,6 +29,32 @@ Row = dict[str, Any]
 Ordering = tuple[tuple[str, bool], ...]  # column names, each with whether it descends
 _INVERTED = bytes(range(255, -1, -1))
 _sort_key = operator.itemgetter(0)
+
+
+class PackedCells(Packed):
+    """Packs rows as the kernels do if some columns have cells: with their bytes in the place of their objects."""
+
+    def __init__(self, names: tuple[str, ...], cells: Iterable[tuple[str, str]]) -> None:
+        super().__init__(names)
+        self.cells = dict(cells)
+
+    def pack(self, row: Row) -> Any:
+        if tuple(row) != self.names:
+            return row
+        cells = {name: encoder_of(kind)(row[name]) for name, kind in self.cells.items() if row[name] is not None}
+        return tuple((row | cells).values())
+
+    def unpack(self, packed: Any) -> Row:
+        row = super().unpack(packed)
+        for name, kind in self.cells.items() if type(packed) is tuple else ():
+            if row[name] is not None:
+                row[name] = decoder_of(kind)(row[name])
+        return row
+
+
+def packing_of(key: ShuffleKey) -> Packed:
+    """Returns what packs the rows of a shuffle's input."""
+    return PackedCells(key.names, key.cells) if key.cells else Packed(key.names)
 
 
 def _key_value(row: Row, name: str, floats: Collection[str]) -> Any:
@@ -119,7 +147,7 @@ class JoinedRows(HoldsRows):
         self.left_names = join.left.names
         self.right_names = join.right.names
         self.right_side = join.right.side
-        self.packed = {key.side: Packed(key.names) for key in (join.left, join.right)}
+        self.packed = {key.side: packing_of(key) for key in (join.left, join.right)}
         # In right and outer joins a key column gets values of both inputs, so its ints become floats.
         self.floats = [one.name for one in join.left.by if one.as_float and join.how in ("right", "outer")]
 

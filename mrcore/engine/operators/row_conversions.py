@@ -12,6 +12,7 @@ from mrcore.engine.expr.expressions import Lit
 from mrcore.engine.operators import Operator
 from mrcore.engine.row_spec import Select, selection_of
 from mrcore.formats.row_form import Column
+from mrcore.kernels.values.cell_types import is_cell
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -142,4 +143,8 @@ class EncodeRows(Operator, msgspec.Struct, frozen=True, array_like=True, tag="en
     def python_step(self) -> Step:
         from mrcore.engine.functions.row_functions import line_of
 
+        if any(is_cell(column.type) for column in self.columns):  # only column files state such types
+            from mrcore.engine.functions.cell_lines import CellLine
+
+            return "map", CellLine(self.columns)
         return "map", line_of(self.format, self.columns)

@@ -20,6 +20,7 @@ from mrcore.engine.operators import Operator
 from mrcore.engine.python.program import RowMerging, RowPairing
 from mrcore.engine.row_spec import Lookup, show_join
 from mrcore.formats.row_form import Column
+from mrcore.kernels.values.cell_types import is_cell
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -53,6 +54,7 @@ class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sh
         columns: the same with types; empty if rows may have further columns, as JSON may.
         order: the sort order within a group.
         limit: only so many first rows are needed, of the sort or of each group; None: all.
+        cells: the names and types of the columns that have cells.
     """
 
     role: str
@@ -61,6 +63,7 @@ class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sh
     columns: Columns = ()
     order: tuple[KeyColumn, ...] = ()
     limit: int | None = None
+    cells: tuple[tuple[str, str], ...] = ()
 
     is_shuffle_key = True
 
@@ -80,11 +83,10 @@ class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sh
 
     def python_step(self) -> Step:
         from mrcore.engine.functions import operator_functions as functions
-        from mrcore.engine.functions.row_functions import Packed
         from mrcore.engine.shuffle.least_keys import LeastKeys
 
         names = [column.name for column in self.by]
-        packed = Packed(self.names)
+        packed = functions.packing_of(self)
         if self.is_of_join:
             positions = [index for index, column in enumerate(self.by) if column.as_float]
             return "map", partial(functions.join_record, self.side, names, positions, packed)
@@ -107,6 +109,8 @@ class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sh
         """
         positions = _positions(keyed)
         if self.names != tuple(positions) or any(column.name not in positions for column in (*self.by, *self.order)):
+            return None
+        if cells_among(keyed) != self.cells:  # a Python reduce task could not decode them
             return None
 
         def by_position(key: tuple[KeyColumn, ...]) -> tuple[tuple[int, bool, bool], ...]:
@@ -143,10 +147,9 @@ class RowSort(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="sort"
         return f"sort by {_show_key(self.key.by)}{limit}"
 
     def python_step(self) -> Step:
-        from mrcore.engine.functions.operator_functions import sorted_rows
-        from mrcore.engine.functions.row_functions import Packed
+        from mrcore.engine.functions.operator_functions import packing_of, sorted_rows
 
-        return "flat_map", partial(sorted_rows, Packed(self.key.names))
+        return "flat_map", partial(sorted_rows, packing_of(self.key))
 
     def merging(self, inputs: Sequence[Columns]) -> tuple[RowMerging, Columns] | None:
         if len(inputs) != 1:
@@ -167,10 +170,9 @@ class GroupTopN(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="top
         return f"top {self.key.limit} by {_show_key(self.key.order)} per {_show_key(self.key.by)}"
 
     def python_step(self) -> Step:
-        from mrcore.engine.functions.operator_functions import top_rows
-        from mrcore.engine.functions.row_functions import Packed
+        from mrcore.engine.functions.operator_functions import packing_of, top_rows
 
-        return "flat_map", partial(top_rows, Packed(self.key.names))
+        return "flat_map", partial(top_rows, packing_of(self.key))
 
     def merging(self, inputs: Sequence[Columns]) -> tuple[RowMerging, Columns] | None:
         if len(set(map(_types, inputs))) != 1:
@@ -235,6 +237,11 @@ class SortMergeJoin(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag=
         Only the kernels run it, so the planner chooses it only for inputs that never fall back to Python.
         """
         return Lookup(side, right, self.on, self.how, self.taken)
+
+
+def cells_among(columns: Iterable[Column]) -> tuple[tuple[str, str], ...]:
+    """Returns ``cells`` of a :class:`ShuffleKey` for rows of these columns."""
+    return tuple([(column.name, column.type) for column in columns if is_cell(column.type)])
 
 
 def _show_key(key: Iterable[KeyColumn]) -> str:

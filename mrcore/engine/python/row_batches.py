@@ -23,10 +23,12 @@ from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import schema_of, type_of_array
 from mrcore.formats.arrow.kept_columns import restored_texts, restored_values
 from mrcore.formats.arrow.record_batches import batch_of_rows, table_made
-from mrcore.formats.row_form import JsonLines
+from mrcore.formats.json.json_text import json_normalizer
+from mrcore.formats.row_form import JsonLines, logical_column
 from mrcore.kernels.python.pairs import ElementFeed
 from mrcore.kernels.values.arrow import ArrowReader
 from mrcore.kernels.values.arrow_builder import ArrowBuilder
+from mrcore.kernels.values.cell_types import JSON_TEXT, is_cell
 from mrcore.kernels.values.columns import Columns
 
 TYPE_CHECKING = False
@@ -77,6 +79,9 @@ class RowBatches:
         self._names = tuple([column.name for column in code.made])
         self._columns = Columns([native_type(column.type) for column in code.made])
         self._nested = [] if code.as_stored else [kept for kept in code.kept if kept.given.type == "json"]  # as text
+        self._made = tuple(map(logical_column, code.made))
+        texts = [index for index, column in enumerate(code.made) if column.type == JSON_TEXT]
+        self._normalizers = {index: json_normalizer() for index in texts}
         self._nulls = source.form.nulls if source and isinstance(source.form, JsonLines) else ()
         self._reader = ArrowReader(self._columns)
         self._waiting: list[Batch] = []
@@ -154,7 +159,7 @@ class RowBatches:
             return
         self._cell[0] = self.offset
         self.records += batch.num_rows
-        for made in table_made(self._code.function(batch), self._code.made).to_batches():
+        for made in table_made(self._code.function(batch), self._made).to_batches():
             if self._taker is None:
                 self._feed.feed(self._rows_of(made, batch))
             else:
@@ -179,8 +184,31 @@ class RowBatches:
         """Gives what the function has made of a batch to native code."""
         texts = {kept.name: restored_texts(kept, made.column(kept.name), given) for kept in self._kept_texts(made)}
         pairs = zip(self._code.made, made.columns, strict=True)
-        arrays = [native_array(texts.get(column.name, array), column.type) for column, array in pairs]
+        arrays = [_as_native(array, column.type, texts.get(column.name)) for column, array in pairs]
+        if any(array is None for array in arrays):
+            self._feed.feed(self._rows_of(made, given))
+            return
         self._reader.begin(made.num_rows, addresses_of(arrays), arrays)
-        while self._reader.read():
-            if not taker.take(self._columns):  # a function has the better error
+        while rows := self._reader.read():
+            if any(normalizer.run(self._columns, index) for index, normalizer in self._normalizers.items()):
+                self._feed.feed(self._rows_of(made.slice(self._reader.at - rows, rows), given))
+            elif not taker.take(self._columns):  # a function has the better error
                 self._feed.feed(self._columns.dicts(self._names))
+
+
+def _as_native(array: Any, kind: str, texts: Any) -> Any:
+    """Returns a column that a function has made as native code takes it; None if only Python can take its values.
+
+    Args:
+        texts: its values as JSON, if the function has got them so and left them alone; else None.
+    """
+    if kind == JSON_TEXT:
+        return texts
+    if not is_cell(kind):
+        return native_array(array if texts is None else texts, kind)
+    from mrcore.formats.arrow.arrow_cells import column_cells
+
+    try:
+        return column_cells(array, kind)
+    except OverflowError:
+        return None

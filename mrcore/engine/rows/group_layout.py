@@ -21,6 +21,7 @@ class Result(NamedTuple):
     type: str = "int"
     part: int = 0
     whole: int = 1
+    cell_type: str = ""  # of lists that are no JSON
 
 
 class Layout(NamedTuple):
@@ -99,7 +100,8 @@ class _Planner:
         """Returns the layout."""
         by, shown = {name: index for index, name in enumerate(self._grouping.by)}, self._grouping.shown
         results = [Result("key", by[name]) for name in shown or by]
-        results += [self._result(one) for one in self._grouping.aggregates]
+        for aggregate, column in zip(self._grouping.aggregates, self._grouping.results[len(results) :], strict=True):
+            results.append(self._result(aggregate)._replace(cell_type=column.type if aggregate.as_cells else ""))
         selected = tuple([number for number in self._series.values() if number not in self._counted])
         return Layout(tuple(self._states), tuple(results), tuple(self._series), selected)
 

@@ -17,6 +17,7 @@ from mrcore.engine.expr.expression_types import type_of, type_of_leaf, typed, ty
 from mrcore.engine.expr.expressions import (
     INT_MAX,
     IS_IN,
+    ON_CELLS,
     OPERATIONS,
     PARSES,
     TIME_PARTS,
@@ -34,8 +35,10 @@ from mrcore.engine.row_spec import RowStep, Select, Where
 from mrcore.engine.rows.value_maps import MAPPED_MIN, VALUE_MAP, bind_value_map, with_value_maps
 from mrcore.errors import BudgetError
 from mrcore.findings import Findings
+from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.kernels.base.memory import BATCH_ROOM, ROOM, TASK_MEMORY, NoRoom
 from mrcore.kernels.expr.compute import Computer
+from mrcore.kernels.values.cell_types import is_cell
 from mrcore.kernels.values.columns import BATCH, Columns
 from mrcore.kernels.values.value import TYPES
 from mrcore.tuples import NamedTuple
@@ -51,6 +54,7 @@ ROW_SHARE = 2  # what is computed for one row may take half of the memory
 CONSTANTS_KEPT = 64  # each takes a register for good; further ones are written anew for each batch
 DAYS_MAX = 719_162  # from 0001-01-01 to 1970-01-01: no date within as many days of 1970 is out of range
 _CHECKED = ("add", "subtract", "multiply", "floor", "absolute", "round", "days_after")
+_OF_CELLS = "cells.call"  # in the place of the operation of a step that reads or makes cells
 
 
 class RowProgram:
@@ -72,7 +76,8 @@ class RowProgram:
         self.computer = Computer(made.types, len(columns), made.constants, program, made.results, made.sets, watched)
         self._has_calls = any("." in step.operation for step in made.steps)
         texts = [made.types[one] for step in made.steps for one in (step.a, step.out)]
-        self.may_split, self._rows_max = not {"string", "json", "binary"}.isdisjoint(texts), BATCH
+        self.may_split = any(kind in ("string", "json", "binary") or is_cell(kind) for kind in texts)
+        self._rows_max = BATCH
 
     def run_in_parts(self, columns: Columns) -> Columns | Iterator[Columns]:
         """Like :meth:`run`, but in several batches if the rows make much text. An ``OverflowError`` precedes them all.
@@ -156,6 +161,16 @@ def _product(factors: list[int | Lit], kind: str) -> Lit | None:
     return Lit(a * b, kind) if type(a) is int and type(b) is int and abs(a * b) <= INT_MAX and kind != "int" else None
 
 
+def _count_columns(call: Call) -> int:
+    """Returns how many arguments of a call are no options."""
+    return len(call.arguments) - (OPERATIONS[call.operation].options if "." in call.operation else 0)
+
+
+def _has_kernel(operation: str) -> bool:
+    """Whether an operation is native by itself. Others get here only inside of ``ON_CELLS``."""
+    return operation in (IS_IN, "extract", *PARSES) or OPERATIONS[operation].native
+
+
 class Step(NamedTuple):
     """An operation on registers: it reads ``a``, ``b`` and ``c``, and writes ``out``."""
 
@@ -216,6 +231,10 @@ class CompiledSteps:
         call: Any = step.expression
         if step.operation == VALUE_MAP:
             return bind_value_map(call, self.types[step.a], self.types[step.out])
+        if step.operation == _OF_CELLS:
+            from mrcore.engine.expr.cells_operations import kernel_of
+
+            return kernel_of(call, [self.types[one] for one in (*step[2:-1][: _count_columns(call)], step.out)])
         if step.operation.startswith(("extract ", "regex.")):  # patterns are compiled above the kernels
             from mrcore.engine.expr.regex_operations import bind_call
 
@@ -238,7 +257,12 @@ class CompiledSteps:
             operation, kind = step.operation.split()[0], self.types[step.a]
             if operation in PARSES or (operation == "to_int" and kind in ("float", "string")):
                 return True
-            if "." in operation and OPERATIONS[operation].may_fail:
+            if operation == _OF_CELLS:
+                from mrcore.engine.expr.cells_operations import may_fail
+
+                if may_fail(step.expression):
+                    return True
+            elif "." in operation and OPERATIONS[operation].may_fail:
                 return True
             bound = _bound_of(operation, *[bounds.get(one, INT_MAX + 1) for one in (step.a, step.b, step.c)])
             is_checked = operation in _CHECKED and kind != "float"
@@ -265,12 +289,20 @@ class CompiledSteps:
     def _of_call(self, call: Call, arguments: list[int | Lit]) -> int | Lit:
         given = [self.types[one] if isinstance(one, int) else type_of_leaf(one, {}) for one in arguments]
         kind = typed_call(call, list(zip(call.arguments, given, strict=True)))[1].replace("null", "string")
+        has_cells = kind in WIDE_TYPES or any(map(is_cell, given)) or not _has_kernel(call.operation)
+        has_cells = has_cells or call.operation.startswith("cells.")
+        if has_cells:
+            from mrcore.engine.expr.cells_operations import result_type
+
+            kind = result_type(call, given, kind)
+            if call.operation == ON_CELLS and given[0] == kind:
+                return arguments[0]
         if call.operation == "multiply" and kind != "float" and (product := _product(arguments, kind)):
             return product
         if call.operation == IS_IN:
             given[1], arguments[1] = given[0], self._new(given[0])
             self.sets.append((len(self.types) - 1, entries_of(call.arguments[1])))
-        count = len(given) - (OPERATIONS[call.operation].options if "." in call.operation else 0)
+        count = _count_columns(call)
         given, arguments, options = given[:count], arguments[:count], repr(arguments[count:])
         known = next((found for found in reversed(given) if found != "null"), kind)
         wanted = ["bool", kind, kind] if call.operation == "choose" else [known] * len(given)
@@ -281,11 +313,13 @@ class CompiledSteps:
         name = f"{call.operation} {self.types[registers[-1]]}"
         if (name, options, *registers) not in self._known:
             self._known[name, options, *registers] = out = self._new(kind)
-            self._add(name, out, registers, call)
+            self._add(_OF_CELLS if has_cells else name, out, registers, call)
         return self._known[name, options, *registers]
 
     def _constant(self, literal: Lit, wanted: str) -> int:
-        kind = type_of_leaf(literal, {}).replace("null", wanted).replace("null", "string")
+        kind = type_of_leaf(literal, {})
+        if kind == "null":
+            kind = "string" if wanted == "null" else wanted
         value = literal.object if kind == "float" else literal.value
         key = ("literal", kind, repr(value))
         if key in self._known:

@@ -6,15 +6,18 @@ import json
 import re
 import shlex
 
+import msgspec
+
 from mrcore.errors import BadRecordError, BudgetError, shown
 from mrcore.findings import Kind, report
 from mrcore.formats.codecs.decompression import reader_of, text_reader
 from mrcore.formats.discovery.inputs import STREAM
 from mrcore.formats.json.json_documents import LinesOfDocuments, is_document, read_up_to
-from mrcore.formats.json.json_text import json_decoder
+from mrcore.formats.json.json_text import decode_json, json_decoder, json_normalizer
 from mrcore.formats.row_form import BOM, NUMBERS, Column, JsonLines
 from mrcore.formats.schemas.time_formats import TIMES, formats_of, remedy_for_time
 from mrcore.kernels.formats.json import JsonReader
+from mrcore.kernels.values.cell_types import JSON_TEXT
 from mrcore.kernels.values.columns import Columns
 from mrcore.storage.inputs.mapped import open_input, show_input
 from mrcore.storage.inputs.remote_files import count_byte, read_at
@@ -73,6 +76,18 @@ class JsonRows:
             [column.type in NUMBERS and bool(column.numbers) for column in columns],
             memory // (OBJECTS_SHARE if "json" in types else MARKS_SHARE), self._too_long,
         )  # fmt: skip
+        self._normalizers = {index: json_normalizer() for index, kind in enumerate(types) if kind == JSON_TEXT}
+
+    def normalize(self) -> dict[int, str]:
+        """Makes the JSON canonical in the columns of cells. Returns what is wrong with each row that has none there."""
+        faults: dict[int, str] = {}
+        for index, normalizer in self._normalizers.items():
+            for row in normalizer.run(self.columns, index):
+                try:
+                    decode_json(bytes(self.columns.view(index, row)))
+                except (msgspec.DecodeError, UnicodeDecodeError) as error:
+                    faults.setdefault(row, str(error))
+        return faults
 
     def open(self, fd: int, path: bytes) -> tuple[JsonReader, int]:
         """Returns the kernel that reads a file, and the offset of its first line."""

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from mrcore.formats.arrow.arrow_types import STORED
 from mrcore.formats.parquet.parquet_codecs import codec_of
-from mrcore.formats.parquet.parquet_schema import BYTE_ARRAY
+from mrcore.formats.parquet.parquet_schema import BYTE_ARRAY, FIXED_LEN_BYTE_ARRAY
 from mrcore.formats.row_form import PLAIN_TYPES
+from mrcore.kernels.values.cell_types import is_wide_cell, logical_type, scale_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -35,8 +36,11 @@ def leaves_of(footer: Footer, columns: Sequence[Column]) -> list[Leaf | None] | 
         leaf = None if len(column.path) > 1 else known.get(name)
         if column.arrow.startswith(STORED):
             return f"column {name!r} keeps its type in the output"
+        if is_wide_cell(column.type) and leaf is not None and _has_wide_cells(leaf, column.type):
+            found.append(leaf)
+            continue
         if column.type not in PLAIN_TYPES:
-            return f"column {name!r} is of type {column.type}"
+            return f"column {name!r} is of type {logical_type(column.type)}"
         if leaf is None and any(one in known for one in names):
             return f"column {name!r} is nested"
         if leaf is None and not column.optional:
@@ -49,6 +53,12 @@ def leaves_of(footer: Footer, columns: Sequence[Column]) -> list[Leaf | None] | 
             return f"column {name!r} is converted to {column.type}"
         found.append(leaf)
     return found
+
+
+def _has_wide_cells(leaf: Leaf, kind: str) -> bool:
+    """Whether the bytes of a leaf's values are the cells of a wide type: both have decimals in big-endian order."""
+    is_decimal = leaf.type is not None and leaf.type.precision > 0 and kind.startswith("decimal")
+    return is_decimal and leaf.physical in (BYTE_ARRAY, FIXED_LEN_BYTE_ARRAY) and leaf.annotation[1] == scale_of(kind)
 
 
 def _converts(leaf: Leaf, kind: str) -> bool:

@@ -13,9 +13,10 @@ from mrcore.engine.spec import RowSource
 from mrcore.formats.arrow.arrow_arrays import native_type
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import STORED, has_own_type, output_type, type_of_array
-from mrcore.formats.row_form import PLAIN_TYPES, Column, columnar_form, file_format
+from mrcore.formats.row_form import PLAIN_TYPES, Column, columnar_form, file_format, logical_column
 from mrcore.kernels.base.hash import drawn
 from mrcore.kernels.values.arrow import ArrowReader
+from mrcore.kernels.values.cell_types import is_cell
 from mrcore.kernels.values.columns import BATCH, Columns
 from mrcore.kernels.values.value import dicts_of
 from mrcore.storage.filesystem.files import reading
@@ -28,6 +29,8 @@ if TYPE_CHECKING:
     from mrcore.formats.arrow.arrow_arrays import Batch
     from mrcore.formats.parquet.pyarrow_reader import RowGroup, TableFile
     from mrcore.formats.row_form import TableForm
+
+CELL_BYTES = 2 << 20  # about the most of a record batch that becomes cells at once
 
 
 class _TableColumns(Columns):
@@ -50,14 +53,16 @@ class TableReader:
     """Turns record batches into columns, with members of :class:`mrcore.engine.scan.parquet_rows.ParquetReader`."""
 
     def __init__(self, source: RowSource) -> None:
-        self._wanted, self._is_whole, self._sample = source.columns, source.whole, source.sample
+        self._is_whole, self._sample = source.whole, source.sample
+        self._wanted = tuple(map(logical_column, source.columns)) if source.whole else source.columns
         self._names = tuple([column.name for column in source.columns])
         types = [native_type(column.type) for column in source.columns]
         self.columns = _TableColumns(types) if "json" in types else Columns(types)
         if isinstance(self.columns, _TableColumns):
             self.columns.objects = self._objects
         is_stored = any(column.type == "binary" and column.arrow.startswith(STORED) for column in source.columns)
-        self._is_encoded = not source.whole and (is_stored or "json" in types)  # value by value, so in few rows at once
+        self._has_texts = not source.whole and "json" in types  # which Python makes, value by value
+        self._has_cells = not source.whole and (is_stored or any(map(is_cell, types)))
         self._reader = ArrowReader(self.columns)
         self._file: TableFile
         self._arrays = list[Any]()  # of the columns, in the last record batch
@@ -74,7 +79,7 @@ class TableReader:
 
     def _objects(self) -> dict[int, list[Any]]:
         found, rows = {}, self.columns.rows
-        for index, (array, column) in enumerate(zip(self._arrays, self._wanted, strict=True)):
+        for index, (array, column) in enumerate(zip(self._arrays, map(logical_column, self._wanted), strict=True)):
             if column.type not in PLAIN_TYPES:
                 (stated,) = self._file.as_stated([array.slice(self._reader.at - rows, rows)], [column])
                 found[index] = self._file.objects_of(stated, column)
@@ -107,10 +112,19 @@ class TableReader:
 
     def take(self, file: TableFile, batch: Batch, first_row: int, path: bytes) -> Iterator[Columns]:
         """Yields :attr:`columns` for the rows of a record batch, of which the first has this number in its file."""
-        if batch.num_rows > BATCH and self._is_encoded:
-            for start in range(0, batch.num_rows, BATCH):
-                yield from self.take(file, batch.slice(start, BATCH), first_row + start, path)
-            return
+        step = self._rows_at_once(batch)
+        for start in range(0, max(1, batch.num_rows), step):
+            yield from self._take_slice(file, batch.slice(start, step), first_row + start, path)
+
+    def _rows_at_once(self, batch: Batch) -> int:
+        """Returns how many rows are converted at once: that makes copies, and an Arrow file may be one batch."""
+        rows = BATCH if self._has_texts else max(1, batch.num_rows)
+        if self._has_cells:
+            fitting = max(1, CELL_BYTES * batch.num_rows // max(1, batch.nbytes))
+            rows = min(rows, fitting if fitting < BATCH else fitting - fitting % BATCH)
+        return rows
+
+    def _take_slice(self, file: TableFile, batch: Batch, first_row: int, path: bytes) -> Iterator[Columns]:
         self._file, self._first_row, kept = file, first_row, None
         self._numbers = range(first_row, first_row + batch.num_rows)
         if self._sample is not None:

@@ -71,7 +71,7 @@ class RowReader:
         self._base = 0
         self._reader: TextReader
         self._open: tuple[int, Span]  # the file that is read
-        self._sampled: list[int] = []  # offsets of the rows of the last batch, if a sample is wanted
+        self._kept: list[int] | None = None  # offsets of the rows of the last batch, if some were left out
         self._others = 0  # rows that are not in the sample
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
@@ -97,7 +97,7 @@ class RowReader:
 
     def places(self) -> list[int]:
         """Returns the offset of each row of the last batch in its file."""
-        return self._reader.starts(self._base) if self._source.sample is None else self._sampled
+        return self._reader.starts(self._base) if self._kept is None else self._kept
 
     def _sound(
         self, names: tuple[str | None, ...], starts: list[int], files: JsonRows
@@ -109,12 +109,24 @@ class RowReader:
                 rows += self.columns.dicts(names, index, index + 1)
                 kept.append(at)
             except msgspec.DecodeError as error:
-                if self.skipped >= self._source.skips:
-                    raise files.error_of(*self._open, at, str(error)) from None
-                start = at - self._base
-                self._note(start, self._reader.next, start, "", f"not JSON: {error}")
-                self.skipped += 1
+                self._skip_line(at, str(error), files)
         return rows, kept
+
+    def _leave_out(self, faults: dict[int, str], files: JsonRows) -> None:
+        """Removes the rows of the last batch that have a value which is no JSON, if they may be left out."""
+        starts = self.places()
+        for row, reason in sorted(faults.items()):
+            self._skip_line(starts[row], reason, files)
+        kept = [row for row in range(len(starts)) if row not in faults]
+        self.columns.keep(kept)
+        self._kept = [starts[row] for row in kept]
+
+    def _skip_line(self, at: int, reason: str, files: JsonRows) -> None:
+        if self.skipped >= self._source.skips:
+            raise files.error_of(*self._open, at, reason) from None
+        start = at - self._base
+        self._note(start, self._reader.next, start, "", f"not JSON: {reason}")
+        self.skipped += 1
 
     @property
     def begin(self) -> int:
@@ -215,10 +227,13 @@ class RowReader:
         """Reads the rows in the first bytes of the buffer."""
         while True:
             while rows := reader.read(held, span.stop - self._base, final):
+                self._kept = None
                 if self._source.sample is not None:
                     rows = self._take_sample(self._source.sample, span)
                 self.rows += rows
-                if rows:
+                if isinstance(self._files, JsonRows) and (faults := self._files.normalize()):
+                    self._leave_out(faults, self._files)
+                if self.columns.rows:
                     yield self.columns
             self._files.report(reader, self._buffer, span.path)
             if not reader.fault:
@@ -272,7 +287,7 @@ class RowReader:
         starts = self._reader.starts(self._base)
         kept = drawn(starts, sample.salt(span.path), sample.fraction)
         self.columns.keep(kept)
-        self._sampled = [starts[row] for row in kept]
+        self._kept = [starts[row] for row in kept]
         self._others += len(starts) - len(kept)
         return len(kept)
 

@@ -20,6 +20,7 @@ from mrcore.formats.csv.csv_header import text_of
 from mrcore.formats.json.json_text import json_of
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
 from mrcore.kernels.values.arrow import LAYOUTS, ArrowReader
+from mrcore.kernels.values.cell_types import is_cell
 from mrcore.kernels.values.columns import Columns
 from mrcore.kernels.values.value import DECIMALS
 
@@ -54,8 +55,8 @@ def _coded_buffers(array: Any) -> tuple[int, ...]:
 
 
 def native_type(kind: str) -> str:
-    """Returns the type as which native code has a column: wide values are text, as those of type ``json`` are."""
-    return kind if kind in PLAIN_TYPES else "json"
+    """Returns the type as which native code has a column: without cells, wide values are text, as JSON is."""
+    return kind if kind in PLAIN_TYPES or is_cell(kind) else "json"
 
 
 def decoded(array: Any) -> Any:

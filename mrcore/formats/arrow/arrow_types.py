@@ -151,6 +151,13 @@ def is_text_if_plain(kind: str) -> bool:
     return kind in ("json", "uuid", *WIDE_DECIMALS[len(DECIMALS) :])
 
 
+def is_text_in_output(column: Column) -> bool:
+    """Whether a nested or a wide column is written to Parquet and Arrow as text."""
+    if has_own_type(column):
+        return False
+    return is_text_if_plain(column.type) if column.arrow == PLAIN else column.type == "json"
+
+
 def is_spelled(column: Column) -> bool:
     """Whether a column has UUIDs, times of day, durations or intervals, which are text in CSV and JSON."""
     is_time = column.type == "json" and column.arrow.startswith(("time", "duration", _INTERVAL))

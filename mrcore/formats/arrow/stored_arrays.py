@@ -1,40 +1,46 @@
 """Takes values that native code has no type for to Parquet and Arrow output, without a change of any bit.
 
-They travel in one of three forms:
+They reach a writer in one of four forms:
 
 * **Stored.** A column that only goes from a file to the output is read as ints if it has timestamps, and else as bytes:
-  each value is MessagePack of what Arrow has in memory, so times and decimals are numbers and bytes there.
-* **Pickled.** Python functions write the objects of a row so
-  (:class:`mrcore.engine.functions.row_functions.TableLine`).
-* **JSON text**, as native code makes it of ``mr.collect`` and ``mr.top_k``.
+  the cells of its type in the output. Python steps, and streams, pass these bytes on without a look at them.
+* **Cells** of a type that the plan knows (:mod:`mrcore.kernels.values.cell_types`).
+* **JSON text**, as the kernels have the values of JSON files and the lists that they make of text.
+* **Pickled.** Python steps write the objects of a row so (:class:`mrcore.engine.functions.row_functions.TableLine`).
 """
 
 from __future__ import annotations
 
 import base64
 import datetime
+import functools
 import json
 import pickle
 import uuid
 from decimal import Decimal
 from typing import Any
 
-import msgspec
-
 from mrcore.errors import BadRecordError
+from mrcore.formats.arrow.arrow_cells import (
+    array_of_cells,
+    array_of_json,
+    array_of_wide_cells,
+    cells_of,
+    layout_of,
+    type_of_layout,
+)
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import STORED, changed, type_of_array, without_views
-from mrcore.formats.json.json_text import decode_json
 from mrcore.formats.row_form import PLAIN_TYPES
+from mrcore.kernels.values.cell_types import is_cell, is_nested, is_wide_cell, layout_in
+from mrcore.kernels.values.cells import decoder_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable
 
     from mrcore.formats.row_form import Column
 
-OBJECT_ROWS = 128  # that are Python objects at a time, which take ten times the memory of a vector of floats
-_IN_JSON = ("string", "int", "float", "bool")
 OF_TEXT: dict[str, Callable[[str], Any]] = {
     "date": datetime.date.fromisoformat, "timestamp": datetime.datetime.fromisoformat, "binary": base64.b64decode,
 }  # fmt: skip
@@ -56,36 +62,21 @@ def stored_array(array: Any, wanted: Any) -> Any:
         array = array.cast(without_views(array.type, is_coded=True)).cast(without_views(wanted)).cast(wanted)
     if arrow.types.is_timestamp(wanted):
         return array.view(arrow.int64())
-    encode, plain = msgspec.msgpack.Encoder().encode, array.view(_storage_type(wanted))
-    values = (value for piece in _pieces(plain) for value in piece)
-    return arrow.array([None if value is None else encode(value) for value in values], arrow.large_binary())
+    layout = layout_of(wanted)
+    if layout is None:
+        raise arrow.ArrowNotImplementedError(f"values of type {wanted} cannot be copied")
+    try:
+        return cells_of(array, layout, checks_values=False)
+    except OverflowError:
+        raise arrow.ArrowCapacityError("a value has 2 GiB or more") from None
 
 
-def _pieces(array: Any) -> Iterator[list[Any]]:
-    return (array.slice(start, OBJECT_ROWS).to_pylist() for start in range(0, len(array), OBJECT_ROWS))
-
-
-def _storage_type(kind: Any) -> Any:
-    """Returns a type with the same layout, whose values are ints, floats, bytes, lists and dicts."""
-    arrow = import_pyarrow()
-
-    def change(leaf: Any) -> Any:
-        if isinstance(leaf, arrow.BaseExtensionType):
-            return _storage_type(leaf.storage_type)
-        if arrow.types.is_decimal(leaf) or arrow.types.is_interval(leaf):
-            return arrow.binary(leaf.byte_width)
-        if arrow.types.is_temporal(leaf) or arrow.types.is_float16(leaf):
-            return arrow.type_for_alias(f"int{leaf.bit_width}")
-        return leaf
-
-    return changed(kind, change, as_stored=True)
-
-
-def output_array(array: Any, column: Column, wanted: Any) -> Any:
+def output_array(array: Any, given: str, column: Column, wanted: Any) -> Any:
     """Returns the values that reach a writer as an array of their type in the output.
 
     Args:
         array: of the column's plain type; bytes if native code has none for it.
+        given: the type in which the kernels had these values.
 
     Raises:
         BadRecordError: a value does not fit.
@@ -95,19 +86,33 @@ def output_array(array: Any, column: Column, wanted: Any) -> Any:
         if array.null_count == len(array):
             return arrow.nulls(len(array), wanted)
         if column.arrow.startswith(STORED) and column.type == "binary":
-            decode, plain = msgspec.msgpack.Decoder().decode, _storage_type(wanted)
-            pieces = [arrow.array([cell and decode(cell) for cell in cells], plain) for cells in _pieces(array)]
-            return arrow.concat_arrays(pieces).view(wanted)
+            return array_of_cells(array, wanted)
         if column.type in PLAIN_TYPES or wanted == arrow.string():
             return array if array.type == wanted else array.cast(wanted)
-        if arrow.types.is_list(wanted) and type_of_array(arrow.types, wanted.value_type) in _IN_JSON:
-            lists = [cell and (decode_json if cell[:1] == b"[" else pickle.loads)(cell) for cell in array.to_pylist()]
-            return array_of(lists, wanted)
-        return array_of([cell and _object_of(cell, wanted) for cell in array.to_pylist()], wanted)
+        converted = _converted_natively(array, given, wanted)
+        if converted is not None:
+            return converted
+        decode = decoder_of(given) if is_cell(given) else functools.partial(_object_of, wanted=wanted)
+        return array_of([None if cell is None else decode(cell) for cell in array.to_pylist()], wanted)
     except (arrow.ArrowException, ValueError, TypeError, OverflowError) as error:
         what = f"a value that does not fit type {wanted} of the output: column {column.name}: {error}"
         remedy = "write with --plain-types, or plain_types=True, or state its type in a schema"
         raise BadRecordError(f"{what}: {remedy}") from error
+
+
+def _converted_natively(array: Any, given: str, wanted: Any) -> Any:
+    """Returns an array of cells or of JSON as one of a type; None if its values must become objects first."""
+    if is_wide_cell(given):
+        return array_of_wide_cells(array, given, wanted)
+    if not is_nested(given):
+        return array_of_json(array, wanted)  # which refuses pickles
+    layout = layout_in(given)
+    if layout == layout_of(wanted):
+        return array_of_cells(array, wanted)
+    try:
+        return array_of_cells(array, type_of_layout(layout)).cast(wanted)
+    except import_pyarrow().ArrowException:
+        return None
 
 
 def _object_of(cell: bytes, wanted: Any) -> Any:

@@ -138,15 +138,21 @@ class TableWriter:
         self._needs_conversion = not are_plain or self._given != self._schema
         has_objects = not are_plain or any(column.arrow.startswith(STORED) for column in columns)
         self._builder = ArrowBuilder(len(columns), self.group_rows, CONVERTED_BYTES if has_objects else BATCH_BYTES)
+        self._runs: list[tuple[int, tuple[str, ...]]] = []  # of its rows with equal types: the first, and these types
         self._file = self._open(self._arrow.PythonFile(self._target, mode="w"))
         self._batches: list[Batch] = []
         self._rows = self._held = 0  # of these batches: their rows, and about their bytes
         self._measured = self._size = 0  # their first rows whose exact size is known, and that size
 
     def add(self, columns: Columns) -> None:
-        """Appends rows, whose columns have the types of :func:`cell_type`. The file does not show where batches end."""
+        """Appends rows, whose columns have the types of :func:`cell_type`, or cells or JSON in the place of bytes.
+
+        The file does not show where batches end, or in which of these forms a value came.
+        """
         added = 0
         while added < columns.rows:
+            if not self._runs or self._runs[-1][1] != columns.types:
+                self._runs.append((self._builder.rows, columns.types))
             added = self._builder.add(columns, added)
             if self._builder.is_full:
                 self._append_built()
@@ -156,10 +162,17 @@ class TableWriter:
         if not self._builder.rows:
             return
         batch = built_batch(self._builder, self._given)
+        runs = self._runs
+        self._runs = []
         if self._needs_conversion:
-            arrays = list(map(output_array, batch.columns, self._columns, self._schema.types))
-            batch = self._arrow.RecordBatch.from_arrays(arrays, schema=self._schema)
+            ends = [*[start for start, _ in runs[1:]], batch.num_rows]
+            parts = [self._converted(batch[start:end], types) for (start, types), end in zip(runs, ends, strict=True)]
+            batch = parts[0] if len(parts) == 1 else self._arrow.concat_batches(parts)
         self._append(batch)
+
+    def _converted(self, batch: Batch, types: tuple[str, ...]) -> Batch:
+        arrays = list(map(output_array, batch.columns, types, self._columns, self._schema.types))
+        return self._arrow.RecordBatch.from_arrays(arrays, schema=self._schema)
 
     def add_batch(self, batch: Batch) -> None:
         """Appends rows that have the columns already, perhaps in the types with which Parquet gives them back."""

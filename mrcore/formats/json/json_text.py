@@ -15,6 +15,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
+    from mrcore.kernels.values.cells import JsonNormalizer
+
 _decode = msgspec.json.Decoder().decode
 
 
@@ -89,6 +91,37 @@ def text_in_json(value: Any) -> str:
 def json_of(value: Any) -> str | None:
     """Returns a value of type ``json`` as text, as record batches have it; None if it is null."""
     return None if value is None else json.dumps(value, ensure_ascii=False, default=text_in_json)
+
+
+row_text = json_encoder(text_in_json)
+"""Returns a value as a row of known columns has it in JSON lines."""
+
+exact_text = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=text_in_json).encode
+"""Returns a value as JSON that keeps NaN and infinities, for a column of text in Parquet or Arrow."""
+
+
+def field_text(value: Any) -> bytes:
+    """Returns a value as a field of CSV has it, without quotes: times in the form of ISO 8601, and lists as JSON."""
+    if isinstance(value, bool | dict | list):
+        return row_text(value).encode()
+    if isinstance(value, bytes):
+        return value
+    if isinstance(value, datetime.date):
+        return value.isoformat().encode()
+    return (format(value, "f") if type(value) is Decimal else str(value)).encode()
+
+
+def json_normalizer() -> JsonNormalizer:
+    """Returns the kernel that makes columns of JSON canonical: as :data:`exact_text` writes their values."""
+    from mrcore.kernels.values.cells import JsonNormalizer
+
+    def normalize(text: bytes) -> bytes | None:
+        try:
+            return exact_text(decode_json(text)).encode()
+        except (msgspec.DecodeError, UnicodeDecodeError):
+            return None
+
+    return JsonNormalizer(normalize)
 
 
 def _spelled(value: Any, encode: Callable[[Any], str]) -> str:

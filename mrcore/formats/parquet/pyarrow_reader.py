@@ -25,8 +25,9 @@ from mrcore.formats.parquet.parquet_intervals import interval_bytes, interval_te
 from mrcore.formats.parquet.parquet_schema import BYTE_ARRAY, INT96
 from mrcore.formats.parquet.spark_calendar import Calendar, without_marks
 from mrcore.formats.parquet.time_corrections import CLIP, OUT_OF_RANGE, corrected_times, is_time
-from mrcore.formats.row_form import WIDE_DECIMALS
+from mrcore.formats.row_form import WIDE_DECIMALS, logical_column
 from mrcore.formats.schemas.column_notes import report_missing, report_truncated
+from mrcore.kernels.values.cell_types import is_cell
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.storage.inputs.remote_files import object_of
 
@@ -230,7 +231,7 @@ class TableFile:
             InputError: it lacks one that is not optional, or has it with another type.
         """
         pandas_index.report_omissions((self.schema.metadata or {}).get(pandas_index.KEY), self._path)
-        for column in columns:
+        for column in map(logical_column, columns):
             path, name = self.path_of(column), ".".join(column.path) or column.name
             if not path and not column.optional:
                 known = did_you_mean(name, self.types, f"its columns are {', '.join(self.types)}")
@@ -325,10 +326,29 @@ class TableFile:
         for array, column in zip(arrays, columns, strict=True):
             if arrow.types.is_dictionary(array.type) and array.dictionary.null_count:
                 array = decoded(array)
+            if is_cell(column.type):
+                made.append(self._cells(array, column))
+                continue
             if column.arrow.startswith(STORED) or not is_as_stated(arrow, array.type, column.type):
                 array = self._typed(array, column, columns)
             made.append(native_array(array, column.type))
         return addresses_of(made), made
+
+    def _cells(self, array: Any, column: Column) -> Any:
+        from mrcore.formats.arrow.arrow_cells import column_cells
+
+        logical = logical_column(column)
+        array = self._typed(array, logical, ())
+        place = f"{shown(self._path)}, column {column.name}"
+        try:
+            cells = self._try(lambda: column_cells(array, column.type))
+        except OverflowError as error:
+            self.objects_of(array.slice(error.args[0], 1), logical)  # which says what is wrong with a text or a time
+            raise InputError(f"a value of 2 GiB or more: {place}: drop the column with select()") from None
+        if cells is None:
+            what = f"column type mismatch: {place}: it is {array.type}, not {output_type(logical)}"
+            raise InputError(f"{what}: the files have changed since their schema was read: read them again")
+        return cells
 
 
 def array_at(batch: Batch, path: Path) -> Any:

@@ -147,8 +147,10 @@ class _Look:
             remedy = "read them separately, or list the columns you need, and their types, with --schema or schema="
             raise InputError(f"files have different columns: {what}: {remedy}")
         kind = self._widened(kind, path, groups)
-        common = _common_field([files.fields[path] for files in groups])
-        return Column(name, kind, path=path * is_inner, arrow=_name_of(common, kind), optional=optional)
+        fields = [files.fields[path] for files in groups]
+        arrow = _name_of(_common_field(fields), kind)
+        is_unified = kind == "json" and _layouts_differ(fields)
+        return Column(name, kind, path=path * is_inner, arrow=arrow, optional=optional, is_unified=is_unified)
 
     def stated(self, path: Path, kind: str, groups: list[_Files]) -> Column:
         """Returns a column whose type the user states. In output it keeps that of the files, if it is such a one."""
@@ -157,7 +159,9 @@ class _Look:
         is_kept = common is not None and common.kind == narrow_type(kind) and not common.is_null
         optional = len(found) < len(groups) or is_inner
         arrow = _name_of(common, kind) if is_kept else ""
-        return Column(".".join(path), kind, path=path * is_inner, arrow=arrow, optional=optional)
+        is_unified = kind == "json" and _layouts_differ(found)
+        name = ".".join(path)
+        return Column(name, kind, path=path * is_inner, arrow=arrow, optional=optional, is_unified=is_unified)
 
     def _widened(self, kind: str, path: Path, groups: list[_Files]) -> str:
         """Returns the type of a column of ints or decimals: a wide one if 64 bits may not do for it."""
@@ -191,6 +195,16 @@ def _common_field(found: list[FieldType]) -> FieldType | None:
         raise NeedsArrow
     common = common_type([one.arrow for one in different])
     return None if common is None else field_type(common)
+
+
+def _layouts_differ(fields: list[FieldType]) -> bool:
+    """Whether the values of some types differ in more than how Arrow holds them."""
+    arrow_types = {field.arrow for field in fields if not field.is_null}
+    if len(arrow_types) < 2:
+        return False
+    from mrcore.formats.arrow.arrow_cells import layout_of
+
+    return len(set(map(layout_of, arrow_types))) > 1
 
 
 def _name_of(found: FieldType | None, kind: str) -> str:

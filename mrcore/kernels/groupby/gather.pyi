@@ -17,7 +17,6 @@ class GroupReader:
     def __init__(
         self, keys: Sequence[str], states: States, results: Sequence[tuple[Any, ...]], *, apart: bool = False,
         text_max: int = ..., names: bool = False, selection: Selection | None = None,
-        cell_types: dict[int, str] | None = None,
     ) -> None: ...
     def read(self, block: Buffer) -> Iterator[Columns]: ...
     is_gathered: bool

@@ -79,12 +79,11 @@ cdef class GroupReader:
         results: ``(kind, index, nulls)`` of each column of the rows: one of :data:`RESULTS`; the index of the key's
             column, of the state or of the series; and the index of the state that counts its nulls. Of some kinds
             there are four more, see ``mr_result`` in ``csrc/groupby/mr_result.h``: other states, the type of the values
-            in the series, and two numbers.
+            in the series, and two numbers. Lists are JSON, unless the type of their cells follows.
         apart: the groups have series, see :class:`GroupTable`.
         text_max: most bytes of the lists and other texts of a row, if there are lists or series.
         names: lists have NaN and infinities by their names, as Python reads them; else as null.
         selection: for series that have packs.
-        cell_types: by the index of a result, the type of its lists if they are to be cells, and not JSON.
 
     Attributes:
         columns: the rows of the last batch.
@@ -100,7 +99,7 @@ cdef class GroupReader:
     cdef Selection selection
 
     def __init__(self, keys, States states not None, results, *, bint apart=False, size_t text_max=1 << 30,
-                 bint names=False, Selection selection=None, dict cell_types=None):
+                 bint names=False, Selection selection=None):
         cdef _c.mr_type *key
         cdef _c.mr_result *result
         cdef int kind_number, type_number, value_number
@@ -114,15 +113,15 @@ cdef class GroupReader:
             key[index] = <_c.mr_type>type_number
         types = []
         for place, (kind, index, nulls, *more) in enumerate(results):
-            others, type, part, whole = more or ((), "int", 0, 1)
+            others, type, part, whole, *cell_type = more or ((), "int", 0, 1)
             kind_number, value_number = RESULTS.index(kind), TYPES.index(type)
             result[place].kind, result[place].type = <_c.mr_result_kind>kind_number, <_c.mr_type>value_number
             result[place].index, result[place].nulls = index, nulls
             result[place].part, result[place].whole = part, whole
             for number, other in enumerate(others):
                 result[place].more[number] = other
-            types.append(TYPES[<int>_c.mr_result_type(&result[place], key, &states.states)])
-        self.columns = Columns([(cell_types or {}).get(place, kind) for place, kind in enumerate(types)])
+            types.append("".join(cell_type) or TYPES[<int>_c.mr_result_type(&result[place], key, &states.states)])
+        self.columns = Columns(types)
         self.table.key, self.table.key_count, self.table.folder = key, len(keys), &states.folder
         self.table.result, self.table.results, self.table.column = result, len(results), self.columns.column
         self.table.apart, self.spare, self.entries = apart, Pages(), Pages()

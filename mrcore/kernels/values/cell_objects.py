@@ -13,8 +13,6 @@ import struct
 from decimal import Decimal
 from typing import Any
 
-import msgspec
-
 from mrcore.kernels.values.cell_types import JSON_TEXT, TICKS_A_SECOND, is_nested, layout_in, logical_type, scale_of
 
 TYPE_CHECKING = False
@@ -34,6 +32,7 @@ _MICROSECOND = datetime.timedelta(microseconds=1)
 _FLOATS = {2: "<e", 4: "<f", 8: "<d"}
 
 _canonical_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+_decode_prefix = json.JSONDecoder().raw_decode  # loads() would look for an encoding and for blanks
 
 
 # ---- decoding
@@ -41,10 +40,7 @@ _canonical_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).en
 
 def decode_text(text: bytes | str) -> Any:
     """Returns the value of canonical JSON."""
-    try:
-        return msgspec.json.decode(text)
-    except msgspec.DecodeError:  # it has NaN or an infinity
-        return json.loads(text)
+    return _decode_prefix(text if isinstance(text, str) else text.decode())[0]
 
 
 def wide_decoder(kind: str) -> Decoder:

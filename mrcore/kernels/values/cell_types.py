@@ -13,8 +13,9 @@ Before the colon is the *logical* type, which schemas show and expressions are t
 from __future__ import annotations
 
 import functools
+from typing import Any
 
-import msgspec
+from mrcore.tuples import NamedTuple
 
 JSON_TEXT = "json:text"
 KINDS = (  # by their number in mr_cell.h
@@ -25,7 +26,7 @@ TICKS_A_SECOND = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
 _WIDE = ":cell"
 
 
-class Layout(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
+class Layout(NamedTuple):
     """What is needed to read a cell. It omits what only Arrow's arrays differ in, such as the width of offsets.
 
     Attributes:
@@ -86,13 +87,22 @@ def wide_cell_type(kind: str) -> str:
 
 def nested_type(layout: Layout) -> str:
     """Returns the type of the cells that have a layout."""
-    return f"json:{msgspec.json.encode(layout).decode()}"
+    import json  # jobs on text load this module, too
+
+    return f"json:{json.dumps(layout, separators=(',', ':'))}"
 
 
 @functools.lru_cache(1024)
 def layout_in(kind: str) -> Layout:
     """Undoes :func:`nested_type`."""
-    return msgspec.json.decode(kind.partition(":")[2], type=Layout)
+    import json
+
+    return _layout_of(json.loads(kind.partition(":")[2]))
+
+
+def _layout_of(fields: list[Any]) -> Layout:
+    kind, width, children, names, *others = fields
+    return Layout(kind, width, tuple(map(_layout_of, children)), tuple(names), *others)
 
 
 def scale_of(kind: str) -> int:

@@ -87,20 +87,15 @@ cdef mr_column *cells_at(Columns columns, uint32_t index) except NULL:
     return &columns.column[index]
 
 
-cdef bytes valid_bits(const mr_column *column, size_t rows):
-    cdef bytearray bits = bytearray((rows + 7) >> 3)
-    cdef size_t row
-    for row in range(rows):
-        start_of(bits)[row >> 3] |= <uint8_t>((not column.null[row]) << (row & 7))
-    return bytes(bits)
-
-
 cdef object copied_bits(const uint8_t *valid, size_t offset, size_t rows):
     """Returns the bits of some values from the first bit on; None if there are none."""
     if valid == NULL:
         return None
     cdef bytearray bits = bytearray((rows + 7) >> 3)
     cdef size_t row
+    if not offset & 7:
+        memcpy(start_of(bits), valid + (offset >> 3), len(bits))
+        return bits
     for row in range(rows):
         start_of(bits)[row >> 3] |= <uint8_t>(has_bit(valid, offset + row) << (row & 7))
     return bits
@@ -273,24 +268,25 @@ cdef class CellCodec:
                     raise damaged()
         return arrays
 
-    def from_json(self, Columns columns not None, uint32_t index):
-        """Returns the cells of a column of JSON, as :func:`mrcore.kernels.values.arrow.buffers_of` would.
+    def from_json(self, size_t rows, size_t offset, size_t valid, size_t offsets, size_t text):
+        """Returns the cells of JSON texts as the three buffers of an array of ``binary``, which these are given as.
 
         Returns None if a value does not have this layout, or if Python must convert it.
         """
-        cdef const mr_column *column = cells_at(columns, index)
-        cdef bytearray offsets = bytearray((columns.rows + 1) * sizeof(uint32_t))
-        cdef uint32_t *starts = <uint32_t *>start_of(offsets)
-        cdef size_t row, size = SPARE
+        cdef const uint32_t *given = <const uint32_t *>offsets + offset
+        cdef bytearray cell_offsets = bytearray((rows + 1) * sizeof(uint32_t))
+        cdef uint32_t *starts = <uint32_t *>start_of(cell_offsets)
+        cdef bytearray cells = PyByteArray_FromStringAndSize(NULL, given[rows] - given[0] + SPARE)
+        cdef size_t row = 0
         cdef mr_room_left room
         cdef mr_status status
-        for row in range(columns.rows):
-            size += column.strings[row].size
-        cdef bytearray cells = PyByteArray_FromStringAndSize(NULL, size)
-        row = 0
-        while row < columns.rows:
+        while row < rows:
             room = room_in(cells, starts[row])
-            status = MR_OK if is_null(column, row) else mr_cell_from_json(self.nodes, column.strings[row], &room)
+            status = MR_OK
+            if has_bit(<const uint8_t *>valid, offset + row):
+                status = mr_cell_from_json(
+                    self.nodes, mr_string(<const uint8_t *>text + given[row], given[row + 1] - given[row]), &room
+                )
             if status == MR_NEED_ROOM:
                 PyByteArray_Resize(cells, 2 * len(cells))
             elif status or room.at - start_of(cells) > OFFSET_MAX:
@@ -298,8 +294,7 @@ cdef class CellCodec:
             else:
                 row += 1
                 starts[row] = <uint32_t>(room.at - start_of(cells))
-        text = PyBytes_FromStringAndSize(<const char *>start_of(cells), starts[row])
-        return valid_bits(column, columns.rows) if column.nulls else None, bytes(offsets), text
+        return copied_bits(<const uint8_t *>valid, offset, rows), cell_offsets, cells
 
 
 cdef tuple make_buffers(const mr_layout *layout, mr_arrow_target *target):
@@ -352,28 +347,24 @@ def wide_from_arrow(size_t rows, size_t offset, size_t valid, size_t values, siz
     return copied_bits(<const uint8_t *>valid, offset, rows), offsets, cells
 
 
-def wide_to_leaves(Columns columns not None, uint32_t index, unsigned precision):
-    """Returns wide cells as :meth:`CellCodec.from_json` does: as leaves of ``decimal128`` with a precision, or with a
-    precision of 0 as those of ``uint64``. Returns None if a number does not fit.
+def wide_to_arrow(size_t rows, size_t offset, size_t valid, size_t offsets, size_t text, unsigned precision):
+    """Returns the two buffers of an array of ``decimal128`` with a precision, or with a precision of 0 of ``uint64``.
+
+    The wide cells are given as for :meth:`CellCodec.to_arrow`. Returns None if a number does not fit.
     """
-    cdef const mr_column *column = cells_at(columns, index)
+    cdef const uint32_t *starts = <const uint32_t *>offsets + offset
     cdef size_t row, width = MR_WIDE_BYTES if precision else sizeof(uint64_t)
-    cdef bytearray offsets = bytearray((columns.rows + 1) * sizeof(uint32_t))
-    cdef uint32_t *starts = <uint32_t *>start_of(offsets)
-    cdef bytearray leaves = bytearray(columns.rows * width)
+    cdef bytearray values = bytearray(rows * width)
     cdef mr_wide units, limit = mr_wide_power(min(precision, 38))
-    for row in range(columns.rows):
-        starts[row + 1] = starts[row]
-        if is_null(column, row):
+    for row in range(rows):
+        if not has_bit(<const uint8_t *>valid, offset + row):
             continue
-        if not mr_wide_load(column.strings[row], &units):
+        if not mr_wide_load(mr_string(<const uint8_t *>text + starts[row], starts[row + 1] - starts[row]), &units):
             return None
         if not (-limit < units < limit if precision else units >> 64 == 0):
             return None
-        memcpy(start_of(leaves) + starts[row], &units, width)
-        starts[row + 1] += width
-    text = bytes(leaves[:starts[columns.rows]])
-    return valid_bits(column, columns.rows) if column.nulls else None, bytes(offsets), text
+        memcpy(start_of(values) + row * width, &units, width)
+    return copied_bits(<const uint8_t *>valid, offset, rows), values
 
 
 cdef class JsonNormalizer:
@@ -391,11 +382,11 @@ cdef class JsonNormalizer:
         self.texts = bytearray()
 
     def run(self, Columns columns not None, uint32_t index):
-        """Changes the column. Its texts are valid until the next call. Returns whether all were JSON; others stay."""
+        """Changes the column. Its texts are valid until the next call. Returns the rows that have no JSON."""
         cdef mr_column *column = cells_at(columns, index)
         cdef size_t[1024] starts
         cdef size_t row, size, used = 0
-        cdef bint are_sound = True
+        cdef list faulty = []
         cdef mr_string text
         cdef mr_room_left room
         cdef mr_status status
@@ -415,7 +406,7 @@ cdef class JsonNormalizer:
             if status:
                 canonical = self.normalize((<const char *>text.at)[:text.size])
                 if canonical is None:
-                    are_sound = False
+                    faulty.append(row)
                     continue
                 self.reserve(used + len(canonical))
                 room = room_in(self.texts, used)
@@ -428,7 +419,7 @@ cdef class JsonNormalizer:
         for row in range(columns.rows):  # only now, because the texts move when they grow
             if starts[row] != <size_t>-1:
                 column.strings[row].at = start_of(self.texts) + starts[row]
-        return are_sound
+        return faulty
 
     cdef inline int reserve(self, size_t size) except -1:
         if size > <size_t>len(self.texts):

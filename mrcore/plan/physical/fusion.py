@@ -12,6 +12,7 @@ keeps the Python steps as a fallback for batches that the kernels reject; see :m
 
 from __future__ import annotations
 
+from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.operators.row_conversions import (
     ON_OTHER_KEYS,
     ColumnValues,
@@ -21,8 +22,9 @@ from mrcore.engine.operators.row_conversions import (
 )
 from mrcore.engine.python.program import RowFeeding, RowPairing, RowWriting
 from mrcore.engine.row_spec import Explode, Lookup, Select, Where, columns_after, take_step, with_last_named
-from mrcore.formats.arrow.arrow_types import LIST_OF
-from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, JsonLines
+from mrcore.formats.arrow.arrow_types import LIST_OF, TEXT, is_text_in_output
+from mrcore.formats.row_form import Column, Columnar, JsonLines, is_native_type, logical_column
+from mrcore.kernels.values.cell_types import is_cell
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
 from mrcore.tuples import NamedTuple
@@ -31,6 +33,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
+    from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.operators import Operator
     from mrcore.engine.python.program import RowMerging
     from mrcore.engine.row_spec import RowStep
@@ -109,7 +112,7 @@ def native_steps(operators: Sequence[Operator], columns: Columns, *, are_written
         return None
     for column in results:
         is_written_list = are_written and column.arrow.startswith(LIST_OF) and column.arrow != f"{LIST_OF}float"
-        if not column.name or (column.type not in PLAIN_TYPES and not is_written_list):
+        if not column.name or not (is_native_type(column.type) or is_written_list):
             return None
     return NativeSteps(with_last_named(columns, steps), results)
 
@@ -152,7 +155,7 @@ def feeding(source: Source) -> RowFeeding | None:
     if not isinstance(source.read, Rows | LeftRows) or source.row_batches is not None:
         return None
     columns = scanned(source).columns
-    if isinstance(source.read.form, Columnar) and any(column.type not in PLAIN_TYPES for column in columns):
+    if isinstance(source.read.form, Columnar) and not all(is_native_type(column.type) for column in columns):
         return None  # the kernels have these values as text, which loses their types
     fields = _fields_read(source, columns)
     steps = []
@@ -190,10 +193,25 @@ def _writing(operators: Sequence[Operator], columns: Columns, emit: Emit) -> Row
     if emit.format == "jsonl" and not emit.columns:  # any elements, whose bytes are written as text
         return None
     native = native_steps(operators[:-1], columns, are_written=True)
-    if native is None or (emit.columns and _typed_names(native.columns) != _typed_names(emit.columns)):
+    if native is None:
         return None
+    written = native.columns if emit.format == "rows" else tuple(map(logical_column, native.columns))
+    if emit.columns and _typed_names(written) != _typed_names(emit.columns):
+        return None
+    steps = native.steps if written == native.columns else (*native.steps, *_cells_as_text(native.columns, emit))
     drops_keys = any(isinstance(operator, DropOtherKeys) for operator in operators)
-    return RowWriting(columns, native.steps, emit.format if emit.format in ("jsonl", "tabs") else "csv", drops_keys)
+    return RowWriting(columns, steps, emit.format if emit.format in ("jsonl", "tabs") else "csv", drops_keys)
+
+
+def _cells_as_text(columns: Columns, emit: Lines) -> tuple[Select, ...]:
+    """Returns the step that makes text of the cells which an output has as text; none if there are no such."""
+    values: dict[str, Expression] = {column.name: Col(column.name) for column in columns}
+    for column, written in zip(columns, emit.columns or columns, strict=True):
+        if is_cell(column.type) and (emit.table is None or is_text_in_output(written)):
+            style = "json" if emit.format == "jsonl" else "exact" if emit.table and written.arrow == TEXT else "field"
+            kind = "json" if style == "json" else "string"
+            values[column.name] = Call("cells.text", (Col(column.name), Lit(style), Lit(kind)))
+    return (Select(tuple(values.items())),) if Call in map(type, values.values()) else ()
 
 
 def _typed_names(columns: Columns) -> list[tuple[str, str]]:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.engine.expr.expressions import is_native, show
+from mrcore.engine.expr.expressions import Call, Lit, is_native, show
 from mrcore.engine.operators.builtins import Builtin
 from mrcore.engine.row_spec import Select, Where
-from mrcore.formats.row_form import PLAIN_TYPES, JsonLines
+from mrcore.formats.row_form import JsonLines, is_native_type
 from mrcore.plan.physical.fusion import native_map, native_reduce, scanned
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled, Text
@@ -74,12 +74,16 @@ def _unsupported_input(source: Source) -> Cause | None:
     if not isinstance(source.read, Rows | LeftRows):
         return None
     for column in scanned(source).columns:
-        if column.type not in PLAIN_TYPES:
+        if not is_native_type(column.type):
             return Cause(f"column {column.name!r} is of type {column.type}", "drop or cast it if you can")
     expressions = [operator.condition for operator in source.operators if isinstance(operator, Where)]
     selects = [operator for operator in source.operators if isinstance(operator, Select)]
     expressions += [value for select in selects for _, value in select.columns]
     for expression in expressions:
+        if isinstance(expression, Call) and expression.operation == "cells.objects":
+            kind = expression.arguments[1]
+            assert isinstance(kind, Lit)
+            return Cause(f"column {show(expression)!r} is of type {kind.value}", "drop or cast it if you can")
         if not is_native(expression):
             return Cause(f"only Python computes {show(expression)}", _FILTER_FIRST)
     return None

@@ -7,10 +7,10 @@ import sys
 import msgspec
 
 from mrcore.engine.operators.builtins import Builtin
-from mrcore.engine.operators.row_shuffles import GroupTopN, KeyColumn, RowSort, ShuffleKey, SortMergeJoin
+from mrcore.engine.operators.row_shuffles import GroupTopN, KeyColumn, RowSort, ShuffleKey, SortMergeJoin, cells_among
 from mrcore.plan.joins import renamed
 from mrcore.plan.nodes import Best, FirstOfOrder, Group, Join, Operate, Order, Union, walk
-from mrcore.plan.properties import schema_of
+from mrcore.plan.properties import columns_of, schema_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -37,12 +37,14 @@ def plan_row_shuffle(node: Join | Order | Best, mixed: Collection[str]) -> Node:
         records = Union((Operate(node.right, join.right), Operate(node.left, join.left)))
         return Operate(Group(records), join)
     limit = min(node.limit, sys.maxsize) if isinstance(node, Best | FirstOfOrder) else None  # must fit a C integer
+    cells = cells_among(node.columns or columns_of(node.input) or ())
     if isinstance(node, Best):
         order = tuple([key_of(*column) for column in node.order])
-        key = ShuffleKey("grouped", tuple(map(key_of, node.by)), node.names, node.columns, order, limit)
+        key = ShuffleKey("grouped", tuple(map(key_of, node.by)), node.names, node.columns, order, limit, cells)
         groups = Group(Operate(node.input, key), Builtin("aggregate", "TopN", (limit,)), early=True)
         return Operate(groups, GroupTopN(key))
-    key = ShuffleKey("sorted", tuple([key_of(*column) for column in node.by]), node.names, node.columns, limit=limit)
+    by = tuple([key_of(*column) for column in node.by])
+    key = ShuffleKey("sorted", by, node.names, node.columns, limit=limit, cells=cells)
     return Operate(Group(Operate(node.input, key)), RowSort(key))
 
 
@@ -53,7 +55,8 @@ def join_operator_of(node: Join) -> SortMergeJoin:
     sides = zip(("left", "right"), (node.left_on, node.right_on), node.columns, node.whole, strict=True)
     for role, on, columns, is_whole in sides:
         by = tuple([KeyColumn(name, as_float=is_float) for name, is_float in zip(on, node.floats, strict=True)])
-        keys.append(ShuffleKey(role, by, tuple([column.name for column in columns]), columns if is_whole else ()))
+        names = tuple([column.name for column in columns])
+        keys.append(ShuffleKey(role, by, names, columns if is_whole else (), cells=cells_among(columns)))
     left, right = keys
     taken = () if node.how in ("semi", "anti") else renamed(node, left.names, right.names)
     return SortMergeJoin(node.how, left, right, taken, node.suffix, node.first, node.is_unordered)

@@ -12,6 +12,7 @@ from mrcore.engine.operators.text import ParseLines, Tokenize
 from mrcore.engine.row_spec import Sampling
 from mrcore.engine.spec import LINES, KeyExtraction
 from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles, RowForm, file_format
+from mrcore.kernels.values.cell_types import logical_type
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -63,7 +64,7 @@ class Rows(Operator, msgspec.Struct, frozen=True):
             from mrcore.formats.arrow.arrow_regex import show_scan
 
             parts.append(show_scan(pattern))
-        columns = [f"{column.name.lstrip(HIDDEN)} {column.type}" for column in self.columns]
+        columns = [f"{column.name.lstrip(HIDDEN)} {logical_type(column.type)}" for column in self.columns]
         parts.append(", ".join(columns) or "no column")
         if self.sample is not None:
             parts.append(f"sample {self.sample.fraction}")

@@ -47,7 +47,7 @@ def key_json_values(plan: Node) -> Node:
             return node.input.reading((node.reading(node.input.inputs),))
         if isinstance(node, GroupBy):
             node = _parsed_by_reader(node)
-            if (made := _groups(node)) is not node:
+            if (made := _groups(node, spares_first_and_last=False)) is not node:
                 restoring[made.digest] = None
             return made
         if isinstance(node, Best) and (names := _of_json(node.input, node.by)):
@@ -122,10 +122,18 @@ def _parsed_by_reader(groups: GroupBy) -> GroupBy:
     return msgspec.structs.replace(groups, input=made)
 
 
-def _groups(node: GroupBy) -> Node:
+def key_first_and_last(groups: Node) -> Node:
+    """Gives keys to ``first`` and ``last`` of a bounded plan, which :func:`key_json_values` leaves for cells."""
+    assert isinstance(groups, GroupBy)
+    return _groups(groups, spares_first_and_last=False)
+
+
+def _groups(node: GroupBy, *, spares_first_and_last: bool) -> Node:
+    spared = ("first", "last") if spares_first_and_last else ()
     keyed = [
         one for one in node.aggregates
-        if one.function != "count" and (one.definition.takes == "any" or _is_timedelta(node.input, one.column))
+        if one.function != "count"
+        and ((one.definition.takes == "any" and one.function not in spared) or _is_timedelta(node.input, one.column))
     ]  # fmt: skip
     names = _of_json(node.input, (*node.by, *[one.column for one in keyed]))
     if not names:

@@ -1,0 +1,108 @@
+"""Rewrites typed expressions for columns of cells; see :mod:`mrcore.plan.rewrite.cells`."""
+
+from __future__ import annotations
+
+from mrcore.engine.expr.cells_operations import result_type
+from mrcore.engine.expr.expression_types import type_of_leaf, typed_call
+from mrcore.engine.expr.expressions import LET, ON_CELLS, Call, Col, Lit, compact, fold, is_native
+from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
+from mrcore.kernels.values.cell_types import JSON_TEXT, is_cell, logical_type
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.formats.row_form import Column
+
+_CONVERSIONS = ("json_", "dt.seconds", "dt.to_microseconds", "dt.from_microseconds")
+"""Prefixes of operations without a kernel whose Python function the kernels can call for each value."""
+_ARGUMENTS_MAX = 3  # that are columns
+
+
+class _Facts(NamedTuple):
+    """What the kernels make of an expression.
+
+    Attributes:
+        type: in which they give it; empty if they cannot compute it.
+        has_cells: it reads or makes cells, or needs a Python function for each value.
+    """
+
+    type: str
+    has_cells: bool
+
+
+def on_cells(expression: Expression, types: Mapping[str, str], *, makes_cells: bool) -> Expression:
+    """Returns an expression for columns of these types, of which some may have cells.
+
+    Args:
+        makes_cells: JSON that the kernels make of plain columns becomes cells, too.
+    """
+    if not isinstance(expression, Call):
+        return expression
+    if expression.operation == "and":  # a scan can still take the conjuncts without cells
+        return compact(Call("and", tuple([on_cells(term, types, makes_cells=False) for term in expression.arguments])))
+    facts = fold(expression, lambda leaf: _facts_of_leaf(leaf, types), _facts_of_call)
+    if not facts.has_cells and not (makes_cells and facts.type == "json"):
+        return expression
+    # What Python computes, and what the kernels make of the text of its objects, has no cells.
+    wrapped = compact(Call(ON_CELLS, (expression, Lit(JSON_TEXT if facts.type == "json" else facts.type))))
+    if facts.type and (not isinstance(wrapped, Call) or wrapped.operation != LET):
+        return wrapped
+    objects = {name: as_objects(name, kind) for name, kind in _cells_in(expression, types).items()}
+    return with_columns_replaced(expression, objects)
+
+
+def as_objects(name: str, kind: str) -> Expression:
+    """Returns a column of cells with its logical type, as it would be without this rewrite."""
+    if kind == JSON_TEXT:  # the kernels have that as they have any JSON
+        return Call(ON_CELLS, (Col(name), Lit("json")))
+    return Call("cells.objects", (Col(name), Lit(logical_type(kind))))
+
+
+def field_of(column: Column) -> Expression:
+    """Returns the expression that takes a field out of the structs in its column."""
+    value: Expression = Col(column.path[0])
+    for depth, key in enumerate(column.path[1:], 2):
+        kind = column.type if depth == len(column.path) else "json"
+        value = Call("list.field", (value, Lit(key), Lit(False), Lit(kind)))
+    return value
+
+
+def with_columns_replaced(expression: Expression, replacements: Mapping[str, Expression]) -> Expression:
+    """Returns an expression that has others in the place of some columns."""
+
+    def of_leaf(leaf: Col | Lit) -> Expression:
+        return replacements.get(leaf.name, leaf) if isinstance(leaf, Col) else leaf
+
+    if not replacements:
+        return expression
+    return compact(fold(expression, of_leaf, lambda call, arguments: Call(call.operation, tuple(arguments))))
+
+
+def _cells_in(expression: Expression, types: Mapping[str, str]) -> dict[str, str]:
+    from mrcore.engine.expr.expressions import columns_in
+
+    return {name: types[name] for name in columns_in(expression) if is_cell(types[name])}
+
+
+def _facts_of_leaf(leaf: Col | Lit, types: Mapping[str, str]) -> _Facts:
+    kind = type_of_leaf(leaf, types)
+    has_objects = isinstance(leaf, Col) and kind not in PLAIN_TYPES and not is_cell(kind)
+    return _Facts("" if has_objects else kind, is_cell(kind))
+
+
+def _facts_of_call(call: Call, arguments: list[_Facts]) -> _Facts:
+    given = [argument.type for argument in arguments]
+    has_cells = any(argument.has_cells for argument in arguments)
+    if not all(given):
+        return _Facts("", has_cells)
+    logical = typed_call(call, list(zip(call.arguments, given, strict=True)))[1]
+    kind = result_type(call, given, logical)
+    literals = tuple([argument if isinstance(argument, Lit) else Col("") for argument in call.arguments])
+    if is_native(Call(call.operation, literals)):
+        return _Facts(kind, has_cells)
+    is_wide = logical in WIDE_TYPES or any(logical_type(argument) in WIDE_TYPES for argument in given)
+    is_called = (is_wide or call.operation.startswith(_CONVERSIONS)) and len(given) <= _ARGUMENTS_MAX
+    return _Facts(kind if is_called else "", has_cells or is_called)
