@@ -78,15 +78,6 @@ def has_lists(expression: Expression) -> bool:
     return fold(expression, lambda _: False, lambda call, inner: call.operation.startswith("list.") or any(inner))
 
 
-def takes_lists_apart(node: Node) -> bool:
-    """Whether a step of a plan looks at the elements of lists."""
-    if isinstance(node, Where):
-        return has_lists(node.condition)
-    if isinstance(node, Select):
-        return any(has_lists(value) for _, value in node.columns)
-    return isinstance(node, Explode)
-
-
 def fit_lists(rows: Node, expression: Expression) -> Expression:
     """Returns an expression whose operations on lists know the types of the elements, and which finds their fields."""
     schema = schema_of(rows)

@@ -10,7 +10,7 @@ import codecs
 from mrcore.engine.expr import expressions
 from mrcore.engine.row_spec import columns_used
 from mrcore.formats.registry import FORMATS
-from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES, Column, JsonLines
+from mrcore.formats.row_form import WIDE_TYPES, Column, JsonLines, is_native_type
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
 
@@ -184,7 +184,7 @@ def before_steps(node: Node) -> Node | None:
 
 def can_be_left(columns: Iterable[Column]) -> bool:
     """Whether a stage can leave rows of these columns in column files, which native code of later stages reads."""
-    return all(column.name and column.type in PLAIN_TYPES and not column.unseen for column in columns)
+    return all(column.name and is_native_type(column.type) and not column.unseen for column in columns)
 
 
 ROW_FORMATS = (*FORMATS, "tabs")

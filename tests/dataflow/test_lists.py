@@ -74,7 +74,7 @@ def test_methods_give_what_polars_gives(tmp_path: Path, kind: str, form: str) ->
         is_rounded = name == "mean()" or (name, kind) == ("sum()", "float")  # Polars adds in another order
         values = expected[name].to_list()
         assert found[name].to_list() == (pytest.approx(values) if is_rounded else values), name
-    assert in_both_tiers(rows, lambda one: one.select(**ours), tmp_path, native=kind != "float") == found.to_dicts()
+    assert in_both_tiers(rows, lambda one: one.select(**ours), tmp_path) == found.to_dicts()
 
 
 @pytest.mark.parametrize("form", ["csv", "parquet"])

@@ -45,7 +45,7 @@ LIMBS = 5
 """A wide number is summed as so many ints, which the aggregation kernels add exactly and in any order."""
 
 _KEY_SIGN = 1 << 8 * WIDE_BYTES - 1
-_DURATIONS = nested_type(Layout("duration", 8, unit="us"))
+_DURATION = Layout("duration", 8, unit="us")
 _MAKE_LISTS = tuple([f"list.{name}" for name in ("slice", "cast", "reverse", "sort", "unique")])
 _WIDE_KERNELS = {
     "equal": "equal", "less": "less", "wide_add": "add", "wide_subtract": "subtract", "wide_multiply": "multiply",
@@ -71,7 +71,7 @@ def result_type(call: Call, given: Sequence[str], logical: str) -> str:
     if logical != "json":
         return logical
     if call.operation == "dt.from_microseconds":
-        return _DURATIONS
+        return nested_type(Layout("list", children=(_DURATION,)) if logical_type(given[0]) == "json" else _DURATION)
     if call.operation == "json_of_key":
         return JSON_TEXT
     if not is_nested(given[0]):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import datetime
 import functools
 import itertools
-import json
 import pickle
 from decimal import Decimal
 from typing import Any
@@ -17,9 +16,9 @@ from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.python.literals import literal
 from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.errors import UsageError
-from mrcore.formats.arrow.arrow_types import PLAIN, TEXT, has_own_type, is_text_if_plain
+from mrcore.formats.arrow.arrow_types import TEXT, is_text_in_output
 from mrcore.formats.csv.csv_header import encode_below_header
-from mrcore.formats.json.json_text import json_encoder, text_in_json
+from mrcore.formats.json.json_text import exact_text, json_encoder, text_in_json
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
 from mrcore.kernels.python.codec import decode_values, encode_values
@@ -180,17 +179,12 @@ class TableLine(CsvLine):
     def __init__(self, columns: tuple[Column, ...]) -> None:
         super().__init__(tuple([column.name for column in columns]))
         self.texts = [column.name for column in columns if column.arrow == TEXT]
-        typed = [one for one in columns if has_own_type(one) or (one.type != "json" and one.arrow != PLAIN)]
-        typed += [one for one in columns if one.arrow == PLAIN and not is_text_if_plain(one.type)]
-        self.pickled = [column.name for column in typed if column.type not in PLAIN_TYPES]
+        self.pickled = [one.name for one in columns if one.type not in PLAIN_TYPES and not is_text_in_output(one)]
 
     def __call__(self, row: dict[str, Any]) -> bytes:
         cells = {name: pickle.dumps(row[name]) for name in self.pickled if row[name] is not None}
-        cells |= {name: _exact_text(row[name]).encode() for name in self.texts if row[name] is not None}
+        cells |= {name: exact_text(row[name]).encode() for name in self.texts if row[name] is not None}
         return super().__call__(row | cells if cells else row)
-
-
-_exact_text = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=text_in_json).encode
 
 
 def line_of(form: str, columns: tuple[Column, ...]) -> Callable[[Any], bytes]:

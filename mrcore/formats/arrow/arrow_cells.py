@@ -100,6 +100,26 @@ def type_of_layout(layout: Layout) -> Any:
     return getattr(arrow, names.get(layout.kind, f"{layout.kind}{bits}"))()
 
 
+def inferred_type(arrow_type: Any) -> Any:
+    """Returns the type that pyarrow infers for the Python objects of a type; None if these differ with pandas.
+
+    It would refuse maps, and take the precision of decimals from their values, so these get types that always fit.
+    """
+    layout = layout_of(arrow_type)
+    if layout is None or any(node.unit == "ns" for node in layout.nodes()):
+        return None
+    return type_of_layout(_widest(layout))
+
+
+def _widest(layout: Layout) -> Layout:
+    if layout.kind in ("int", "float") or (layout.kind == "uint" and layout.width < 8):
+        return Layout(layout.plain_type, 8)
+    if layout.unit:
+        return layout._replace(width=8, unit="us")
+    width = {"date": 4, "binary": 0, "decimal": max(16, layout.width)}.get(layout.kind, layout.width)
+    return layout._replace(width=width, children=tuple(map(_widest, layout.children)))
+
+
 @functools.lru_cache(256)
 def _storage_type(kind: Any) -> Any:
     """Returns the type with the same buffers that has neither extension types nor maps."""

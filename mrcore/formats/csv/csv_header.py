@@ -14,7 +14,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from mrcore.errors import BadRecordError, shown
-from mrcore.formats.json.json_text import json_encoder, text_in_json
+from mrcore.formats.json.json_text import field_text
 from mrcore.formats.row_form import BOM
 from mrcore.kernels.formats.csv import CsvReader
 from mrcore.storage.inputs.remote_files import read_at
@@ -34,7 +34,6 @@ TITLE_LINES_MAX = 50  # above a header, besides comments
 DELIMITERS = ",\t;|\x01^"  # that are detected; Hive writes Ctrl-A
 _SEP = re.compile(rb'"?sep=(.)"?[,;\t]*\r?\n', re.IGNORECASE)
 _SPECIAL = {one: re.compile(rb'[%b"\r\n]' % one) for one in (b",", b"\t")}  # what a text without quotes cannot have
-_json_text = json_encoder(text_in_json)
 
 
 class Header(NamedTuple):
@@ -296,10 +295,7 @@ def _encode(value: Any, special: re.Pattern[bytes]) -> bytes:
         return b""
     if type(value) is int or type(value) is float:
         return str(value).encode()
-    if isinstance(value, bool | dict | list):
-        text = _json_text(value).encode()
-    else:
-        text = value if isinstance(value, bytes) else text_of(value).encode()
+    text = field_text(value)
     return quoted(text) if not text or special.search(text) else text
 
 

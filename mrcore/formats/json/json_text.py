@@ -102,6 +102,8 @@ exact_text = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default
 
 def field_text(value: Any) -> bytes:
     """Returns a value as a field of CSV has it, without quotes: times in the form of ISO 8601, and lists as JSON."""
+    if type(value) is str:
+        return value.encode()
     if isinstance(value, bool | dict | list):
         return row_text(value).encode()
     if isinstance(value, bytes):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from mrcore.config import show_size
+from mrcore.kernels.values.cell_types import logical_type
 from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.outputs import Number, Runs, Top
 from mrcore.plan.physical.reducers import Count, Index, MultiPass
@@ -78,7 +79,7 @@ def _show_files(source: Source) -> str:
     read = source.read
     if isinstance(read, Text):
         return _show_keys(read.keys) + ("" if read.column is None else f" of column {read.column.name}")
-    columns = [f"{column.name} {column.type}" for column in scanned(source).columns]
+    columns = [f"{column.name} {logical_type(column.type)}" for column in scanned(source).columns]
     return f"rows of {', '.join(columns) or 'no column'}"
 
 

@@ -18,7 +18,8 @@ from mrcore.engine.operators.user_functions import PythonFunction, wrap
 from mrcore.engine.row_spec import Grouping, Lookup, Select, columns_after, columns_used, prune, selection_of
 from mrcore.errors import UsageError
 from mrcore.formats.registry import COLUMNAR
-from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles
+from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles, logical_column
+from mrcore.kernels.values.cell_types import is_cell
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
 from mrcore.plan.ordering import SHUFFLES, Required, required_of_inputs, required_orders
@@ -182,7 +183,7 @@ class _Lowering:
             case _ if stage.is_fused and _is_written_by_kernel(node):
                 return self._close_as_rows(stage, columns_of(node) or (), ordered=ordered)
             case _ if stage.is_fused:
-                stage = self._close_fused(self._with_lists_as_rows(stage, ordered=ordered), ordered=ordered)
+                stage = self._close_fused(stage, ordered=ordered)
         operator = operator_of(node)
         assert operator is not None, node
         return _then(stage, operator)
@@ -229,6 +230,8 @@ class _Lowering:
             ordered, kept, cell: as of :class:`Stage`.
         """
         emit = emit or Elements()
+        if not _takes_cells_of_groups(stage, emit):
+            stage = self._close_fused(stage, ordered=ordered)
         exchange = stage.exchange
         if isinstance(stage.emit, Top):
             assert isinstance(emit, Elements | Lines)
@@ -292,21 +295,6 @@ class _Lowering:
             return Stage((Source(msgspec.structs.replace(stage.sources[0].read, columns=columns)),))
         stage = _then(stage, selection_of(columns))
         return self._close_as_rows(stage, columns, ordered=ordered, kept=kept, cell=cell, partition_by=partition_by)
-
-    def _with_lists_as_rows(self, stage: Stage, *, ordered: bool) -> Stage:
-        """Closes an aggregation with lists as rows, if a later step takes lists apart and JSON has their elements."""
-        grouping = stage.grouping
-        if grouping is None or can_be_left(grouping.results):
-            return stage
-        from mrcore.plan.lists import takes_lists_apart
-
-        lists = [aggregate for aggregate in grouping.aggregates if aggregate.definition.returns == "list"]
-        list_names = {aggregate.name for aggregate in lists}
-        is_plain = can_be_left([column for column in grouping.results if column.name not in list_names])
-        is_json = all(grouping.type_of(aggregate.column) in ("string", "int", "float", "bool") for aggregate in lists)
-        if is_plain and is_json and any(map(takes_lists_apart, self._nodes)):
-            return self._close_as_rows(stage, grouping.results, ordered=ordered)
-        return stage
 
     # ---- nodes without a shuffle
 
@@ -431,7 +419,8 @@ class _Lowering:
             elif is_native_result and node.limit is not None and node.limit > FEW_ROWS:
                 stage = self._limit(nodes.Limit(node.input, node.limit, node.columns), stage)
         elif isinstance(node, nodes.Write):
-            emit = Lines(node.format, node.partitions, node.columns, node.folders, text=node.text)
+            columns = tuple(map(logical_column, node.columns))
+            emit = Lines(node.format, node.partitions, columns, node.folders, text=node.text)
             is_scalar_row = stage.grouping is not None and not stage.grouping.by and node.format in ROW_FORMATS
             if not is_native(node) and not is_scalar_row:
                 stage = self._close_fused(stage, ordered=ordered)
@@ -556,6 +545,19 @@ def _with_projection(stage: Stage, node: nodes.Select) -> Stage | None:
     if native_steps(projections, reducer.grouping.results) is None:
         return None
     return msgspec.structs.replace(stage, reducer=reducers.HashAggregate(reducer.grouping, projections))
+
+
+def _takes_cells_of_groups(stage: Stage, emit: Emit) -> bool:
+    """Whether a stage can write its groups itself. An aggregation makes no text of cells, so another stage must."""
+    results = stage.reducer.results if isinstance(stage.reducer, reducers.HashAggregate) else ()
+    cells = {column.name for column in results if is_cell(column.type)}
+    if not cells or isinstance(emit, Number):
+        return True
+    if isinstance(emit, Lines) and emit.table is not None:
+        from mrcore.formats.arrow.arrow_types import is_text_in_output
+
+        return not any(is_text_in_output(column) for column in emit.columns if column.name in cells)
+    return isinstance(emit, Lines) and emit.format == "rows"
 
 
 def _shuffle_key_of(node: Node) -> ShuffleKey | None:

@@ -7,8 +7,10 @@ and after it.
 from __future__ import annotations
 
 from mrcore.formats.registry import COLUMNAR
+from mrcore.formats.row_form import PLAIN_TYPES
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Write, rebuild, walk
+from mrcore.plan.properties import schema_of
 from mrcore.plan.rewrite.caches import use_caches
 from mrcore.plan.rewrite.rules import RULES, forget_times, share
 
@@ -34,7 +36,12 @@ def prepare(plan: Node, memory: int | None = None) -> Node:
         return rewrite(use_caches(plan))
     from mrcore.plan.rewrite.projection_pushdown import prune_columns
 
-    plan = rewrite(use_caches(_optimize_rows(_normalize_rows(plan), memory)))
+    plan = _optimize_rows(_normalize_rows(plan), memory)
+    if plan.is_bounded and any(map(_makes_objects, walk(plan))):
+        from mrcore.plan.rewrite.cells import use_cells
+
+        plan = use_cells(plan)
+    plan = rewrite(use_caches(plan))
     # Only now is it known which rows are stored for several readers, and which steps each scan repeats instead.
     return prune_columns(plan) if plan.is_bounded else plan
 
@@ -95,6 +102,18 @@ def _optimize_rows(plan: Node, memory: int | None) -> Node:
     from mrcore.plan.rewrite.loop_inputs import partition_loop_inputs
 
     return partition_loop_inputs(plan)
+
+
+def _makes_objects(node: Node) -> bool:
+    """Whether a node reads or computes a column that has no plain type."""
+    if isinstance(node, nodes.Cached):
+        return not all(column.type in PLAIN_TYPES for column in node.stored.columns)
+    is_source = isinstance(node, nodes.Table | nodes.RowBatches | nodes.Select | nodes.GroupBy)
+    schema = schema_of(node) if is_source else None
+    if schema is None:
+        return False
+    names = dict(node.columns) if isinstance(node, nodes.Select) else schema
+    return not all(schema[name].type in PLAIN_TYPES for name in names)
 
 
 def keep_types(plan: Node) -> Node:

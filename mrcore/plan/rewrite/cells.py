@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
 
 _ROW_STEPS = nodes.Where | nodes.Select | nodes.Explode
-_STORES = nodes.Limit | nodes.RowIndex | nodes.Checkpoint | nodes.Cache
+_STORES = nodes.Limit | nodes.Slice | nodes.RowIndex | nodes.Checkpoint | nodes.Cache
 """These keep rows in column files, and read no value."""
 _CARRIERS = _STORES | nodes.Order | nodes.Best | nodes.Join | nodes.Union | nodes.Write
 _PASSING_FUNCTIONS = KnownColumns | WithoutColumns | KeysAsText
@@ -103,8 +103,8 @@ class _Rewriter:
                 return _with_objects(node, {one.name: one.type for one in node.stored.columns if is_cell(one.type)})
             case nodes.RowBatches():
                 return self._batch_function(node, _without_cells(inputs[0]))
-            case _ if None in map(schema_of, inputs):
-                return node.reading(tuple(map(_without_cells, inputs) if _needs_objects(node) else inputs))
+            case _ if None in map(schema_of, inputs) or (isinstance(node, nodes.Union) and schema_of(node) is None):
+                return node.reading(tuple(map(_without_cells, inputs)))  # no later step could be rewritten
             case nodes.Where() | nodes.Select():
                 return self._step(node, inputs[0])
             case nodes.Explode():

@@ -47,7 +47,7 @@ def key_json_values(plan: Node) -> Node:
             return node.input.reading((node.reading(node.input.inputs),))
         if isinstance(node, GroupBy):
             node = _parsed_by_reader(node)
-            if (made := _groups(node, spares_first_and_last=False)) is not node:
+            if (made := _groups(node, spares_first_and_last=plan.is_bounded)) is not node:
                 restoring[made.digest] = None
             return made
         if isinstance(node, Best) and (names := _of_json(node.input, node.by)):

@@ -75,6 +75,8 @@ class PurityProver:
     def is_pure(self, expression: Expression, rows: Node) -> bool:
         """Whether an expression is pure on the rows of a node. May read the footers of the Parquet files below it."""
         schema = schema_of(rows)
+        if isinstance(expression, Call) and expression.operation == "cells.objects":  # which only copies a column
+            return True
         if schema is None or not is_native(expression):  # what only Python computes raises on unexpected values
             return False
         names = columns_in(expression)

@@ -8,8 +8,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Col
+from mrcore.formats.arrow.arrow_cells import inferred_type
 from mrcore.formats.arrow.arrow_library import import_pyarrow
-from mrcore.formats.arrow.arrow_types import PLAIN, has_own_type, output_schema
+from mrcore.formats.arrow.arrow_types import PLAIN, has_own_type, name_of, output_schema, output_type
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
 from mrcore.plan.nodes import Select, Write
 from mrcore.plan.properties import schema_of
@@ -40,12 +41,25 @@ def table_end(rows: Node, columns: Sequence[Column], *, plain_types: bool) -> Wr
     objects = [column for column in columns if column.type not in PLAIN_TYPES or column.unseen or not column.name]
     schema = schema_of(rows) or NO_COLUMNS
     untyped = [one for one in objects if schema.logical_type(one.name).unit != TIMEDELTA and not has_own_type(one)]
-    if (plain_types and objects) or any(column.type not in WIDE_TYPES for column in untyped):
+    are_inferred = any(column.type not in WIDE_TYPES for column in untyped)
+    if (plain_types and objects) or any(column.unseen or not column.name for column in untyped):
         return None
     named = Select(rows, tuple([(column.name, Col(column.name)) for column in columns]))
     columns = [replace(one, arrow=PLAIN) if plain_types or one.type == "timestamp" else one for one in columns]
     end = with_output_types(Write(named, "arrow", True, None, tuple(columns)))
+    if are_inferred:
+        end = replace(end, input=named, columns=tuple(map(_as_inferred, columns, end.columns)))
     return None if any(one.type == "json" and not has_own_type(one) for one in end.columns) else end
+
+
+def _as_inferred(column: Column, typed: Column) -> Column:
+    """Returns a column with the type that pyarrow infers from its objects, given the column with its exact type.
+
+    A table has these types if a step has made one of its nested columns, or if JSON files have it.
+    """
+    if column.type != "json":
+        return replace(column, arrow="" if column.type in WIDE_TYPES else PLAIN)
+    return replace(column, arrow=name_of(inferred_type(output_type(typed)), "") if has_own_type(typed) else "")
 
 
 class TableSink(Unresumed):
