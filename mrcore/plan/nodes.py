@@ -701,16 +701,18 @@ def _first_source_below(node: Node) -> Node:
 
 def walk(plan: Node) -> list[Node]:
     """Returns each node of a plan once, in topological order: inputs first."""
-    found: dict[bytes, Node] = {}
-    left = [plan]
-    while left:
-        missing = [one for one in left[-1].inputs if one.digest not in found]
-        if missing:
-            left += reversed(missing)
+    visited: dict[bytes, Node] = {}
+    path = [(plan, iter(plan.inputs))]
+    while path:
+        node, inputs = path[-1]
+        for source in inputs:
+            if source.digest not in visited:
+                path.append((source, iter(source.inputs)))
+                break
         else:
-            node = left.pop()
-            found.setdefault(node.digest, node)
-    return list(found.values())
+            visited[node.digest] = node
+            path.pop()
+    return list(visited.values())
 
 
 def on_top_of(node: Node, steps: Sequence[Node]) -> Node:

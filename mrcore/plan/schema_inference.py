@@ -156,6 +156,10 @@ def _field_of_items(items: nodes.Items, column: Column, position: int) -> Field:
 def _selected_fields(given: Schema, named: Sequence[tuple[str, Expression]]) -> list[Field]:
     fields = []
     for column, (_, expression) in zip(columns_made(given, named), named, strict=True):
+        if isinstance(expression, Col):  # most are, in the projections that rules insert
+            copied = given.field(expression.name)
+            fields.append(Field(column, copied.logical, copied.lineage))
+            continue
         value = evaluate(given, expression)
         if isinstance(expression, Call) and column.arrow:  # native code makes lists, and the column says of what
             fields.append(Field(column, value.logical, Lineage(Origin(column))))
@@ -259,6 +263,8 @@ def _of_join(node: nodes.Join, left: Schema, right: Schema) -> Schema:
 
 def _merged(column: Column, fields: Sequence[Field]) -> Field:
     """Returns the field of a column that has the values of all of these."""
+    if len(fields) == 1:
+        return Field(column, fields[0].logical, fields[0].lineage)
     logical = common_logical_type([field.logical for field in fields])
     lineages = [field.lineage for field in fields if field.lineage is not _NO_VALUES] or [_NO_VALUES]
     if logical.unit == TIMEDELTA:  # other values can only be nulls

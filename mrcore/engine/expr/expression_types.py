@@ -6,10 +6,11 @@ import functools
 from decimal import Decimal
 from typing import Any
 
+import msgspec
+
 from mrcore.engine.expr.expressions import (
     INT_MAX,
     IS_IN,
-    LET,
     OPERATIONS,
     PARSES,
     SET,
@@ -41,6 +42,7 @@ if TYPE_CHECKING:
 CONCAT = "str.concat"  # what a sum of strings becomes
 _ALIKE = ("same", "number")
 _PLAIN: dict[type, str] = {bool: "bool", int: "int", float: "float", str: "string"}
+_SMALL_BYTES = 2048  # of an encoded expression; of larger ones only a few are cached
 _DAY = 86_400_000_000  # microseconds
 
 
@@ -67,20 +69,27 @@ def typed(expression: Expression, types: Mapping[str, str]) -> Expression:
 
 
 def _typed(expression: Expression, types: Mapping[str, str]) -> tuple[Expression, str]:
-    if type(expression) is Call and expression.operation == LET:
-        column_types = tuple([(name, type_of_leaf(Col(name), types)) for name in columns_in(expression)])
-        return _typed_large(expression, repr(expression), column_types)
-    return _typed_anew(expression, types)
+    """Every rule of the planner asks again, and so does each task, so the results are cached."""
+    if not isinstance(expression, Call):
+        return expression, type_of_leaf(expression, types)
+    try:
+        encoded = msgspec.msgpack.encode(expression)
+    except (UnicodeEncodeError, OverflowError, RecursionError):
+        return _typed_anew(expression, types)
+    column_types = tuple([(name, type_of_leaf(Col(name), types)) for name in columns_in(expression)])
+    cached = _typed_small if len(encoded) <= _SMALL_BYTES else _typed_large
+    return cached(expression, encoded, column_types)
 
 
-@functools.lru_cache(maxsize=8)
-def _typed_large(expression: Call, text: str, column_types: tuple[tuple[str, str], ...]) -> tuple[Expression, str]:
-    """The planner and each task ask many times, and hundreds of operations take longer to type than to compute.
-
-    Args:
-        text: of the expression. It tells the literals 1, 1.0 and True apart, which are equal as keys of the cache.
-    """
+def _typed_by_key(
+    expression: Call, encoded: bytes, column_types: tuple[tuple[str, str], ...]
+) -> tuple[Expression, str]:
+    """``encoded`` tells the literals 1, 1.0 and True apart, which are equal as keys of a cache."""
     return _typed_anew(expression, dict(column_types))
+
+
+_typed_small = functools.lru_cache(maxsize=256)(_typed_by_key)
+_typed_large = functools.lru_cache(maxsize=8)(_typed_by_key)
 
 
 def _typed_anew(expression: Expression, types: Mapping[str, str]) -> tuple[Expression, str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import TypesOf
 from mrcore.plan.nodes import (
     Best,
@@ -68,5 +69,7 @@ def _typed_step(node: Node) -> Node:
     types = TypesOf(known)
     if isinstance(node, Where):
         return msgspec.structs.replace(node, condition=typed(node.condition, types))
+    if all(isinstance(expression, Col) for _, expression in node.columns):
+        return node
     columns = tuple([(name, typed(expression, types)) for name, expression in node.columns])
     return msgspec.structs.replace(node, columns=columns)
