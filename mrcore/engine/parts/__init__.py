@@ -114,7 +114,7 @@ class Part:
         raise NotImplementedError
 
     def append_first(self, path: bytes, count: int) -> None:
-        """Appends the first lines or rows of a file of the same kind."""
+        """Appends the first lines of a file of the same kind."""
         raise NotImplementedError
 
     def end_folder(self, folder: str, records: int) -> None:

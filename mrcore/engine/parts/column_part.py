@@ -54,14 +54,6 @@ class ColumnPart(RowPart):
             self._append(batch)
             progress(0)
 
-    def append_first(self, path: bytes, count: int) -> None:
-        """Appends the first rows of a column file."""
-        from mrcore.storage.intermediate.column_slices import read_slice
-
-        batch = Columns(self._types)
-        for _ in read_slice(path, self._names, batch, range(count)):
-            self._append(batch)
-
     def _batches_of(self, path: bytes) -> Iterator[Columns]:
         batch = Columns(self._types)
         return (batch for _ in read_batches(path, self._names, batch))

@@ -207,10 +207,14 @@ class PartJoiner:
         self._steps.left.drop(self._index, unread)
 
     def _shortened(self, part: TaskResult, count: int) -> LeftPart:
+        if (columns := self._stage.left_columns) is not None:
+            from mrcore.runtime.stages.row_slices import copy_rows
+
+            return copy_rows(self._steps, self._index, columns, [(left_part(part), range(count))])[0]
         self._steps.executor.fetch([part.output])
         if self._kind == "run":
             return self._merger().write_first(part, self._new_path(), count)
-        with self._open_part(PartWrite(columns=self._stage.left_columns)) as first:
+        with self._open_part(PartWrite()) as first:
             first.append_first(part.output, count)
         return _left_of(first)
 

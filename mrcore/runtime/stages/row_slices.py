@@ -1,29 +1,32 @@
 """Cuts the output of a stage to a range of its rows, for ``slice()``, ``tail()`` and ``reverse()``.
 
 A task cannot know the position of its rows, so the driver cuts the column files that the tasks leave: it keeps whole
-files, and copies at most two in part. If the footers of the input give the positions, tasks read only the wanted rows.
+files, and has at most two copied in part. If footers give the positions, tasks read only the wanted rows.
 """
 
 from __future__ import annotations
+
+import itertools
 
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Select
-from mrcore.engine.spec import PartWrite, RowSource
+from mrcore.engine.spec import PartWrite, RowSource, TaskSpec, WriteRows
 from mrcore.errors import InputError
-from mrcore.formats.row_form import Parquet
-from mrcore.kernels.values.columns import Columns
+from mrcore.executors.base import Step
+from mrcore.formats.row_form import ColumnFiles, Parquet
 from mrcore.plan.physical.scans import LeftRows, Rows
-from mrcore.runtime.stages.left_parts import LeftPart, span_of
-from mrcore.storage.intermediate.column_slices import read_slice, rows_within
+from mrcore.runtime.stages.left_parts import LeftPart, left_part, span_of
+from mrcore.storage.intermediate.column_slices import rows_within
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.engine.spec import Span, TaskSpec
+    from mrcore.engine.spec import Span
     from mrcore.formats.parquet.parquet_footer import RowGroup
+    from mrcore.formats.row_form import Column
     from mrcore.plan.physical.outputs import RowSlice
     from mrcore.runtime.stages.stage_steps import StageSteps
 
@@ -34,19 +37,21 @@ if TYPE_CHECKING:
 def leave_slice(steps: StageSteps, index: int, parts: Sequence[LeftPart], wanted: RowSlice) -> None:
     """Keeps some rows of a stage's column files for its readers. That is at least one file, even without rows."""
     positions = wanted.positions(sum(part.rows for part in parts))
-    kept: list[LeftPart] = []
+    pieces: list[tuple[LeftPart, range]] = []
     first_row = 0
     for part in parts:
-        rows = rows_within(positions, first_row, part.rows)
+        if rows := rows_within(positions, first_row, part.rows):
+            pieces.append((part, rows))
         first_row += part.rows
-        # A task that has dropped its first rows still reports their bytes, by which readers choose their part files.
-        is_exact = bool(kept) or not wanted.last_rows
-        if rows and len(rows) == part.rows and is_exact:
-            kept.append(part._replace(payload=part.raw_bytes))
-        elif rows:
-            kept.append(_copy(steps, index, wanted, len(kept), part, rows))
-    if not kept:
-        kept.append(_copy(steps, index, wanted, 0, None, range(0)))
+    # A task that has dropped its first rows still reports their bytes, by which readers choose their part files.
+    are_cut = [len(rows) < part.rows or bool(wanted.last_rows and not at) for at, (part, rows) in enumerate(pieces)]
+    to_cut = list(itertools.compress(pieces, are_cut))
+    copies = iter(copy_rows(steps, index, wanted.columns, to_cut) if to_cut else ())
+    kept = [
+        next(copies) if is_cut else part._replace(payload=part.raw_bytes)
+        for (part, _), is_cut in zip(pieces, are_cut, strict=True)
+    ]
+    kept = kept or copy_rows(steps, index, wanted.columns, [])
     kept_paths = {part.path for part in kept}
     if wanted.is_reversed:
         kept = [part._replace(is_reversed=True) for part in reversed(kept)]
@@ -54,15 +59,21 @@ def leave_slice(steps: StageSteps, index: int, parts: Sequence[LeftPart], wanted
     steps.left.drop(index, [part.path for part in parts if part.path not in kept_paths])
 
 
-def _copy(steps: StageSteps, index: int, wanted: RowSlice, number: int, part: LeftPart | None, rows: range) -> LeftPart:
-    with steps.open_part(f"slice-{index}-{number}", PartWrite(columns=wanted.columns)) as copy:
-        if part is not None:
-            steps.executor.fetch([part.path])
-            names = [column.name for column in wanted.columns]
-            batch = Columns([column.type for column in wanted.columns])
-            for _ in read_slice(part.path, names, batch, rows):
-                copy.add(batch)
-    return LeftPart(copy.path, copy.size, copy.raw_bytes, raw_bytes=copy.raw_bytes, rows=copy.rows)
+def copy_rows(
+    steps: StageSteps, index: int, columns: tuple[Column, ...], pieces: Sequence[tuple[LeftPart, range]]
+) -> list[LeftPart]:
+    """Copies some rows of each of some column files; without any, returns one file that has no rows.
+
+    Tasks do it, and not the driver: a resumed run finds their results in the journal when the files are gone.
+    """
+    spans = [(replace(span_of(part), row_range=(rows.start, rows.stop)),) for part, rows in pieces]
+    sources = [RowSource(of_task, ColumnFiles(), columns) for of_task in spans or [()]]
+    grant = steps.grant
+    specs = [
+        TaskSpec(task, source, (WriteRows(),), PartWrite(columns=columns), grant.memory, grant.survives)
+        for task, source in enumerate(sources)
+    ]
+    return [left_part(result) for result in steps.run(index, Step("copy", specs, stays=True))[0]]
 
 
 # ---- before the tasks

@@ -18,14 +18,14 @@ HELD_BYTES_MAX = 2 << 20  # of the batches that may be among the last ones; earl
 
 
 def read_slice(
-    path: bytes, names: Sequence[str], columns: Columns, rows: range | None, offsets: range | None = None,
-    first_row: int | None = None, *, backward: bool = False,
+    path: bytes, names: Sequence[str], columns: Columns, rows: range | None, offsets: range, first_row: int | None, *,
+    backward: bool,
 ) -> Iterator[tuple[int, int]]:  # fmt: skip
     """Does what :func:`mrcore.storage.intermediate.column_file.read_batches` does, for some rows.
 
     Args:
         rows: their numbers in the file; None: all.
-        offsets: at which their batches begin; None: any.
+        offsets: at which their batches begin.
         backward: the rows come from the last to the first, and both their numbers and offsets count from the end.
     """
     with _SlicedFile(path, names, columns, first_row) as file:
@@ -39,7 +39,7 @@ def rows_within(positions: range, first: int, count: int) -> range:
 
 class _SlicedFile(ColumnFile):
     def read_slice(
-        self, columns: Columns, wanted: range | None, offsets: range | None, *, backward: bool
+        self, columns: Columns, wanted: range | None, offsets: range, *, backward: bool
     ) -> Iterator[tuple[int, int]]:
         entries = reversed(list(self._entries())) if backward else self._entries()
         next_row = 0
@@ -48,7 +48,7 @@ class _SlicedFile(ColumnFile):
             next_row += count
             kept = range(count) if wanted is None else rows_within(wanted, first, count)
             offset = self._end - end if backward else at
-            if not kept or (offsets is not None and offset not in offsets):
+            if not kept or offset not in offsets:
                 continue
             self._read(at, end, count)
             if backward:
