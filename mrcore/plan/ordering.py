@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import enum
 
+from mrcore.engine.expr.expressions import Col
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
 from mrcore.tuples import NamedTuple
@@ -145,22 +146,54 @@ _ELEMENT_WISE = (
 """The nodes that keep the order of their input without requiring it."""
 
 
-def _keeps_input_order(node: Node) -> bool:
-    return isinstance(node, _ELEMENT_WISE) or (isinstance(node, nodes.Join) and node.how == "cross")
+def _follows_inputs(node: Node) -> bool:
+    return isinstance(node, (*_ELEMENT_WISE, nodes.Join, nodes.GroupBy, nodes.Best))
 
 
-@nodes.cached_in_nodes(lambda node: node.inputs if _keeps_input_order(node) else ())
+@nodes.cached_in_nodes(lambda node: node.inputs if _follows_inputs(node) else ())
 def delivered_order(node: Node) -> Ordering:
     """Returns what is known of the logical order of a node's elements."""
     if isinstance(node, nodes.Order):
         return Ordering(node.by, is_explicit=True)
-    if isinstance(node, nodes.GroupBy):
-        return Ordering(tuple([(name, False) for name in node.by]), is_unique=True)
-    if not _keeps_input_order(node):
+    if not _follows_inputs(node):
         return Ordering()
     of_inputs = [delivered_order(source) for source in node.inputs]
-    if isinstance(node, nodes.Where):
-        return of_inputs[0]
+    first = of_inputs[0]
+    match node:
+        case nodes.GroupBy() | nodes.Best():
+            by = tuple([(name, False) for name in node.by])
+            return Ordering(by, isinstance(node, nodes.GroupBy), _is_sorted_by_key(first, node.by))
+        case nodes.Join() if node.maintain_order:  # every strategy leaves its rows in order
+            return Ordering()
+        case nodes.Join() if node.how != "cross":
+            is_explicit = any(map(_is_sorted_by_key, of_inputs, (node.left_on, node.right_on)))
+            return Ordering(((node.left_on[0], False),), is_explicit=True) if is_explicit else Ordering()
+        case nodes.Where():
+            return first
+        case nodes.Select():
+            by = renamed_key(first.by, node)
+            return first._replace(by=by, is_unique=first.is_unique and len(by) == len(first.by))
     explicit = [ordering for ordering in of_inputs if ordering.is_explicit]
     is_stored = isinstance(node, nodes.SortedRows) or all(ordering.is_stored for ordering in explicit)
-    return Ordering(is_explicit=bool(explicit), is_stored=is_stored)
+    by = first.by if isinstance(node, nodes.Checkpoint) else ()
+    return Ordering(by, is_explicit=bool(explicit), is_stored=is_stored)
+
+
+def _is_sorted_by_key(ordering: Ordering, keys: tuple[str, ...]) -> bool:
+    """Whether the program has sorted the input of a shuffle as that sorts it again, so that the order must last."""
+    return ordering.is_explicit and bool(keys) and ordering.by[:1] == ((keys[0], False),)
+
+
+def renamed_key(by: SortKey, select: nodes.Select) -> SortKey:
+    """Returns the leading columns of a sort key that a projection keeps, by their new names."""
+    if not by:
+        return by
+    values = dict(select.columns)
+    copies = {value.name: name for name, value in reversed(select.columns) if type(value) is Col}
+    renamed = []
+    for name, descends in by:
+        is_kept = values.get(name) == Col(name) or (select.keeps and name not in values)
+        if not is_kept and name not in copies:
+            break
+        renamed.append((name if is_kept else copies[name], descends))
+    return tuple(renamed)

@@ -10,6 +10,7 @@ from mrcore.engine.row_spec import RowAggregate
 from mrcore.errors import BudgetError, JobCancelledError
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.plan import nodes
+from mrcore.plan.lost_sorts import ignoring_lost_sorts
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.physical.operator_choice import operator_of
 from mrcore.plan.rewrite.caches import use_caches
@@ -40,9 +41,10 @@ def take_if_cheap(plan: nodes.Node, count: int) -> list[Any] | None:
         return None
     due_s = time.monotonic() + SECONDS_MAX
     try:
-        if any(_multiplies(step, due_s) for step in steps if isinstance(step, nodes.Join)):
-            return None
-        return _run(nodes.Collect(plan, count), due_s).elements
+        with ignoring_lost_sorts():
+            if any(_multiplies(step, due_s) for step in steps if isinstance(step, nodes.Join)):
+                return None
+            return _run(nodes.Collect(plan, count), due_s).elements
     except (BudgetError, JobCancelledError):
         return None
 

@@ -15,6 +15,7 @@ from mrcore.dataflow.methods.row_methods import column, null_of
 from mrcore.dataflow.methods.slicing import reversed_rows
 from mrcore.dataflow.methods.summary import is_number
 from mrcore.errors import UsageError
+from mrcore.plan.lost_sorts import ignoring_lost_sorts
 from mrcore.plan.properties import columns_of
 
 TYPE_CHECKING = False
@@ -44,8 +45,14 @@ def _shape(rows: Rows) -> tuple[int, int] | None:
     return (found[0]["len"], len(rows.columns)) if found else None
 
 
+def _is_empty(rows: Rows) -> bool:
+    with ignoring_lost_sorts():
+        return not rows.take(1)
+
+
 def _item(rows: Rows) -> Any:
-    found = rows.head(2).to_dicts()
+    with ignoring_lost_sorts():
+        found = rows.head(2).to_dicts()
     if len(found) != 1 or len(found[0]) != 1:
         raise UsageError("item() needs one row with one column: otherwise write collect()[0]['column']")
     return next(iter(found[0].values()))
@@ -55,7 +62,7 @@ _AGGREGATES = ("sum", "mean", "median", "std", "var", "min", "max")
 _METHODS: dict[str, Callable[..., Any]] = {
     **{name: functools.partial(_of_each, name) for name in _AGGREGATES},
     "n_unique": lambda rows, subset=None: rows.unique(subset).size(),
-    "is_empty": lambda rows: not rows.take(1),
+    "is_empty": _is_empty,
     "item": _item,
     "reverse": reversed_rows,
     "rows": lambda rows: [tuple(row.values()) for row in rows.to_dicts()],

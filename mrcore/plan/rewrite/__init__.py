@@ -36,6 +36,7 @@ def prepare(plan: Node, memory: int | None = None) -> Node:
         return rewrite(use_caches(plan))
     from mrcore.plan.rewrite.projection_pushdown import prune_columns
 
+    _note_lost_sorts(plan)
     plan = _optimize_rows(_normalize_rows(plan), memory)
     if plan.is_bounded and any(map(_makes_objects, walk(plan))):
         from mrcore.plan.rewrite.cells import use_cells
@@ -44,6 +45,14 @@ def prepare(plan: Node, memory: int | None = None) -> Node:
     plan = rewrite(use_caches(plan))
     # Only now is it known which rows are stored for several readers, and which steps each scan repeats instead.
     return prune_columns(plan) if plan.is_bounded else plan
+
+
+def _note_lost_sorts(plan: Node) -> None:
+    kinds = set(map(type, walk(plan)))
+    if kinds & {nodes.Order, nodes.SortLines} and kinds & {nodes.Join, nodes.GroupBy, nodes.Best, nodes.Distinct}:
+        from mrcore.plan.lost_sorts import note_lost_sorts
+
+        note_lost_sorts(plan)
 
 
 def _normalize_rows(plan: Node) -> Node:

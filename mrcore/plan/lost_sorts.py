@@ -1,0 +1,264 @@
+"""Finds the sorts of a program that a later step discards before another one depends on their order.
+
+Joins, ``unique()`` and ``group_by()`` sort their rows by key. In pandas most of them keep the order of their input, so
+a program that sorts first, and then takes ``first()`` or ``head()``, silently gets other rows than its author meant.
+
+The plan is walked from its scans to its end, as the program wrote it. A node that this module does not know ends the
+search, because a false note would teach users to ignore the true ones.
+"""
+
+from __future__ import annotations
+
+from mrcore.engine.expr.expressions import Col, columns_in
+from mrcore.notes import note, rewritten_notes
+from mrcore.plan import nodes
+from mrcore.plan.nodes import Node
+from mrcore.plan.ordering import renamed_key
+from mrcore.plan.partition_wise import PartitionsBegin, PartitionsEnd
+from mrcore.plan.properties import columns_of
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+    from contextlib import AbstractContextManager
+
+    from mrcore.plan.ordering import SortKey
+
+_DISCARDS = "sorts its rows by key, and so discards the order of an earlier sort"
+_MAINTAIN = "pass maintain_order={} to it, or sort after it"
+_KEEP_ORDER = (nodes.Where, nodes.Explode, nodes.Sample, nodes.Checkpoint, nodes.Cache, nodes.Verify)
+_CHANGE_COLUMNS = (nodes.Apply, nodes.RowBatches, nodes.Batches)  # in unknown ways, but keep the order
+
+
+class _Loss(NamedTuple):
+    """A step that has discarded a sort.
+
+    Attributes:
+        step, remedy: as the note has them.
+        intact_within: rows with equal values in these columns are still in the sort's order; None: no such columns.
+        behind: a later sort has these keys, so the lost order only decides among its ties.
+    """
+
+    step: str
+    remedy: str
+    intact_within: frozenset[str] | None
+    behind: frozenset[str] = frozenset()
+
+
+class _State(NamedTuple):
+    """What has become of the last sort below a node.
+
+    Attributes:
+        is_sorted: the rows are in its order.
+        by: its leading keys, as far as they are still columns.
+        derived: the columns that are computed from its first key, and so may ascend with it.
+        is_used: a step has depended on it, which may be all that it was for.
+        positions: for each temporary column of row numbers, the state that a sort by it restores.
+    """
+
+    is_sorted: bool = False
+    by: SortKey = ()
+    derived: frozenset[str] = frozenset()
+    is_used: bool = False
+    loss: _Loss | None = None
+    positions: tuple[tuple[str, _State], ...] = ()
+
+
+_UNSORTED = _State()
+
+
+def note_lost_sorts(plan: Node) -> None:
+    """Prints a note for each step that discards a sort on which a later step depends."""
+    states: dict[bytes, _State] = {}
+    before_markers: dict[bytes, _State] = {}  # by their label
+    notes: dict[tuple[str, str], str] = {}
+    for node in nodes.walk(plan):
+        inputs = [states[source.digest] for source in node.inputs]
+        for name, state, within in _dependent_steps(node, inputs):
+            loss = state.loss
+            if loss is not None and _is_lost_within(loss, within):
+                text = f"{loss.step} {_DISCARDS}, on which {name} depends: {loss.remedy}"
+                notes.setdefault((loss.step, loss.remedy), text)
+        state = _state_after(node, inputs) if inputs else _UNSORTED
+        if isinstance(node, PartitionsBegin):
+            before_markers[node.label] = state
+        elif isinstance(node, PartitionsEnd) and state.loss and not before_markers[node.label].loss:
+            # Of the methods that expand to steps between markers, only this one may leave its rows in another order.
+            state = state._replace(loss=state.loss._replace(step="unique()", remedy=_MAINTAIN.format(True)))
+        states[node.digest] = state
+    for text in notes.values():
+        note(text)
+
+
+def ignoring_lost_sorts() -> AbstractContextManager[None]:
+    """Returns a context for jobs that take some first rows, but do not care which."""
+    return rewritten_notes(lambda text: "" if _DISCARDS in text else text)
+
+
+# ---- the steps that depend on an order
+
+
+def _dependent_steps(node: Node, inputs: list[_State]) -> Iterator[tuple[str, _State, Iterable[str]]]:
+    """Yields the name of a step that shows the order of an input, that input's state, and the keys of its groups."""
+    match node:
+        case nodes.Limit():
+            yield "head() or limit()", inputs[0], ()
+        case nodes.Collect() if node.limit is not None:
+            yield "take() or show()", inputs[0], ()
+        case nodes.Slice():
+            yield "reverse()" if node.is_reversed else "slice() or tail()", inputs[0], ()
+        case nodes.RowIndex() if not isinstance(node, nodes.RowPosition):
+            yield "the position of a row", inputs[0], ()
+        case nodes.PositionOrder():
+            yield "maintain_order=True", dict(inputs[0].positions).get(node.by[0][0], _UNSORTED), ()
+        case nodes.Join() if node.maintain_order:
+            yield f"maintain_order={node.maintain_order!r}", inputs[node.maintain_order == "right"], ()
+        case nodes.GroupBy() if (function := _order_sensitive_function(node)) is not None:
+            yield "a list in agg()" if function == "collect" else f"{function}()", inputs[0], node.by
+        case nodes.Best() if _takes_rows_by_position(node, inputs[0]):
+            yield "the choice of rows for each key", inputs[0], node.by
+
+
+def _order_sensitive_function(groups: nodes.GroupBy) -> str | None:
+    sensitive = [aggregate for aggregate in groups.aggregates if aggregate.definition.is_order_sensitive]
+    return sensitive[0].function if sensitive else None
+
+
+def _takes_rows_by_position(best: nodes.Best, state: _State) -> bool:
+    """Whether a top-N is that of ``unique()`` or ``head()``, which has no order of its own, among rows that differ."""
+    ranked_by_input = {*best.by, *dict(state.positions)}
+    has_other_columns = any(column.name not in ranked_by_input for column in columns_of(best) or ())
+    return has_other_columns and all(name in ranked_by_input for name, _ in best.order)
+
+
+def _is_lost_within(loss: _Loss, keys: Iterable[str]) -> bool:
+    """Whether rows with equal values of some keys are out of the sort's order."""
+    within = frozenset(keys)
+    return loss.behind <= within and not (loss.intact_within is not None and loss.intact_within <= within)
+
+
+# ---- what a step does to an order
+
+
+def _state_after(node: Node, inputs: list[_State]) -> _State:
+    state = inputs[0]
+    match node:
+        case nodes.Order():
+            return _after_sort(node, state)
+        case nodes.SortLines():
+            return _State(is_sorted=bool(node.order.keys) or node.order.reverse)  # else distinct() has the same order
+        case nodes.Select():
+            return _after_projection(node, state)
+        case nodes.RowPosition():
+            return state._replace(positions=(*state.positions, (node.name, state)))
+        case nodes.Limit() | nodes.RowIndex():
+            return state._replace(is_used=True)
+        case nodes.Slice():
+            return state._replace(is_used=True, by=() if node.is_reversed else state.by)
+        case nodes.Join():
+            return _after_join(node, *inputs)
+        case nodes.GroupBy():
+            return _after_groups(node, state)
+        case nodes.Best() if all(name in (*node.by, *dict(state.positions)) for name, _ in node.order):
+            return _sorted_by_key(state, node.by, "group_by().head()", "sort after it")
+        case nodes.Distinct() if state.is_sorted and not state.is_used:
+            return _State(loss=_Loss("distinct()", "sort after it", None))
+        case nodes.Union():
+            return next((branch for branch in inputs if branch.loss), _State(all(one.is_sorted for one in inputs)))
+        case _ if isinstance(node, (*_KEEP_ORDER, *_CHANGE_COLUMNS)):
+            return state
+    return _UNSORTED
+
+
+def _after_sort(sort: nodes.Order, state: _State) -> _State:
+    positions = dict(state.positions)
+    if sort.by[0][0] in positions:
+        return positions[sort.by[0][0]]
+    loss = state.loss and state.loss._replace(behind=frozenset(dict(sort.by)))
+    return _State(is_sorted=True, by=sort.by, loss=loss, positions=state.positions)
+
+
+def _after_projection(select: nodes.Select, state: _State) -> _State:
+    if state == _UNSORTED:
+        return state
+    computed = dict(select.columns)
+    copies = {value.name: name for name, value in reversed(select.columns) if type(value) is Col}
+
+    def new_name(name: str) -> str | None:
+        return name if computed.get(name, Col(name) if select.keeps else None) == Col(name) else copies.get(name)
+
+    def renamed(names: frozenset[str]) -> frozenset[str]:
+        return frozenset([new_name(name) or "" for name in names])  # no key has an empty name
+
+    sources = {*state.derived, *dict(state.by[:1])}
+    derived = [name for name, value in select.columns if not sources.isdisjoint(columns_in(value))]
+    loss = state.loss
+    if loss is not None:
+        intact_within = None if loss.intact_within is None else renamed(loss.intact_within)
+        loss = loss._replace(intact_within=intact_within, behind=renamed(loss.behind))
+    # sample() replaces the positions by their hashes, and a sort by these is none that the program asks for.
+    positions = [(name, before if new_name(name) == name else _UNSORTED) for name, before in state.positions]
+    return state._replace(
+        by=renamed_key(state.by, select),
+        derived=renamed(state.derived).union(derived),
+        loss=loss,
+        positions=tuple([position for position in positions if select.keeps or position[0] in computed]),
+    )
+
+
+def _after_join(join: nodes.Join, left: _State, right: _State) -> _State:
+    if join.maintain_order == "right":
+        return _renamed_to_left(join, right)._replace(positions=left.positions)
+    if join.keeps_an_order:
+        return left
+    if left.is_sorted or left.loss or join.how in ("semi", "anti"):
+        side = "left"
+        state = left
+    else:
+        side = "right"
+        # A lookup table is often sorted only to pick its rows, or to compute a column.
+        state = _UNSORTED if right.is_used or right.loss else _renamed_to_left(join, right)
+    keys = [name for name in join.left_on if not name.startswith("join key ")]  # those of how="full" are copies
+    step = f"join(on={', '.join(keys)})" if keys else "join()"
+    state = _sorted_by_key(state, join.left_on, step, _MAINTAIN.format(repr(side)))
+    return state._replace(positions=left.positions)
+
+
+def _renamed_to_left(join: nodes.Join, right: _State) -> _State:
+    """Returns the state of the right input for the output of a join, in which only its keys are followed."""
+    names: Mapping[str, str] = dict(zip(join.right_on, join.left_on, strict=True))
+    by = []
+    for name, descends in right.by:
+        if name not in names:
+            break
+        by.append((names[name], descends))
+    loss = right.loss and right.loss._replace(intact_within=None)
+    return _State(right.is_sorted, tuple(by), is_used=right.is_used, loss=loss)
+
+
+def _after_groups(groups: nodes.GroupBy, state: _State) -> _State:
+    """A sort that decides the values of groups is not meant for their order, unless it begins with a key of theirs."""
+    begins_with_key = bool(state.by) and state.by[0][0] in groups.by
+    is_for_values = state.is_used or _order_sensitive_function(groups) is not None
+    may_ascend = not begins_with_key and bool(groups.by) and groups.by[0] in state.derived
+    if not state.is_sorted or not groups.by or may_ascend or (is_for_values and not begins_with_key):
+        return _State(positions=state.positions)
+    if groups.aggregates:
+        return _sorted_by_key(state, groups.by, "group_by()", _MAINTAIN.format(True))
+    remedy = "write unique(maintain_order=True), or sort after it"
+    return _sorted_by_key(state, groups.by, "unique() or distinct()", remedy)
+
+
+def _sorted_by_key(state: _State, keys: tuple[str, ...], step: str, remedy: str) -> _State:
+    """Returns the state after a step that sorts by ascending keys, and keeps the order of the rows of each."""
+    if not state.is_sorted:
+        if state.loss is None or state.loss.intact_within is None:
+            return state
+        return state._replace(loss=state.loss._replace(intact_within=state.loss.intact_within.union(keys)))
+    common = 0
+    while common < len(keys) and state.by[common : common + 1] == ((keys[common], False),):
+        common += 1
+    if common == len(keys) or 0 < common == len(state.by):  # the rows are in the sort's order anyway
+        return state
+    return _State(loss=_Loss(step, remedy, frozenset(keys[common:])), positions=state.positions)
