@@ -17,7 +17,6 @@ typedef struct {
     uint32_t run; /* the last class, with the flag RUNS */
 } writer;
 
-/* Returns the class of the character at `at`, or -1, and sets its size. A byte that begins none counts as U+FFFD. */
 static inline int32_t class_at(const mr_shapes *shapes, mr_string text, size_t at, size_t *size)
 {
     uint32_t point = text.at[at];
@@ -43,6 +42,11 @@ static inline int32_t class_at(const mr_shapes *shapes, mr_string text, size_t a
         *entry = (uint32_t)found | plane << PLANE_SHIFT;
     }
     return (int32_t)(*entry & ((1u << PLANE_SHIFT) - 1));
+}
+
+int32_t mr_shapes_class(const mr_shapes *shapes, mr_string text, size_t at, size_t *size)
+{
+    return class_at(shapes, text, at, size);
 }
 
 /* Appends the symbol of a class. A stray byte gets none of several bytes, which might not fit into the room. */

@@ -41,6 +41,10 @@ typedef struct {
 /* Completes the tables when `bytes` and `vector` are set. */
 void mr_shapes_prepare(mr_shapes *shapes);
 
+/* Returns the class of the character at an offset, or -1 if `classify` failed, and sets its size. A byte that begins none
+ * has the size 1, and counts as U+FFFD. */
+int32_t mr_shapes_class(const mr_shapes *shapes, mr_string text, size_t at, size_t *size);
+
 /* All zero at the start of a text. */
 typedef struct {
     size_t at;    /* where to go on; behind the end: nothing is left */

@@ -32,7 +32,7 @@ def check(pattern: str, texts: list[str], calls: list[Any] = CALLS) -> None:
             assert one == other, (name, pattern, text)
 
 
-@pytest.mark.parametrize("library", ["RE2", "re"])
+@pytest.mark.parametrize("library", ["RE2", "re", "backtracking"])
 @pytest.mark.parametrize("count", [50, pytest.param(3000, marks=pytest.mark.soak)])
 def test_random_patterns(monkeypatch: pytest.MonkeyPatch, library: str, count: int) -> None:
     pytest.importorskip("polars")

@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+from mrcore.engine.regex import search
 from mrcore.engine.regex.search import Search
 from mrcore.formats.arrow import arrow_regex
 
@@ -49,7 +50,8 @@ def random_texts(rng: random.Random, count: int) -> list[str]:
 
 
 def use_library(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
-    """Gives all shapes to ``RE2`` that it can match, or all to ``re``."""
+    """Gives all shapes to ``RE2`` that it can match, or all to ``re``; or all texts to ``backtracking`` first."""
+    monkeypatch.setattr(search, "MISSES_MAX", 0 if name == "backtracking" else 2**62)
     if name == "re":
         monkeypatch.setattr(arrow_regex, "is_installed", lambda: False)
     else:

@@ -13,6 +13,7 @@ import re
 import threading
 from typing import NamedTuple
 
+from mrcore.engine.regex.program import WORD_SET, Instruction, program_of
 from mrcore.engine.regex.syntax import (
     Anchor,
     Group,
@@ -37,6 +38,7 @@ if TYPE_CHECKING:
 STEPS_MAX = 1 << 20  # that backtracking may take on a text in the worst case, for ``re`` to get it instead of RE2
 FEW = 16  # texts that ``re`` matches in the time that a call of pyarrow takes
 FEW_IN_ALL = 20_000  # and in the time that its import takes
+MISSES_MAX = 200  # new shapes after which the kernel asks itself whether its cache pays
 SHORT = 1000  # symbols of a text in which ``re`` may search for several matches
 _WIDE_WORDS, _WIDE_OTHERS = range(0x4E00, 0xA000), range(0xE000, 0xF900)  # symbols after ASCII; \w of re has the first
 _IN_PYTHON = {r"\z": r"\Z", r"\B": r"(?!\b)"}
@@ -85,6 +87,7 @@ class Search:
         is_anchored: a match begins where the text does.
         has_context: the characters next to a match matter.
         shortest: the length of the shortest match.
+        misses_max: see ``MISSES_MAX``.
     """
 
     def __init__(self, pattern: Pattern, groups: tuple[int, ...], limit: int) -> None:
@@ -108,6 +111,8 @@ class Search:
         self._free = set(range(128)) - {ord("\n")} if self._has_lines else set(range(128))
         self._wide = {True: iter(_WIDE_WORDS), False: iter(_WIDE_OTHERS)}
         self._has_wide, self._asked = False, 0
+        self._sets: dict[int, int] = {}  # of each symbol, as bits
+        self.misses_max = MISSES_MAX
         self._written: dict[tuple[bool, bool], str] = {}
 
     # ---- symbols ------------------------------------------------------------------------------------
@@ -158,9 +163,18 @@ class Search:
             symbol = point if is_line_end else self._new_symbol(is_word=is_word)
             self._classes[key] = symbol, self._flags(leaves, is_line_end=is_line_end)
             self._written.clear()
+            self._sets[symbol] = sum([1 << number for number in leaves if number < WORD_SET]) | is_word << WORD_SET
             for number in sorted(leaves):
                 self._members[number].append(symbol)
         return self._classes[key]
+
+    def sets_of(self, symbol: int) -> int:
+        """Returns a bit for each set that has a symbol; see ``csrc/expr/mr_backtrack.h``."""
+        return self._sets[symbol]
+
+    def program(self) -> list[Instruction]:
+        """Returns the instructions for backtracking; none if the pattern is not fit for that."""
+        return program_of(self._pattern, self.groups) or []
 
     def _new_symbol(self, *, is_word: bool) -> int:
         """ASCII characters come first, and there are enough symbols in ASCII for all of them."""

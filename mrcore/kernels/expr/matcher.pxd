@@ -1,4 +1,4 @@
-from mrcore.kernels.base._c cimport mr_column, mr_string, uint8_t, uint32_t
+from mrcore.kernels.base._c cimport mr_column, mr_string, int64_t, mr_status, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
 from libc.stdint cimport int32_t
 
@@ -15,6 +15,19 @@ cdef extern from "expr/mr_shapes.h" nogil:
         int is_anchored
         int has_context
         int is_prefix
+
+cdef extern from "expr/mr_backtrack.h" nogil:
+    ctypedef struct mr_regex_instruction:
+        uint32_t operation, a, b
+    ctypedef struct mr_backtracker:
+        const mr_shapes *shapes
+        const mr_regex_instruction *program
+        uint32_t slot_count
+        uint64_t byte_sets[256]
+        const uint64_t *symbol_sets
+    int64_t mr_backtrack_budget(size_t size)
+    mr_status mr_backtrack_search(const mr_backtracker *, mr_string text, size_t start, int64_t *budget, uint32_t *bounds,
+                                  uint32_t *slots)
 
 cdef extern from "base/mr_column.h" nogil:
     enum: MR_BATCH
@@ -33,10 +46,18 @@ cdef class Matcher:
     cdef bint is_literal
     cdef size_t groups, limit, slots, entries, cached
     cdef Pages points
+    cdef mr_backtracker backtracker  # without a program until the cache has missed too often
+    cdef Pages instructions, symbol_sets
+    cdef size_t lookups, misses  # of the cache, since they were last judged
+    cdef size_t misses_max  # from which on they are judged
+    cdef bint backtracks
     cdef Scratch table, known, known_spans, pending, visits, shape, places, found
     cdef uint32_t counts[MR_BATCH]  # of matches in each row; `found` has a Span for each group of each match
     cdef int match(self, const mr_column *column, size_t rows) except -1
     cdef int match_literal(self, mr_string text, size_t row) except -1
+    cdef int judge_cache(self) except -1
+    cdef int load_program(self) except -1
+    cdef int backtrack(self, mr_string text, size_t row) except -1
     cdef int visit(self, mr_string text, size_t row) except -1
     cdef size_t entry_of(self, const uint8_t *shape, size_t size) except 0
     cdef int make_table(self, size_t slots) except -1

@@ -1,12 +1,13 @@
 """Finds the matches of a regular expression in a batch of strings.
 
 ``csrc/expr/mr_shapes.h`` reduces each string to the shapes of the pieces that may hold matches. A library matches each
-shape once, together with the other new ones of the batch, and a bounded cache remembers its answers.
+shape once, together with the other new ones of the batch, and a bounded cache remembers its answers. If shapes seldom
+repeat, ``csrc/expr/mr_backtrack.h`` matches the strings themselves, until one takes it too long.
 """
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.string cimport memcpy, memset
 
-from mrcore.kernels.base._c cimport int64_t, mr_status, uint64_t
+from mrcore.kernels.base._c cimport int64_t, mr_status, uint16_t, uint64_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.memory cimport room_for
 from mrcore.kernels.expr cimport _c
@@ -41,6 +42,7 @@ cdef size_t WAITING_BYTES = 1 << 20  # of places and visits, after which the wai
 cdef size_t CACHE_BYTES = 2 << 20  # of a matcher
 cdef size_t ALL_CACHES_BYTES = 8 << 20  # of a process
 cdef size_t ROOM_LEAST = BATCH_ROOM
+cdef size_t LOOKUPS_A_MISS = 32  # a miss costs about as much as backtracking costs more than so many hits
 cdef size_t all_cached = 0
 
 cdef struct Entry:  # the bytes of its shape follow
@@ -61,6 +63,7 @@ cdef struct Question:  # a new shape
 cdef int32_t classify(void *state, uint32_t point) noexcept:
     try:
         symbol, flags = (<Matcher>state).search.classify(point)
+        (<uint64_t *>(<Matcher>state).symbol_sets.address)[<uint16_t>symbol] = (<Matcher>state).search.sets_of(symbol)
         return symbol | flags
     except BaseException as error:
         (<Matcher>state).error = error
@@ -117,6 +120,8 @@ cdef class Matcher:
         self.search, self.required, self.is_literal = search, search.required, search.is_literal
         self.groups, self.limit = len(search.groups), NONE if search.limit < 0 else min(search.limit, TEXT_MAX)
         self.points = Pages(MR_SHAPE_POINTS * sizeof(uint32_t))
+        self.symbol_sets = Pages(MR_SHAPE_POINTS * sizeof(uint64_t))  # of which few pages are touched
+        self.misses_max = search.misses_max
         self.pending, self.visits, self.shape, self.places, self.found = [Scratch() for _ in range(5)]
         self.shapes.points = <uint32_t *>self.points.address
         self.shapes.classify, self.shapes.state = classify, <void *>self
@@ -159,6 +164,7 @@ cdef class Matcher:
         self.found.used = self.visits.used = self.places.used = 0
         self.found.reserve(0)
         memset(self.counts, 0, rows * sizeof(uint32_t))
+        self.judge_cache()
         for row in range(rows if self.limit else 0):
             if column.nulls and column.null[row]:
                 continue
@@ -166,9 +172,66 @@ cdef class Matcher:
                 raise OverflowError(f"a regular expression cannot search a string of more than {TEXT_MAX:,} bytes")
             if self.is_literal:
                 self.match_literal(column.strings[row], row)
-            else:
+            elif not self.backtracks or not self.backtrack(column.strings[row], row):
                 self.visit(column.strings[row], row)
         return self.finish()
+
+    cdef int judge_cache(self) except -1:
+        """Begins to backtrack if the cache has missed too often. No row may be waiting for a library."""
+        if self.backtracks or self.is_literal or self.misses < self.misses_max:
+            return 0
+        if self.lookups <= LOOKUPS_A_MISS * self.misses:
+            if self.instructions is None:
+                self.load_program()
+            self.backtracks = self.backtracker.program != NULL
+        self.lookups = self.misses = 0
+        return 0
+
+    cdef int load_program(self) except -1:
+        cdef size_t index
+        program = self.search.program()
+        self.instructions = Pages(len(program) * sizeof(mr_regex_instruction))
+        if not program:
+            return 0
+        for index, (operation, a, b) in enumerate(program):
+            (<mr_regex_instruction *>self.instructions.address)[index] = mr_regex_instruction(operation, a, b)
+        for index in range(128):
+            self.backtracker.byte_sets[index] = self.search.sets_of(<uint16_t>self.shapes.bytes[index])
+        self.backtracker.shapes = &self.shapes
+        self.backtracker.slot_count = 2 * self.groups
+        self.backtracker.symbol_sets = <const uint64_t *>self.symbol_sets.address
+        self.backtracker.program = <const mr_regex_instruction *>self.instructions.address
+        return 0
+
+    cdef int backtrack(self, mr_string text, size_t row) except -1:
+        """Adds the matches of a row. If that takes too long, it adds none, returns False, and backtracking pauses."""
+        cdef int64_t budget = mr_backtrack_budget(text.size)
+        cdef size_t before = self.found.used, size = self.groups * sizeof(Span), at = 0, last_end = NONE
+        cdef Span match
+        cdef mr_status status = _c.MR_OK
+        while self.counts[row] < self.limit and at <= text.size:
+            status = mr_backtrack_search(
+                &self.backtracker, text, at, &budget, &match.start, <uint32_t *>room_for(self.found, size)
+            )
+            if status:
+                break
+            if match.end != last_end:  # as in Polars, an empty match directly behind another one does not count
+                self.counts[row] += 1
+                self.found.used += size
+                check(self.found.used)
+            at = last_end = match.end
+            if match.start == match.end:
+                at += 1
+                while at < text.size and text.at[at] & 0xC0 == 0x80:
+                    at += 1
+        if status == _c.MR_CORRUPT:
+            raise self.error
+        if status != _c.MR_OVERFLOW:
+            return True
+        self.counts[row] = 0
+        self.found.used = before
+        self.backtracks = False
+        return False
 
     cdef int match_literal(self, mr_string text, size_t row) except -1:
         cdef size_t at = 0
@@ -217,6 +280,7 @@ cdef class Matcher:
         cdef uint32_t *table = <uint32_t *>self.table.bytes
         cdef size_t slot = hash & (self.slots - 1), offset
         cdef Entry *entry
+        self.lookups += 1
         while table[slot]:
             entry = entry_at(self, table[slot])
             if entry.hash == hash and entry.size == size and is_same(shape_of(entry), shape, size):
@@ -231,6 +295,7 @@ cdef class Matcher:
         table[slot] = offset
         self.known.used += bytes_of(size)
         self.entries += 1
+        self.misses += 1
         if 2 * self.entries > self.slots:
             self.make_table(4 * self.slots)
         return offset

@@ -21,7 +21,7 @@ def spans_by_re(pattern: re.Pattern[str], text: str, groups: list[int]) -> list[
     return [[slice(*[len(text[:at].encode()) for at in span]) if span[0] >= 0 else None for span in spans]]
 
 
-@pytest.mark.parametrize("library", ["RE2", "re"])
+@pytest.mark.parametrize("library", ["RE2", "re", "backtracking"])
 @pytest.mark.parametrize("count", [300, pytest.param(10_000, marks=pytest.mark.soak)])
 def test_accepted_patterns_mean_what_they_do_in_re(monkeypatch: pytest.MonkeyPatch, library: str, count: int) -> None:
     use_library(monkeypatch, library)
@@ -95,7 +95,7 @@ def test_more_shapes_than_the_cache_holds() -> None:
     assert matcher_of("(?:0{12}[1])|[2]", [0], 70).spans(text.encode()) == expected[:70]
 
 
-@pytest.mark.parametrize("library", ["RE2", "re"])
+@pytest.mark.parametrize("library", ["RE2", "re", "backtracking"])
 @pytest.mark.parametrize("edge", ["", r"\b"])
 def test_more_classes_than_ascii_has_symbols(monkeypatch: pytest.MonkeyPatch, library: str, edge: str) -> None:
     use_library(monkeypatch, library)
