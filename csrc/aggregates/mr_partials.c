@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "shuffle/mr_record.h"
 #include "values/mr_ordered.h"
 
 #define ROWS MR_PARTIALS_ROWS
@@ -376,6 +377,30 @@ int mr_partials_add(mr_partials *partials, const mr_column *columns, size_t from
             add_extremes(&to, partial->at, room[0]);
     }
     return mr_partials_is_full(&counts);
+}
+
+/* ---- encoding -------------------------------------------------------------------------- */
+
+int mr_partials_can_encode(const mr_partials *partials)
+{
+    for (uint32_t s = 0; s < partials->states->count; s++)
+        if (partials->states->state[s].kind > MR_STATE_NULLS && partials->partial[s].kind != INTS)
+            return 0;
+    return 1;
+}
+
+uint8_t *mr_partials_encode(const mr_partials *partials, const uint64_t *cell, uint8_t *out)
+{
+    const mr_partial *partial = partials->partial;
+    for (const mr_partial *end = partial + partials->states->count; partial < end; partial++) {
+        if (partial->kind == INTS) {
+            out = mr_varint_put(out, mr_zigzag((int64_t)cell[partial->at]));
+            *out++ = 0; /* the upper half */
+        } else {
+            out = mr_varint_put(out, partial->kind == NONE ? 0 : *cell >> partial->at & 0xFFFF);
+        }
+    }
+    return out;
 }
 
 /* ---- merging --------------------------------------------------------------------------- */

@@ -45,8 +45,18 @@ void mr_partials_place(mr_partials *partials);
 int mr_partials_add(mr_partials *partials, const mr_column *columns, size_t from, size_t count, uint64_t *cells,
                     const uint32_t *numbers, uint64_t groups);
 
+static inline uint64_t mr_partials_rows(const uint64_t *cell) { return *cell & 0xFFFF; }
+
 /* Whether a cell must be emptied before it takes more rows. */
 static inline int mr_partials_is_full(const uint64_t *cell) { return *cell >> 14 & 1; }
+
+#define MR_PARTIALS_STATE_BYTES 11 /* most that mr_partials_encode() writes for a state */
+
+/* Whether mr_partials_encode() knows all states: they are counts, and sums of ints. */
+int mr_partials_can_encode(const mr_partials *partials);
+
+/* Writes what mr_states_encode() would for a group whose row of states is empty. Returns the byte after it. */
+uint8_t *mr_partials_encode(const mr_partials *partials, const uint64_t *cell, uint8_t *out);
 
 /* Adds a cell to a row of states. The arena must have room for the limbs of all exact sums. `is_copy`: the row shares the
  * limbs of its wide sums with another one, which must not change. */

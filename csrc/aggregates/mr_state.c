@@ -194,6 +194,22 @@ void mr_state_add(const mr_state *state, const mr_column *columns, uint64_t *con
     }
 }
 
+int mr_state_add_all(const mr_state *state, const mr_column *columns, uint64_t *group, size_t from, size_t to)
+{
+    if (state->kind != MR_STATE_SUM || state->type == MR_TYPE_FLOAT || state->other != state->column)
+        return 0;
+    /* A null is 0. With its sign bit flipped, an int is unsigned and too large by 2^63; a batch of halves cannot overflow. */
+    const uint64_t *numbers = columns[state->column].numbers;
+    uint64_t lower = 0, upper = 0;
+    for (size_t i = from; i < to; i++) {
+        lower += (uint32_t)numbers[i];
+        upper += (numbers[i] ^ MR_ORDERED_SIGN) >> 32;
+    }
+    unsigned __int128 sum = ((unsigned __int128)upper << 32) + lower - ((unsigned __int128)(to - from) << 63);
+    add_128(group + state->at, (uint64_t)sum, (uint64_t)(sum >> 64));
+    return 1;
+}
+
 /* ---- bytes ----------------------------------------------------------------------------- */
 
 size_t mr_states_size(const mr_states *states, const uint64_t *row)
@@ -373,4 +389,64 @@ const uint8_t *mr_states_merge(const mr_states *states, const uint8_t *at, const
     for (uint32_t i = 0; at && i < states->count; i++)
         at = merge_state(&states->state[i], at, end, row ? row + states->state[i].at : 0, arena);
     return at;
+}
+
+/* The groups of mr_states_load_all() that have states left. */
+typedef struct {
+    const uint8_t *at[MR_STATES_LOADED], *end[MR_STATES_LOADED];
+    uint64_t *row[MR_STATES_LOADED];
+    size_t count;
+} unread_groups;
+
+/* Reads one state of each group. Counts and small sums of ints, which nearly all groups have, take no call. */
+static int merge_of_all(const mr_state *state, unread_groups *groups, mr_state_arena *arena)
+{
+    const uint64_t *unused = arena->at;
+    const int is_count = state->kind <= MR_STATE_NULLS;
+    const int is_int_sum = state->kind == MR_STATE_SUM && state->type != MR_TYPE_FLOAT;
+    const size_t count = groups->count, first_word = state->at;
+    for (size_t i = 0; i < count; i++) {
+        const uint8_t *at = groups->at[i], *end = groups->end[i];
+        uint64_t *words = groups->row[i] + first_word;
+        if (is_count && at < end && *at < 0x80) {
+            words[0] += *at++;
+        } else if (is_int_sum && end - at >= 2 && at[at[0] >> 7] < 0x80 && end - at > 1 + (at[0] >> 7) &&
+                   !at[1 + (at[0] >> 7)]) { /* a lower half of one byte or two, and an upper one of 0 */
+            int64_t number = mr_unzigzag((at[0] & 0x7Fu) | (uint64_t)at[1] << 7); /* behind one byte is the 0 */
+            add_128(words, (uint64_t)number, (uint64_t)(number >> 63));
+            at += 2 + (at[0] >> 7);
+        } else if (!(at = merge_state(state, at, end, words, arena)) || arena->at != unused) {
+            return 0; /* the arena has the limbs of only one group */
+        }
+        groups->at[i] = at;
+    }
+    return 1;
+}
+
+int mr_states_load_all(const mr_state_folder *folder, const uint8_t *const *at, const uint8_t *const *end, size_t count,
+                       uint64_t *rows)
+{
+    const mr_states *states = folder->states;
+    mr_state_arena arena = {folder->limbs, folder->limbs + states->limbs};
+    unread_groups groups;
+    memset(rows, 0, count * states->words * sizeof *rows);
+    for (size_t i = 0; i < count; i++) {
+        groups.at[i] = at[i];
+        groups.end[i] = end[i];
+        groups.row[i] = rows + i * states->words;
+    }
+    for (groups.count = count; groups.count;) {
+        for (uint32_t s = 0; s < states->count; s++)
+            if (!merge_of_all(&states->state[s], &groups, &arena))
+                return 0;
+        size_t left = 0;
+        for (size_t i = 0; i < groups.count; i++) {
+            groups.at[left] = groups.at[i];
+            groups.end[left] = groups.end[i];
+            groups.row[left] = groups.row[i];
+            left += groups.at[i] != groups.end[i];
+        }
+        groups.count = left;
+    }
+    return 1;
 }

@@ -106,6 +106,9 @@ size_t mr_state_room(const mr_state *state, const mr_column *columns, size_t fro
 void mr_state_add(const mr_state *state, const mr_column *columns, uint64_t *const *groups, size_t from, size_t to,
                   mr_state_arena *arena);
 
+/* Does the same for rows that all belong to one group, if that is faster for this state. Returns whether it did. */
+int mr_state_add_all(const mr_state *state, const mr_column *columns, uint64_t *group, size_t from, size_t to);
+
 /* Returns the most bytes that the states of a group take, when encoded. */
 size_t mr_states_size(const mr_states *states, const uint64_t *row);
 
@@ -140,5 +143,12 @@ size_t mr_states_fold(const mr_state_folder *folder, uint8_t *value, size_t len,
 
 /* Sets the folder's row to the states of value[0, len). Returns 0 if the bytes are corrupt. */
 int mr_states_load(const mr_state_folder *folder, const uint8_t *value, size_t len);
+
+#define MR_STATES_LOADED 128 /* most groups of mr_states_load_all() */
+
+/* Sets `count` rows of states, one behind the other, to the states in at[i] up to end[i]. It takes one state of all groups
+ * at a time. Returns 0 if it meets corrupt bytes or wide sums: load these groups one by one then. */
+int mr_states_load_all(const mr_state_folder *folder, const uint8_t *const *at, const uint8_t *const *end, size_t count,
+                       uint64_t *rows);
 
 #endif

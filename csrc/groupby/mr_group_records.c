@@ -45,17 +45,37 @@ static uint8_t *put_count(uint8_t *out, uint64_t times)
 
 void mr_group_records_of_table(mr_group_records *records, const mr_grouping_table *table, size_t *next)
 {
+    const int can_encode_cells = table->has_partials && mr_partials_can_encode(&table->partials);
     for (uint8_t *out = begin(records); *next < table->used; ++*next) {
-        size_t size;
-        const uint64_t *states = mr_grouping_states(table, *next);
-        const uint8_t *key = mr_grouping_key(table, *next, &size);
-        if (!has_room(records, out, size + (table->series ? COUNT_BYTES : mr_states_size(table->states, states))))
+        const int is_in_cell = can_encode_cells && *next >= table->zeroed;
+        const uint64_t *states = is_in_cell ? table->cells + (*next + 1) * table->partials.words
+                                            : mr_grouping_states(table, *next);
+        const size_t value_room = is_in_cell      ? table->states->count * MR_PARTIALS_STATE_BYTES
+                                  : table->series ? COUNT_BYTES
+                                                  : mr_states_size(table->states, states);
+        if (!has_room(records, out, mr_grouping_key_room(table, *next) + value_room))
             return;
-        mr_bytes_copy(out, key, size);
-        if (table->series)
-            out = add(records, out, (size_t)states[1], out + size, put_count(out + size, states[0]));
-        else
-            out = add(records, out, size, out + size, mr_states_encode(table->states, states, out + size));
+        uint8_t *value = mr_grouping_put_key(table, *next, 0, table->key_count, out);
+        uint8_t *end = is_in_cell      ? mr_partials_encode(&table->partials, states, value)
+                       : table->series ? put_count(value, states[0])
+                                       : mr_states_encode(table->states, states, value);
+        out = add(records, out, table->series ? (size_t)states[1] : (size_t)(value - out), value, end);
+    }
+}
+
+void mr_group_records_of_values(mr_group_records *records, const mr_grouping_table *table, uint32_t series, size_t *next)
+{
+    const uint32_t last = table->by_count - 1;
+    for (uint8_t *out = begin(records); *next < table->used; ++*next) {
+        if (!has_room(records, out, mr_grouping_key_room(table, *next) + MR_ORDERED_NUMBER_MAX + COUNT_BYTES))
+            return;
+        uint8_t *number = mr_grouping_put_key(table, *next, 0, last, out), *place = mr_ordered_put_int(number, series);
+        uint8_t *value = mr_grouping_put_key(table, *next, last, last + 1, place);
+        if (*place == MR_ORDERED_NULL)
+            continue;
+        const uint64_t times = *next < table->zeroed ? *mr_grouping_states(table, *next)
+                                                     : mr_partials_rows(table->cells + (*next + 1) * table->partials.words);
+        out = add(records, out, (size_t)(number - out), value, put_count(value, times));
     }
 }
 

@@ -37,6 +37,10 @@ typedef struct {
 /* Makes records of the groups of a table from number *next on, or of the values of a table for series. */
 void mr_group_records_of_table(mr_group_records *records, const mr_grouping_table *table, size_t *next);
 
+/* Makes the records of a sorted series from a table with cells, whose key is that of the groups and then the column of the
+ * series. Such a table is faster than one for series, which encodes the key of each row. */
+void mr_group_records_of_values(mr_group_records *records, const mr_grouping_table *table, uint32_t series, size_t *next);
+
 /* Makes the records that a table would have if each of the rows [*next, rows) were the only one in it. */
 void mr_group_records_of_rows(mr_group_records *records, const mr_grouping_table *table, const mr_column *columns,
                               size_t rows, size_t *next);

@@ -19,6 +19,7 @@
 #define CAPACITY_MAX (1 << 29)
 #define CACHED_GROUPS 4096    /* beyond so many, slots, keys and rows of states are prefetched    */
 #define CACHED_POSITIONS 32768 /* the same for the index                                          */
+#define RUN_PAUSE 32          /* steps without a search for runs, after one that found few        */
 #define INLINE static inline __attribute__((always_inline))
 
 /* Returns the row for which to prefetch. Prefetches are spread over the loop that needs them, because a processor drops
@@ -61,6 +62,7 @@ void mr_grouping_clear(mr_grouping_table *table)
 {
     table->used = table->capacity = table->zeroed = table->hashed = table->long_bytes = 0;
     table->begun = 0;
+    table->run_pause = 0;
     table->arena = (mr_state_arena){table->bottom, table->top};
     mr_group_index_clear(&table->index);
     if (table->has_partials)
@@ -486,11 +488,82 @@ static int has_only_key(const mr_grouping_table *table, const mr_column *columns
     return !differences;
 }
 
+/* Marks the rows whose value in a column may differ from that of the row before. */
+static void mark_changes(const mr_column *column, size_t from, size_t count, uint8_t *restrict is_first)
+{
+    const uint8_t *nulls = column->nulls ? column->null + from : 0;
+    for (size_t i = 1; nulls && i < count; i++)
+        is_first[i] |= nulls[i] != nulls[i - 1];
+    if (column->dictionary) {
+        const uint32_t *codes = column->codes + from;
+        for (size_t i = 1; i < count; i++)
+            is_first[i] |= codes[i] != codes[i - 1];
+    } else if (!mr_type_is_text(column->type)) {
+        const uint64_t *numbers = column->numbers + from;
+        for (size_t i = 1; i < count; i++) { /* in halves, which baseline x86-64 compares in vectors */
+            uint64_t difference = numbers[i] ^ numbers[i - 1];
+            is_first[i] |= ((uint32_t)difference | (uint32_t)(difference >> 32)) != 0;
+        }
+    } else {
+        const mr_string *strings = column->strings + from;
+        uint16_t alike[STEP];
+        size_t compared = 0;
+        for (size_t i = 1; i < count; i++) {
+            is_first[i] |= strings[i].size != strings[i - 1].size;
+            alike[compared] = (uint16_t)i;
+            compared += !is_first[i] & (strings[i].size != 0);
+        }
+        for (size_t n = 0; n < compared; n++)
+            is_first[alike[n]] = !mr_bytes_same(strings[alike[n]].at, strings[alike[n] - 1].at, strings[alike[n]].size);
+    }
+}
+
+/* Marks and lists the rows that begin a run of equal keys. Returns how many they are. */
+static size_t find_runs(const mr_grouping_table *table, const mr_column *columns, size_t from, size_t count,
+                        uint8_t *is_first, uint16_t *restrict firsts)
+{
+    size_t runs = 0;
+    memset(is_first, 0, count);
+    is_first[0] = 1;
+    for (int of_text = 0; of_text < 2; of_text++) /* numbers first, which spare the comparison of many strings */
+        for (uint32_t k = 0; k < table->by_count; k++)
+            if (mr_type_is_text(columns[table->by[k]].type) == of_text)
+                mark_changes(&columns[table->by[k]], from, count, is_first);
+    for (size_t i = 0; i < count; i++) {
+        firsts[runs] = (uint16_t)i;
+        runs += is_first[i];
+    }
+    return runs;
+}
+
+/* Finds the groups of some rows by the hash of their keys; see find_by_hash(). */
+static int find_by_keys(mr_grouping_table *table, const mr_column *columns, size_t from, size_t count, size_t words,
+                        uint32_t *restrict numbers)
+{
+    uint8_t is_first[STEP];
+    uint16_t firsts[STEP];
+    uint32_t found[STEP];
+    probe_rows rows = {count, 0, 0, 0};
+    if (table->run_pause) {
+        table->run_pause--;
+    } else {
+        rows = (probe_rows){find_runs(table, columns, from, count, is_first, firsts), firsts, 0, 0};
+        table->run_pause = 5 * rows.count > 4 * count ? RUN_PAUSE : 0;
+    }
+    make_keys(table, columns, table->by, from, &rows);
+    if (!find_by_hash(table, &rows, words, rows.row ? found : numbers))
+        return 0;
+    for (size_t i = 0, runs = 0; rows.row && i < count; i++) {
+        runs += is_first[i];
+        numbers[i] = found[runs - 1];
+    }
+    return 1;
+}
+
 static int find_groups(mr_grouping_table *table, const mr_column *columns, size_t from, size_t count, size_t words,
                        uint32_t *numbers)
 {
     uint32_t positions[STEP];
-    probe_rows rows = {count, 0, 0, 0};
     if (table->used == 1 && has_only_key(table, columns, from, count)) {
         for (size_t i = 0; i < count; i++)
             numbers[i] = 1;
@@ -498,8 +571,7 @@ static int find_groups(mr_grouping_table *table, const mr_column *columns, size_
     }
     if (mr_group_index_locate(table, columns, from, count, positions))
         return find_by_index(table, columns, from, count, words, positions, numbers);
-    make_keys(table, columns, table->by, from, &rows);
-    return find_by_hash(table, &rows, words, numbers);
+    return find_by_keys(table, columns, from, count, words, numbers);
 }
 
 /* ---- adding rows ----------------------------------------------------------------------- */
@@ -553,6 +625,8 @@ static int add_rows(mr_grouping_table *table, const mr_column *columns, size_t f
     int has_rows = 0;
     for (uint32_t s = 0; s < states->count; s++) {
         if (cell && !table->partials.partial[s].is_left)
+            continue;
+        if (table->used == 1 && mr_state_add_all(&states->state[s], columns, row_of(table, 1), from, from + count))
             continue;
         if (!has_rows++)
             find_rows(table, numbers, count, rows + from);

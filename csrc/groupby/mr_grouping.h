@@ -12,7 +12,10 @@
  *   - Otherwise the key is hashed. A slot has a number and, in its other bits, a part of the hash. One loop without
  *     branches tries the first slot of all rows, so their cache misses overlap; only the remaining rows are probed.
  *
- * Both are filled from the keys when they are needed, so a table that the index serves never touches its slots.
+ * Where equal keys follow each other, as the clicks of a visit or the lines of an order do, only the first row of each run
+ * is hashed.
+ *
+ * Index and slots are filled from the keys when they are needed, so a table that the index serves never touches its slots.
  *
  * The key of a series (mr_series.h) is one string, and its states are two words: how often it occurs, and the size of its
  * group's key.
@@ -85,6 +88,7 @@ typedef struct mr_grouping_table {
     uint64_t slot_count, hashed; /* the slots have the first `hashed` groups; 0: they are not even zeroed */
     uint32_t number_mask;   /* the bits of a slot that hold the number  */
     uint32_t step;          /* rows that are added at a time            */
+    uint32_t run_pause;     /* steps until it looks for runs of equal keys again */
     uint32_t width, null_at; /* words of a key, and the first of those that tell null ints from others */
     uint32_t key_count;     /* columns of a key as it is kept           */
     size_t long_bytes;      /* of all strings in keys that are in the arena */
@@ -119,6 +123,12 @@ mr_status mr_grouping_pass(mr_grouping_table *table, const mr_column *columns, s
 
 /* Returns the key of a group in the code of mr_ordered.h, which is in `keys`. 8 bytes behind it are zeros. */
 const uint8_t *mr_grouping_key(const mr_grouping_table *table, uint64_t group, size_t *size);
+
+/* Returns the most bytes of a group's key in that code. */
+size_t mr_grouping_key_room(const mr_grouping_table *table, uint64_t group);
+
+/* Writes the columns [first, stop) of a group's key, and 8 zeros behind them. Returns the byte after the columns. */
+uint8_t *mr_grouping_put_key(const mr_grouping_table *table, uint64_t group, uint32_t first, uint32_t stop, uint8_t *out);
 
 /* Returns the packed row of states of a group, which is valid until the next call. */
 const uint64_t *mr_grouping_states(const mr_grouping_table *table, uint64_t group);

@@ -5,11 +5,10 @@
 #include "shuffle/mr_record.h"
 #include "streaming/mr_windows.h"
 
-/* Writes the columns of a group's key from `first` on, and zeros behind them. Returns the byte after the key. */
-static uint8_t *put_key(const mr_grouping_table *table, uint64_t group, uint32_t first, uint8_t *out)
+uint8_t *mr_grouping_put_key(const mr_grouping_table *table, uint64_t group, uint32_t first, uint32_t stop, uint8_t *out)
 {
     const uint64_t *key = key_of(table, group + 1);
-    for (uint32_t k = first; k < table->key_count; k++) {
+    for (uint32_t k = first; k < stop; k++) {
         mr_type type = table->key_column[k].type;
         const uint64_t *words = key + table->key_column[k].at;
         if (table->series) {
@@ -30,8 +29,20 @@ static uint8_t *put_key(const mr_grouping_table *table, uint64_t group, uint32_t
 
 const uint8_t *mr_grouping_key(const mr_grouping_table *table, uint64_t group, size_t *size)
 {
-    *size = (size_t)(put_key(table, group, 0, table->keys) - table->keys);
+    *size = (size_t)(mr_grouping_put_key(table, group, 0, table->key_count, table->keys) - table->keys);
     return table->keys;
+}
+
+size_t mr_grouping_key_room(const mr_grouping_table *table, uint64_t group)
+{
+    const uint64_t *key = key_of(table, group + 1);
+    size_t size = table->key_count * KEY_VALUE_MAX;
+    for (uint32_t k = 0; table->long_bytes && k < table->key_count; k++) {
+        const uint64_t *words = key + table->key_column[k].at;
+        if (mr_type_is_text(table->key_column[k].type) && key_is_long(words))
+            size += 2 * key_long_string(words)->size;
+    }
+    return size;
 }
 
 const uint64_t *mr_grouping_states(const mr_grouping_table *table, uint64_t group)
@@ -86,7 +97,7 @@ size_t mr_grouping_keys_size(const mr_grouping_table *table)
 void mr_grouping_entries(const mr_grouping_table *table, mr_entry *entries, uint8_t *keys)
 {
     for (uint64_t group = 0; group < table->used; group++) {
-        uint8_t *key = keys + sizeof(uint64_t), *end = put_key(table, group, 0, key);
+        uint8_t *key = keys + sizeof(uint64_t), *end = mr_grouping_put_key(table, group, 0, table->key_count, key);
         uint64_t size = (uint64_t)(end - key);
         int64_t states = (int64_t)(uintptr_t)mr_grouping_states(table, group);
         if (size <= MR_WORD_BYTES) {
@@ -109,7 +120,8 @@ static mr_status add_to_windows(mr_grouping_table *table, mr_radix *radix, uint6
         table->end = (int64_t)ends[0];
     for (table->begun = 1; table->end <= (int64_t)ends[1]; table->end += table->every) {
         uint8_t *out = mr_ordered_put_int(table->keys, mr_windows_start(table->end - table->window));
-        out = put_key(table, group, 2, mr_ordered_put_int(out, mr_windows_end(table->end)));
+        out = mr_ordered_put_int(out, mr_windows_end(table->end));
+        out = mr_grouping_put_key(table, group, 2, table->key_count, out);
         size_t len = (size_t)(out - table->keys);
         uint64_t hash = radix->hashed > 1 ? mr_hash_xxh3(table->keys, len, 0) : 0;
         if (mr_radix_add(radix, table->keys, len, &hash, value, value_size, want))

@@ -8,6 +8,8 @@
 #include "shuffle/mr_record.h"
 #include "values/mr_value.h"
 
+#define LOADED_WORDS 2048 /* of the rows of states that are read together, inside the L1 cache */
+
 mr_type mr_result_type(const mr_result *result, const mr_type *key, const mr_states *states)
 {
     switch (result->kind) {
@@ -58,10 +60,13 @@ typedef struct {
 /* Each of these reads a common value from at[0, 16), and returns the byte after it; NULL: the value is another one. */
 static inline const uint8_t *get_int(const uint8_t *at, uint64_t *number)
 {
-    const unsigned size = (unsigned)*at - MR_ORDERED_INT;
-    if (size > 7)
+    const int signed_size = *at - MR_ORDERED_INT;
+    const uint64_t sign = (uint64_t)(int64_t)(signed_size >> 8); /* hashes have either sign, so no branch asks for it */
+    const unsigned size = (unsigned)(((uint64_t)signed_size ^ sign) - sign);
+    if (size > 8)
         return 0;
-    *number = mr_load64_be(at) << 8 >> 8 >> (56 - 8 * size);
+    const uint64_t magnitude = (mr_load64_be(at + 1) ^ sign) >> (32 - 4 * size) >> (32 - 4 * size);
+    *number = (magnitude ^ sign) - sign;
     return at + 1 + size;
 }
 
@@ -260,18 +265,74 @@ void mr_result_begin(mr_result_table *table)
     }
 }
 
+/* Sets a result that is not of the key in `count` rows from `first` on, from as many rows of states. */
+static mr_status put_of_all(mr_result_table *table, uint32_t r, const uint64_t *groups, size_t first, size_t count)
+{
+    const mr_states *states = table->folder->states;
+    const mr_result *result = &table->result[r];
+    const size_t words = states->words;
+    uint64_t *numbers = table->column[r].numbers;
+    if (result->kind == MR_RESULT_ROWS) {
+        for (size_t i = 0; i < count; i++)
+            numbers[first + i] = groups[i * words];
+        return MR_OK;
+    }
+    const int is_mean = result->kind == MR_RESULT_MEAN;
+    const mr_state *state = is_mean || result->kind == MR_RESULT_STATE ? &states->state[result->index] : 0;
+    const int has_ints = state && state->kind == MR_STATE_SUM && state->type == MR_TYPE_INT;
+    const size_t sum_at = has_ints ? state->at : 0, nulls_at = states->state[result->nulls].at;
+    const uint64_t exact = (uint64_t)1 << 53; /* a float holds the ints up to here, so one division rounds correctly */
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t *group = groups + i * words, values = group[0] - group[nulls_at], sum = group[sum_at];
+        if (has_ints && values - 1 < exact && sum + exact < 2 * exact && group[sum_at + 1] == 0 - (sum >> 63)) {
+            numbers[first + i] = sum;
+            if (is_mean)
+                memcpy(&numbers[first + i], &(double){(double)(int64_t)sum / (double)(int64_t)values}, sizeof(double));
+        } else if (mr_result_put(table, r, states, group, first + i) != MR_OK) {
+            return MR_OVERFLOW;
+        }
+    }
+    return MR_OK;
+}
+
+/* Reads the states of some rows from `first` on, one result at a time. Returns 0 if they must be read row by row. */
+static int read_states_of_all(mr_result_table *table, const uint8_t **values, const uint8_t **ends, size_t first,
+                              size_t count)
+{
+    uint64_t groups[LOADED_WORDS];
+    if (count * table->folder->states->words > LOADED_WORDS ||
+        !mr_states_load_all(table->folder, values, ends, count, groups))
+        return 0;
+    for (uint32_t r = 0; r < table->results; r++)
+        if (table->result[r].kind != MR_RESULT_KEY && put_of_all(table, r, groups, first, count) != MR_OK)
+            return 0; /* the overflow that is reported must be that of the first row, wherever batches end */
+    return 1;
+}
+
 mr_status mr_result_read(mr_result_table *table, const uint8_t *block, size_t size, size_t *at, size_t *rows)
 {
-    const uint8_t *next = block + *at, *end = block + size, *keys[MR_BATCH], *key_ends[MR_BATCH], *value;
+    const uint8_t *next = block + *at, *end = block + size, *keys[MR_BATCH], *key_ends[MR_BATCH];
+    const uint8_t *values[MR_STATES_LOADED], *value_ends[MR_STATES_LOADED];
+    const size_t fit = LOADED_WORDS / table->folder->states->words;
+    const size_t step = fit > MR_STATES_LOADED ? MR_STATES_LOADED : fit ? fit : 1;
     size_t row = 0, key_size, value_size;
     uint8_t *spare = table->spare;
     mr_result_begin(table);
-    for (*rows = 0; row < MR_BATCH && next < end; row++) {
-        next = mr_record_decode_bytes(next, end, &keys[row], &key_size, &value, &value_size);
-        mr_status status = next ? read_states(table, value, value_size, row) : MR_CORRUPT;
-        if (status != MR_OK)
-            return status;
-        key_ends[row] = keys[row] + key_size;
+    for (*rows = 0; row < MR_BATCH && next < end;) {
+        const size_t first = row;
+        for (; row < first + step && row < MR_BATCH && next < end; row++) {
+            if (!(next = mr_record_decode_bytes(next, end, &keys[row], &key_size, &values[row - first], &value_size)))
+                return MR_CORRUPT;
+            key_ends[row] = keys[row] + key_size;
+            value_ends[row - first] = next;
+        }
+        if (read_states_of_all(table, values, value_ends, first, row - first))
+            continue;
+        for (size_t i = 0; i < row - first; i++) {
+            mr_status status = read_states(table, values[i], (size_t)(value_ends[i] - values[i]), first + i);
+            if (status != MR_OK)
+                return status;
+        }
     }
     if (!read_keys(table, 0, (key_rows){keys, key_ends, end, 0, row}, &spare))
         return MR_CORRUPT;

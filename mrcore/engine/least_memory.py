@@ -45,3 +45,8 @@ def grouped_merge_least(partitions: int) -> int:
 def session_merge_least(partitions: int) -> int:
     """Returns that of a task of :mod:`mrcore.engine.rows.session_merge`."""
     return SESSION_SHARES * max(bytes_min(partitions), MERGE_LEAST)
+
+
+def top_filter_bytes(spare_bytes: int) -> int:
+    """Returns how much of a task's spare memory the candidates of a top-N filter may take: enough for 100,000 rows."""
+    return min(64 << 20, max(0, spare_bytes) // 16)

@@ -261,6 +261,14 @@ class IndexKeys(msgspec.Struct, frozen=True, array_like=True, tag="index"):
     documents: bytes = b""  # name of the file, in the job's folder, that lists the names of all documents
 
 
+class FirstRows(msgspec.Struct, frozen=True, array_like=True):
+    """The first ``limit`` rows after some steps. The order has the name of each column, and whether that descends."""
+
+    steps: tuple[RowStep, ...]
+    order: tuple[tuple[str, bool], ...]
+    limit: int
+
+
 class GroupRows(msgspec.Struct, frozen=True, array_like=True, tag="group"):
     """Groups rows: map tasks keep the states of each group, and reduce tasks make the results.
 
@@ -269,12 +277,14 @@ class GroupRows(msgspec.Struct, frozen=True, array_like=True, tag="group"):
     Attributes:
         columns, steps: then, which columns of the rows it takes, and what it does with them before.
         projections: the steps on the row of a scalar aggregate.
+        first: a reduce task may leave out the other groups.
     """
 
     grouping: Grouping
     columns: tuple[Column, ...] = ()
     steps: tuple[RowStep, ...] = ()
     projections: tuple[Select, ...] = ()
+    first: FirstRows | None = None
 
 
 class GroupPartitions(msgspec.Struct, frozen=True, array_like=True, tag="partitions"):

@@ -13,6 +13,7 @@ import sys
 from typing import cast
 
 from mrcore.engine.context import Context
+from mrcore.engine.least_memory import top_filter_bytes
 from mrcore.engine.operators.task_plan import read_plan
 from mrcore.engine.parts import open_part
 from mrcore.engine.python.program import BatchFunction
@@ -241,6 +242,8 @@ def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskR
             else:
                 packer = RowPacker(writer, layout, limit)
             task.rows = RowTaker(pairing, rows, packer.add, env, tables)
+            if pairing.first and not shuffle.best:
+                task.rows.keep_first(pairing.keys, limit, top_filter_bytes(memory) // 2)  # within the sixteenth
         # Rows that fall back to Python reach the same writer through the PairPacker.
         bytes_in, records_in = _run_source(task, PairPacker(writer, ValueCodec(dumps, loads), packer))
         if packer is not None:

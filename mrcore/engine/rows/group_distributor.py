@@ -2,6 +2,7 @@
 
 If nearly every row has a new key, rows bypass the table, and each becomes a record. A sketch of their keys shows when
 the table would pay again. Exact quantiles of numbers need no series table: their values are logged, and sent in packs.
+Distinct values are counted in a group table of their own for each column, if the memory allows it.
 While the keys ascend, the table is emptied after each trial: its groups will not come again, and it stays in the cache.
 
 All decisions follow from the rows and the spec, so a repeated attempt writes the same file.
@@ -27,6 +28,7 @@ BUCKETS_BYTES = 512 << 20  # most memory of the bucket writer, which touches muc
 NEW_MAX = 0.6  # new groups per row up to which the table pays
 GROUPS_MAX = 2 << 20  # expected groups up to which a task that has just begun will probably see repeats
 GROUP_BYTES, KEY_BYTES, STATE_BYTES = 32, 16, 24  # approximate memory of a group, of each column and state of it
+VALUE_TABLE_LEAST = 2 << 20  # memory of a table for one sorted series; with less, all series share one
 LOG_ROWS, LOG_ROWS_PER_GROUP = 1 << 19, 32  # logs are emptied at the larger of these: in the cache, or as long packs
 
 
@@ -52,10 +54,20 @@ class GroupDistributor:
             columns = {number: layout.series[number][1] for number in layout.selected}
             logged = [(number, at, grouping.columns[at].type) for number, at in columns.items()]
             self._logs = ValueLogs(self._groups, logged, series_bytes)
+        self._value_tables: dict[int, GroupTable] = {}  # by the number of their series
+        values_bytes = series_bytes
+        ordered = [number for number in self._counted if layout.series[number][0] == "sorted"]
+        tables = len(ordered) + (len(ordered) < len(self._counted))
+        if ordered and series_bytes >= (tables + 1) * VALUE_TABLE_LEAST:
+            values_bytes = (series_bytes - VALUE_TABLE_LEAST) // tables
+            series_bytes -= values_bytes * len(ordered)
+            for number in ordered:
+                key = [*by, layout.series[number][1]]
+                self._value_tables[number] = GroupTable(key, States([("rows", "int", 0)]), values_bytes, partials=True)
         if layout.series:
             numbers = next((at for at, column in enumerate(grouping.columns) if column.name == NUMBER), -1)
             self._series = SeriesTable(by, layout.series, series_bytes, numbers=numbers)
-        self._values_max = series_bytes // VALUE_BYTES
+        self._values_max = values_bytes // VALUE_BYTES
         self._tables_peak = 0
         self._has_int_key = len(by) == 1 and grouping.columns[by[0]].type in ("int", "date", "timestamp")
 
@@ -93,7 +105,7 @@ class GroupDistributor:
             else:
                 self._add_to_groups(columns)
                 for number, trial in self._trials.items():
-                    self._add_to_series(self._choose(number), trial, columns)
+                    self._add_to_series(number, trial, columns)
             self._rows += columns.rows
             if self._rows >= self._trial_end:
                 (self._judge_bypass if self._bypasses else self._judge_table)()
@@ -105,6 +117,8 @@ class GroupDistributor:
         try:
             if self._series is not None:
                 self._empty(self._series)
+            for number, table in self._value_tables.items():
+                self._empty(table, number)
             self._empty(self._groups)
         except MemoryError as error:
             raise BudgetError(f"{error}: raise --memory, or lower -j") from error
@@ -131,29 +145,42 @@ class GroupDistributor:
         self._series.choose(number, self._task, self._rows)
         return self._series
 
-    def _add_to_series(self, table: SeriesTable, trial: SeriesTrial, columns: Columns) -> None:
+    def _add_to_series(self, number: int, trial: SeriesTrial, columns: Columns) -> None:
         if trial.bypass > 0:
             trial.bypass -= columns.rows
-            self._writer.add_rows(table, columns)
+            self._writer.add_rows(self._choose(number), columns)
             return
-        before, added = table.distinct, table.add(columns)
-        full = added < columns.rows
+        table = self._value_tables.get(number) or self._choose(number)
+        before = table.distinct
+        added = 0
+        full = False
         while added < columns.rows:
-            self._empty(table)
-            added = table.add(columns, added)
+            try:
+                added = table.add(columns, added)
+            except MemoryError:  # a row is too large for the empty table, but perhaps not for the buckets
+                self._writer.add_rows(self._choose(number), columns, added)
+                return
+            if added < columns.rows:
+                full = True
+                self._empty(table, number)
         if trial.note(columns.rows, columns.rows if full else table.distinct - before, full=full):
-            self._empty(table)
+            self._empty(table, number)
 
     def _empty_full(self) -> None:
         self._emptied += self._groups.distinct
         self._empty(self._groups)
 
-    def _empty(self, table: GroupTable) -> None:
-        held = [one.memory_bytes for one in (self._groups, self._series, self._logs) if one is not None]
-        self._tables_peak = max(self._tables_peak, sum(held))
+    def _empty(self, table: GroupTable, series: int = -1) -> None:
+        """Sends what a table has to the buckets. ``series`` is the number of the one whose values it has, if any."""
+        holders = (self._groups, self._series, self._logs, *self._value_tables.values())
+        held_bytes = sum([holder.memory_bytes for holder in holders if holder is not None])
+        self._tables_peak = max(self._tables_peak, held_bytes)
         if self._logs is not None and table is self._groups:
             self._writer.add_logs(table, self._logs)
-        self._writer.add_table(table)
+        if series in self._value_tables:
+            self._writer.add_values(table, series)
+        else:
+            self._writer.add_table(table)
         table.clear()
 
     # ---- whether the table pays ----

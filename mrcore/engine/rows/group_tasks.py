@@ -6,9 +6,10 @@ import contextlib
 import os
 
 from mrcore.engine.expr.failing_rows import SoundRows
-from mrcore.engine.least_memory import MERGE_LEAST
+from mrcore.engine.least_memory import MERGE_LEAST, top_filter_bytes
 from mrcore.engine.parts import open_part
 from mrcore.engine.row_spec import columns_after, columns_used
+from mrcore.engine.rows.first_groups import first_groups
 from mrcore.engine.rows.group_distributor import GroupDistributor
 from mrcore.engine.rows.group_layout import is_distributed, layout_of, overlap_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
@@ -126,6 +127,8 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     list_max = memory // LIST_SHARE
     if layout.has_lists:  # a list is held several times while it grows and is written
         memory //= 2
+    top_bytes = 0 if operator.first is None else top_filter_bytes(memory - MERGE_LEAST)
+    memory -= top_bytes
     keys = [grouping.columns[grouping.index_of(name)].type for name in grouping.by]
     kind = kind_of_runs(spec, env) or "states"
     with contextlib.ExitStack() as stack:
@@ -152,6 +155,8 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 rows = blocks.records_out
             else:
                 batches = _rows_of(blocks, reader, env.progress)
+                if operator.first is not None:
+                    batches = first_groups(batches, grouping.results, operator.first, top_bytes)
                 rows = write_groups(part, batches, grouping, list_max, operator.projections)
     return TaskResult(
         spec.task, env.output, merging.bytes_in, part.size, merge.records_in, rows,

@@ -14,7 +14,7 @@ from mrcore.engine.row_spec import Lookup, Select, Where, columns_after
 from mrcore.engine.rows.row_pipeline import RowPipeline, pipeline_of
 from mrcore.errors import MrcoreError
 from mrcore.formats.discovery.folders import folder_of
-from mrcore.formats.row_form import CARRIED_KEYS, Column, JsonLines
+from mrcore.formats.row_form import CARRIED_KEYS, PLAIN_TYPES, Column, JsonLines
 from mrcore.kernels.join.lookup import FILTER
 from mrcore.kernels.python.rows import NotRows
 
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from mrcore.engine.python.python_output import PythonOutput
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
+    from mrcore.kernels.groupby.top_filter import TopFilter
     from mrcore.kernels.join.lookup import LookupTable
     from mrcore.kernels.shuffle.flat_rows import ShuffledRows
     from mrcore.kernels.values.columns import Columns
@@ -63,12 +64,27 @@ class RowTaker:
         self._is_tried = self._pipeline.fails_late and bool(source.skips) and not self._has_tables
         self._take, self._ctx, self._results = take, ctx, [column.name for column in columns_after(read, steps)]
         self._carried = read.index(CARRIED_KEYS) if CARRIED_KEYS in read else None
+        self._types = [column.type for column in columns_after(read, steps)]
+        self._top: TopFilter | None = None
+        self._sorted_by: tuple[str, ...] = ()
         self.rows = 0
+
+    def keep_first(self, keys: Sequence[tuple[int, bool, bool]], limit: int, bytes_max: int) -> None:
+        """Lets it leave out rows that are not among the first ones in the order of a sort key."""
+        if not keys or any(as_float or self._types[column] not in PLAIN_TYPES for column, as_float, _ in keys):
+            return
+        from mrcore.kernels.groupby.top_filter import TopFilter
+
+        top = TopFilter(self._types, [(column, descends) for column, _, descends in keys], limit, bytes_max)
+        take = self._take
+        self._take = lambda columns: take(top.keep(columns))
+        self._top = top
+        self._sorted_by = tuple([self._results[column] for column, _, _ in keys])
 
     def push_down(self, reader: Reader) -> None:
         """See :meth:`mrcore.engine.rows.row_pipeline.RowPipeline.push_down`. Functions need all columns of a row."""
         needs_functions = self._pipeline.may_fail and not self._has_tables
-        self._pipeline.push_down(reader, None if needs_functions else self._results)
+        self._pipeline.push_down(reader, None if needs_functions else self._results, self._sorted_by, self._top)
 
     def take(self, columns: Columns) -> bool:
         """Takes a batch. Returns False if the functions must do that; then nothing has come of it."""

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import RowSource
     from mrcore.formats.row_form import Column
     from mrcore.kernels.expr.explode import Exploder
+    from mrcore.kernels.groupby.top_filter import TopFilter
     from mrcore.kernels.join.cross import CrossProduct
     from mrcore.kernels.join.lookup import LookupTable
     from mrcore.windowing.calendar_days import DayTable
@@ -77,26 +78,30 @@ class RowPipeline:
                 self._stages.append(_stage(columns, step, tables, together=together, closed=closed))
                 columns = columns_after(columns, (step,))
 
-    def push_down(self, reader: Reader, results: Collection[str] | None = None) -> None:
+    def push_down(
+        self, reader: Reader, results: Collection[str] | None = None, sorted_by: tuple[str, ...] = (),
+        top: TopFilter | None = None,
+    ) -> None:  # fmt: skip
         """Lets a reader of Parquet apply conditions and the keys of joins; see :mod:`mrcore.engine.scan.pushdown`.
 
         Args:
             results: the columns that are read after the steps; None: something else may read the reader's batches.
+            sorted_by, top: the columns by which the rows are sorted after the steps, and the filter for the limit.
         """
         columns, steps, tables = self._plan
-        if not any(isinstance(step, Where | Lookup) for step in steps):
+        if top is None and not any(isinstance(step, Where | Lookup) for step in steps):
             return
-        if self._pushdown is None:
+        if self._pushdown is None or self._pushdown.sorted_by != sorted_by:
             from mrcore.engine.scan.pushdown import Pushdown
             from mrcore.kernels.formats.parquet_scan import FilteredColumns
 
-            self._pushdown = Pushdown(columns, steps, tables)
+            self._pushdown = Pushdown(columns, steps, tables, sorted_by)
             if self._pushdown.has_exact_conditions:
                 rest = itertools.takewhile(lambda step: isinstance(step, Where | Select), self._pushdown.steps)
                 self._filtered, self._rest = FilteredColumns, RowProgram(columns, tuple(rest))
         if self._pushdown:
             unused = () if results is None else self._pushdown.unused(results)
-            cast("ParquetReader", reader).push_down(self._pushdown, unused)
+            cast("ParquetReader", reader).push_down(self._pushdown, unused, top)
 
     def begin_task(self, task: int) -> None:
         """Begins a task. Numbers of tasks ascend as their input does."""

@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     from mrcore.formats.parquet.pyarrow_reader import TableFile
     from mrcore.formats.parquet.spark_calendar import LegacyMarks
     from mrcore.formats.row_form import Column
+    from mrcore.kernels.groupby.top_filter import TopFilter
     from mrcore.storage.filesystem.mapped_out import FileBuffers
     from mrcore.storage.inputs.byte_ranges import ByteRanges
 
@@ -99,14 +100,15 @@ class ParquetReader:
 
         return TableReader(self._source)
 
-    def push_down(self, pushdown: Pushdown, unused: Collection[str]) -> None:
+    def push_down(self, pushdown: Pushdown, unused: Collection[str], top: TopFilter | None = None) -> None:
         """Has the native scan apply conditions. Its batches are then ``FilteredColumns``; those of pyarrow are not.
 
         Args:
             unused: names of the columns that these batches may lack. They have zeros or empty strings.
+            top: the task's filter, if the pushdown has a sort key.
         """
         self._pushdown, self._unused = pushdown, unused
-        pushdown.begin(self._wanted)
+        pushdown.begin(self._wanted, top)
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
         """Returns the rows of the last batch, and the number of each in the file."""

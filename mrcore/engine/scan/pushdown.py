@@ -5,6 +5,7 @@ Leading conditions are *exact*: the scan takes them over from the steps. That en
 because such a step must see every row that reaches it in the program. Later conditions, and the keys of broadcast
 joins, are *optional*: their steps remain, and the scan applies them only in row groups whose statistics rule out an
 overflow before them. Nothing moves before a step that reports values, or that keeps state from row to row.
+The bound of a sort with a limit is one more optional condition, behind all steps.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.row_spec import RowStep
     from mrcore.formats.parquet.parquet_footer import Footer, RowGroup
+    from mrcore.kernels.groupby.top_filter import TopFilter
     from mrcore.kernels.join.lookup import LookupTable
 
 STEPS_MAX = 32  # that are searched for conditions
@@ -41,13 +43,14 @@ class _Test(NamedTuple):
     """A condition of the scan.
 
     Attributes:
-        test: an expression of the columns that are read, or the keys of a join.
+        test: an expression of the columns that are read, or the keys of a join; or the step that selects the leading
+            columns of a sort key, which are compared with its bound.
         names: of the columns that it tests.
         guards: so many expressions that may overflow come before it; -1: it is exact.
         folded: the expression with typed and computed constants, for comparison with statistics.
     """
 
-    test: Expression | KeyFilter
+    test: Expression | KeyFilter | Select
     names: tuple[str, ...]
     guards: int
     folded: Expression | None = None
@@ -59,6 +62,7 @@ class Pushdown:
     Args:
         columns: of the rows that are read.
         tables: of the lookups among the steps.
+        sorted_by: the columns of a sort with a limit that follows the steps, if there is one.
 
     Attributes:
         steps: what is left to do with the rows that the scan has filtered.
@@ -66,8 +70,11 @@ class Pushdown:
     """
 
     def __init__(
-        self, columns: Sequence[Column], steps: Sequence[RowStep], tables: Sequence[LookupTable] = ()
+        self, columns: Sequence[Column], steps: Sequence[RowStep], tables: Sequence[LookupTable] = (),
+        sorted_by: tuple[str, ...] = (),
     ) -> None:  # fmt: skip
+        self.sorted_by = sorted_by
+        self._top: TopFilter | None = None
         self._columns = {one.name: one for one in columns if one.type in PLAIN_TYPES and not one.in_path}
         self._tests, self._guards = list[_Test](), list[tuple[tuple[str, ...], CompiledSteps]]()
         self.steps = tuple(self._analyze(columns, steps, tables))
@@ -93,11 +100,12 @@ class Pushdown:
             needed = prune((step,), [*needed, *[name for name, one in made if isinstance(one, Call)]])[1]
         return frozenset([name for one in self._tests for name in one.names if name not in needed])
 
-    def begin(self, columns: Sequence[Column]) -> None:
-        """Begins a task whose scan has these columns."""
+    def begin(self, columns: Sequence[Column], top: TopFilter | None = None) -> None:
+        """Begins a task whose scan has these columns, and whose sort has this filter."""
         indices = {column.name: index for index, column in enumerate(columns)}
-        if indices != self._indices:
+        if indices != self._indices or top is not self._top:
             self._indices, self._conditions = indices, []
+        self._top = top
         self._proof_gap = self._proof_wait = 0
 
     def filter_for(self, footer: Footer, group: RowGroup) -> Filter | None:
@@ -136,15 +144,20 @@ class Pushdown:
 
     def _condition_of(self, found: _Test) -> Condition:
         test, columns = found.test, tuple([self._columns[name] for name in found.names])
-        made = test if isinstance(test, KeyFilter) else RowProgram(columns, (Select((("", test),)),)).computer
+        top = self._top if isinstance(test, Select) else None
+        if not isinstance(test, KeyFilter | Select):
+            test = Select((("", test),))
+        made = test if isinstance(test, KeyFilter) else RowProgram(columns, (test,)).computer
         indices, types = [self._indices[name] for name in found.names], [column.type for column in columns]
-        return Condition(indices, types, made, is_optional=found.guards >= 0)
+        return Condition(indices, types, made, is_optional=found.guards >= 0, top=top)
 
     def _analyze(
         self, columns: Sequence[Column], steps: Sequence[RowStep], tables: Sequence[LookupTable]
     ) -> Iterator[RowStep]:
         """Collects the tests, and yields the steps without the exact conditions."""
         count = max([at + 1 for at, step in enumerate(steps[:STEPS_MAX]) if isinstance(step, Where | Lookup)] or [0])
+        if self.sorted_by and len(steps) <= STEPS_MAX:
+            count = len(steps)
         known: dict[str, Expression] = {name: Col(name) for name in self._columns}  # in terms of what is read
         types, is_leading = {column.name: column for column in columns}, True
         for at, step in enumerate(steps[:count]):
@@ -164,6 +177,8 @@ class Pushdown:
             kept = known if isinstance(step, Lookup) or step.keeps else {}
             known = {name: one for name, one in {**kept, **made}.items() if one is not None}
             take_step(types, step)
+        if self.sorted_by and count == len(steps):
+            self._add_sort_key(known)
         yield from steps[count:]
 
     def _note_risks(self, step: RowStep, known: Mapping[str, Expression], columns: Mapping[str, Column]) -> bool:
@@ -198,6 +213,25 @@ class Pushdown:
             yield step
         elif left:
             yield Where(conjunction(left))
+
+    def _add_sort_key(self, known: Mapping[str, Expression]) -> None:
+        """Adds a test of the first column of the sort key, and of the next ones that need nothing else to be read.
+
+        A sort that puts nulls first or last begins with a flag, and has the value only in its second column.
+        """
+        types = {name: column.type for name, column in self._columns.items()}
+        leading: list[tuple[str, Expression]] = []
+        names: tuple[str, ...] = ()
+        for position, name in enumerate(self.sorted_by):
+            expression = known.get(name)
+            if expression is None or _is_constant(expression, types):
+                break
+            names = names or tuple(columns_in(expression))
+            if not set(names).issuperset(columns_in(expression)):
+                break
+            leading.append((str(position), expression))
+        if leading:
+            self._tests.append(_Test(Select(tuple(leading)), names, len(self._guards)))
 
     def _add_keys(self, step: Lookup, known: Mapping[str, Expression], tables: Sequence[LookupTable]) -> None:
         key = known.get(step.on[0][0]) if len(step.on) == 1 and step.how not in ("left", "anti") else None

@@ -16,6 +16,7 @@ from mrcore.kernels.expr._c cimport mr_dictionary_column
 from mrcore.kernels.expr.compute cimport Computer
 from mrcore.kernels.formats cimport _c
 from mrcore.kernels.formats.parquet_pages cimport ColumnCursor
+from mrcore.kernels.groupby.top_filter cimport TopFilter
 from mrcore.kernels.join.lookup cimport KeyFilter
 from mrcore.kernels.values.columns cimport Columns
 
@@ -39,6 +40,7 @@ cdef class Condition:
     Args:
         indices, types: of these columns.
         test: a computer of them whose only result is a truth value, or the key filter of a join.
+        top: the filter of a sort with a limit. The computer's results are then the leading columns of its key.
         is_optional: the rows are tested again later, so any row may pass here.
     """
 
@@ -47,6 +49,7 @@ cdef class Condition:
     cdef Pages codes  # of their text
     cdef Computer computer
     cdef KeyFilter keys
+    cdef TopFilter top
     cdef const void *vector
     cdef bint is_optional
     cdef double row_cost, cost, tested, passed  # sums over recent windows, except for the first
@@ -55,8 +58,9 @@ cdef class Condition:
     cdef bytearray passes
     cdef uint64_t truths[BATCH]
 
-    def __init__(self, indices, types, test, *, bint is_optional=False):
+    def __init__(self, indices, types, test, *, bint is_optional=False, TopFilter top=None):
         cdef size_t index
+        self.top = top
         self.indices, self.values, self.is_optional = list(indices), Columns(types), is_optional
         self.vector, self.codes = dispatch().vector, Pages(self.values.count * BATCH * sizeof(uint32_t))
         if isinstance(test, KeyFilter):
@@ -73,7 +77,8 @@ cdef class Condition:
         cdef size_t index
         if self.computer is None:
             return self.keys is not None and self.keys.table.key_types == self.values.types
-        if self.computer.read != self.values.count or self.computer.results.types != ("bool",):
+        wanted = ("bool",) if self.top is None else self.top.key_types[:max(1, self.computer.results.count)]
+        if self.computer.read != self.values.count or self.computer.results.types != wanted:
             return False
         for index in range(self.values.count):
             if self.computer.computer.column[index].type != self.values.column[index].type:
@@ -88,7 +93,8 @@ cdef class Condition:
         cdef const uint32_t *codes = NULL
         cdef size_t index, kept
         cdef ColumnCursor first = cursors[<size_t>self.indices[0]]
-        cdef bint is_coded = self.values.count == 1 and first.codes(&codes, &dictionary)
+        # The bound of a sort moves, so its results for the entries of a dictionary would soon be outdated.
+        cdef bint is_coded = self.values.count == 1 and self.top is None and first.codes(&codes, &dictionary)
         if is_coded and dictionary.serial != self.serial and dictionary.count <= rows_left // rows * count:
             self.test_entries(dictionary)  # they are fewer than the rows that are expected to reach this condition
         if is_coded and dictionary.serial == self.serial:
@@ -125,6 +131,8 @@ cdef class Condition:
         """Returns a 1 for each row that passes, and a 0 for the others."""
         cdef uint8_t passes[BATCH]
         cdef size_t row
+        if self.top is not None:
+            return self.test_top(columns, rows)
         if self.computer is None:
             self.keys.test(columns, rows, passes)
         else:
@@ -138,6 +146,22 @@ cdef class Condition:
                 memset(passes, 1, rows)
         for row in range(rows):
             self.truths[row] = passes[row]
+        return self.truths
+
+    cdef const uint64_t *test_top(self, const mr_column *columns, size_t rows) except NULL:
+        """Does that with the bound of a sort. Rows whose keys cannot be computed together all pass."""
+        cdef Columns keys = self.computer.results
+        cdef size_t index
+        try:
+            if self.test_all(columns, rows):
+                for index in range(keys.count):
+                    keys.column[index] = self.computer.result(index)[0]
+                self.top.test_leading(keys.column, keys.count, rows, self.truths)
+                return self.truths
+        except OverflowError:  # the statistics were wrong; the steps report the row
+            pass
+        for index in range(rows):
+            self.truths[index] = 1
         return self.truths
 
     cdef int test_all(self, const mr_column *columns, size_t rows) except -1:

@@ -99,6 +99,8 @@ cdef extern from "groupby/mr_group_records.h" nogil:
     ctypedef struct mr_list_cursor:
         size_t group, at, tallied
     void mr_group_records_of_table(mr_group_records *records, const mr_grouping_table *table, size_t *next)
+    void mr_group_records_of_values(mr_group_records *records, const mr_grouping_table *table, uint32_t series,
+                                    size_t *next)
     void mr_group_records_of_rows(mr_group_records *records, const mr_grouping_table *table, const mr_column *columns,
                                   size_t rows, size_t *next)
     void mr_group_records_of_log(mr_group_records *records, const mr_grouping_table *table, const mr_value_log *log,
@@ -133,3 +135,13 @@ cdef extern from "groupby/mr_top_rows.h" nogil:
     mr_status mr_top_rows_select(const mr_top_selector *selector, const uint8_t *data, mr_bucket_entry *entries,
                                  size_t *count)
     size_t mr_top_rows_move(const uint8_t *data, mr_bucket_entry *entries, size_t count, uint8_t *out, size_t at)
+
+cdef extern from "groupby/mr_top_bound.h" nogil:
+    ctypedef struct mr_top_bound:
+        uint32_t column
+        bint descends
+        bint is_null
+        uint64_t number
+        mr_string text
+    size_t mr_top_bound_select(const mr_top_bound *bound, uint32_t count, bint keeps_ties, const mr_column *columns,
+                               size_t rows, uint32_t *selection)

@@ -68,9 +68,18 @@ cdef class GroupWriter:
             _c.mr_group_records_of_table(&self.records, &table.table, &next)
             self.distribute(NULL)
 
-    def add_rows(self, GroupTable table not None, Columns columns not None):
-        """Adds the records that the table would make of each row alone. Those of groups count for :attr:`distinct`."""
+    def add_values(self, GroupTable table not None, uint32_t series):
+        """Adds the values of a sorted series, which a table with partials has counted as the last column of its key."""
         cdef size_t next = 0
+        if not table.table.has_partials or not table.table.by_count or table.table.apart:
+            raise ValueError("this table does not count the values of a series")
+        while next < table.table.used:
+            _c.mr_group_records_of_values(&self.records, &table.table, series, &next)
+            self.distribute(NULL)
+
+    def add_rows(self, GroupTable table not None, Columns columns not None, size_t first=0):
+        """Adds the records that the table would make of each row alone. Those of groups count for :attr:`distinct`."""
+        cdef size_t next = first
         while next < columns.rows:
             _c.mr_group_records_of_rows(&self.records, &table.table, columns.column, columns.rows, &next)
             self.distribute(<uint8_t *>self.sketch.address if table.table.series == NULL else NULL)

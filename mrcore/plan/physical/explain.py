@@ -116,7 +116,8 @@ def _show_reduce(stage: Stage) -> str:
         return _joined(["in passes", stage.reducer.describe()])
     if stage.is_fused:
         projections = stage.reducer.projections if isinstance(stage.reducer, HashAggregate) else ()
-        return _joined([operator.describe() for operator in (stage.exchange, stage.reducer, *projections)])
+        first = stage.reducer.describe_first() if isinstance(stage.reducer, HashAggregate) else ""
+        return _joined([*[operator.describe() for operator in (stage.exchange, stage.reducer, *projections)], first])
     from mrcore.plan.physical.fusion import native_reduce
 
     in_python = native_reduce(stage) is None

@@ -12,6 +12,7 @@ from mrcore.engine.spec import GroupRows
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.scans import LeftRows, Shuffled
 from mrcore.plan.physical.stages import Source
+from mrcore.plan.physical.top_groups import limit_groups
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def group_where_made(graph: StageGraph) -> StageGraph:
-    """Returns the graph in which stages group the rows that they make for others."""
+    """Returns the graph in which stages group the rows that they make for others, and drop needless groups."""
     stages = list(graph.stages)
     for index, stage in enumerate(stages):
         read = stage.sources[0].read
@@ -33,7 +34,7 @@ def group_where_made(graph: StageGraph) -> StageGraph:
         emit = msgspec.structs.replace(maker.emit, grouped=groups)
         stages[read.stage] = msgspec.structs.replace(maker, emit=emit)
         stages[index] = msgspec.structs.replace(stage, sources=(Source(Shuffled(read.stage)),))
-    return msgspec.structs.replace(graph, stages=tuple(stages))
+    return limit_groups(msgspec.structs.replace(graph, stages=tuple(stages)))
 
 
 def _can_group(stage: Stage) -> bool:

@@ -54,8 +54,13 @@ def decides_parts(graph: StageGraph, index: int) -> bool:
     return any(
         graph.stages[reader].cell is not None or (graph.files_of(reader) and parts_of(graph.files_of(reader)) is None)
         for reader in graph.readers[index]
-        if graph.stages[reader].exchange is not None and not graph.stages[reader].is_fused
+        if _chooses_partitions(graph.stages[reader])
     )
+
+
+def _chooses_partitions(stage: Stage) -> bool:
+    """Whether a stage chooses the number of its partitions by the bytes that it finds."""
+    return stage.exchange is not None and stage.exchange.partitions is None and not stage.is_fused
 
 
 def _merges_rows(stage: Stage) -> bool:

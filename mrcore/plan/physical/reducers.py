@@ -17,7 +17,7 @@ from mrcore.formats.text.line_order import LineOrder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.spec import KeyExtraction
+    from mrcore.engine.spec import FirstRows, KeyExtraction
     from mrcore.formats.row_form import Column, RowForm
     from mrcore.plan.physical.input_splits import Splits
     from mrcore.plan.physical.stages import Stage
@@ -202,10 +202,12 @@ class HashAggregate(FusedReducer, frozen=True):
 
     Attributes:
         projections: the steps on the row of a scalar aggregate, which its reduce task takes, too.
+        first: the groups that a later stage takes; reduce tasks drop most others.
     """
 
     grouping: Grouping
     projections: tuple[Select, ...] = ()
+    first: FirstRows | None = None
 
     @property
     def results(self) -> tuple[Column, ...]:
@@ -225,6 +227,10 @@ class HashAggregate(FusedReducer, frozen=True):
             text = f"group by {', '.join(by)}" if by else "aggregate"
         aggregates = ", ".join(map(str, self.grouping.aggregates))
         return f"{text}: {aggregates}" if aggregates else text
+
+    def describe_first(self) -> str:
+        """Returns what reduce tasks do with the groups that they have finished; empty if they write all."""
+        return "" if self.first is None else f"candidates for the first {self.first.limit}"
 
     def manifest(self, stage: Stage) -> dict[str, object]:
         aggregates = []

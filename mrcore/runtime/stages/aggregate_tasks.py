@@ -138,8 +138,10 @@ class AggregateTasks(StageTasks):
         return Merge("reduce", len(specs), checked, guess=lambda maps: specs)
 
     def _reduce_spec(self, task: int, source: RunSource) -> TaskSpec:
-        assert isinstance(self.stage.reducer, HashAggregate)
-        operators: tuple[Operator, ...] = (GroupRows(self._grouping, projections=self.stage.reducer.projections),)
+        reducer = self.stage.reducer
+        assert isinstance(reducer, HashAggregate)
+        groups = GroupRows(self._grouping, projections=reducer.projections, first=reducer.first)
+        operators: tuple[Operator, ...] = (groups,)
         if self._grouping.is_of_pieces:
             pieces = self._source.operators[-1]
             assert isinstance(pieces, Pieces)

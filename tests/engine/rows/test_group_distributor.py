@@ -154,7 +154,9 @@ def test_the_table_is_emptied_while_keys_ascend(tmp_path, monkeypatch, bypassed,
     key, times = ORDERS[name]
     emptied, empty = [], GroupDistributor._empty
     monkeypatch.setattr(
-        GroupDistributor, "_empty", lambda self, table: (emptied.append(table is self._groups), empty(self, table))
+        GroupDistributor,
+        "_empty",
+        lambda self, table, *series: (emptied.append(table is self._groups), empty(self, table, *series)),
     )
     rows_of(tmp_path / "x.csv", lambda rng, at: key(at))
     rows = mr.read_csv(tmp_path / "x.csv", schema="key int, part int, f float, i int, s string")

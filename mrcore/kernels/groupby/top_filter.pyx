@@ -1,0 +1,152 @@
+"""Drops rows on their way to a sort with a limit, once enough earlier rows come before them
+(``csrc/groupby/mr_top_bound.h``).
+
+Of n rows in random order, about ``limit * (1 + ln(n / limit))`` pass. The sort gives the same result without the others,
+because it is stable. A scan can test the leading columns against the same bound, before it reads the rest of a row.
+"""
+from libc.string cimport memset
+
+from mrcore.kernels.base._c cimport mr_column, mr_string, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.groupby cimport _c
+from mrcore.kernels.shuffle._c cimport mr_flat_batch, mr_flat_put_keys
+from mrcore.kernels.shuffle.flat_rows cimport RowLayout
+from mrcore.kernels.values.columns cimport Columns
+
+cdef enum:
+    SCRATCH_BYTES = 64 << 10  # for a sort key; a row with a longer one never becomes the bound
+    CANDIDATE_BYTES = 200     # of a candidate's objects, besides its key and values
+    VALUE_BYTES = 48
+    FIRST_CREDIT = 128        # rows that may become candidates at first, besides twice the limit
+    ROWS_A_CREDIT = 32        # then one in so many, so that rows in the reverse order cost little
+
+
+cdef class TopFilter:
+    """Keeps a bound that ``limit`` rows reach, and drops the rows that do not come before it.
+
+    The bound is that of a sample of the rows that have passed. Any sample is correct; a smaller one drops fewer rows.
+
+    Args:
+        types: of the columns of a batch.
+        order: ``(column, descends)`` for each column of the sort key.
+        limit: how many rows are wanted, at least one.
+        bytes_max: the memory that it may hold for keys.
+
+    Attributes:
+        key_types: of the columns of the sort key.
+    """
+
+    def __init__(self, types, order, size_t limit, size_t bytes_max):
+        cdef size_t index
+        if not limit or not order:
+            raise ValueError(f"the first {limit} rows in an order of {len(order)} columns")
+        self.layout = RowLayout(types, "sorted", [(column, False, descends) for column, descends in order])
+        self.layout.layout.count = 0  # no values follow these keys
+        self.key_count = len(order)
+        self.memory = Pages(2 * self.key_count * sizeof(_c.mr_top_bound))  # with a copy for test_leading()
+        self.bound = <_c.mr_top_bound *>self.memory.address
+        for index in range(self.key_count):
+            self.bound[index].column = order[index][0]
+            self.bound[index].descends = order[index][1]
+        self.key_types = tuple([self.layout.types[column] for column, _ in order])
+        self.kept = Columns(types)
+        self.scratch = Pages(SCRATCH_BYTES)
+        self.candidates = []
+        self.limit = min(limit, <size_t>1 << 40)
+        self.credit = 2 * self.limit + FIRST_CREDIT
+        self.bytes_max = bytes_max if self.limit * CANDIDATE_BYTES < bytes_max else 0
+
+    def keep(self, Columns columns not None):
+        """Returns the rows of a batch that may be among the first. They are valid as long as the batch is."""
+        cdef size_t count = columns.rows
+        cdef size_t offered, index
+        if columns.types != self.layout.types:
+            raise ValueError(f"columns of the types {columns.types}, and a filter of {self.layout.types}")
+        if self.has_bound:
+            count = _c.mr_top_bound_select(self.bound, self.key_count, False, columns.column, count, self.selection)
+        self.credit += 1 + columns.rows // ROWS_A_CREDIT
+        offered = min(count, self.credit) if self.held_bytes < self.bytes_max else 0
+        self.credit -= offered
+        for index in range(count - offered, count):
+            self.offer(columns, self.selection[index] if self.has_bound else index)
+        if offered and <size_t>len(self.candidates) >= self.limit + self.limit // 8 * self.has_bound:
+            self.tighten()
+        return columns if count == columns.rows else taken(columns, self.selection, count, self.kept)
+
+    cdef int offer(self, Columns columns, size_t row) except -1:
+        """Makes a row a candidate: its sort key, its size in bytes, and its values."""
+        cdef mr_flat_batch batch
+        cdef const mr_column *column
+        cdef uint8_t *scratch = <uint8_t *>self.scratch.address
+        cdef list values = []
+        cdef size_t index, size
+        if self.held_bytes >= self.bytes_max:
+            return 0
+        if mr_flat_put_keys(&self.layout.layout, columns.column, row, row + 1, scratch, SCRATCH_BYTES, &batch):
+            return 0
+        for index in range(self.key_count):
+            column = &columns.column[self.bound[index].column]
+            if column.nulls and column.null[row]:
+                values.append(None)
+            elif _c.mr_type_is_text(column.type):
+                values.append((<const char *>column.strings[row].at)[:column.strings[row].size])
+            else:
+                values.append(column.numbers[row])
+        size = CANDIDATE_BYTES + VALUE_BYTES * self.key_count + 2 * batch.key_size[0]
+        self.candidates.append(((<const char *>batch.key[0])[:batch.key_size[0]], size, values))
+        self.held_bytes += size
+        return 0
+
+    cdef int tighten(self) except -1:
+        """Keeps the first ``limit`` candidates, and makes the last of them the bound."""
+        cdef size_t index
+        self.candidates.sort()
+        for _, size, _ in self.candidates[self.limit:]:
+            self.held_bytes -= size
+        del self.candidates[self.limit:]
+        self.bound_values = self.candidates[-1][2]  # into which the bound points
+        for index in range(self.key_count):
+            value = self.bound_values[index]
+            self.bound[index].is_null = value is None
+            if isinstance(value, bytes):
+                self.bound[index].text = mr_string(<const uint8_t *><const char *>value, len(<bytes>value))
+            elif value is not None:
+                self.bound[index].number = value
+        self.has_bound = True
+        return 0
+
+    cdef void test_leading(self, const mr_column *columns, uint32_t count, size_t rows, uint64_t *truths) noexcept:
+        """Writes a 1 for each row that may pass, and a 0 for the others, given the first ``count`` columns of its key."""
+        cdef _c.mr_top_bound *leading = self.bound + self.key_count
+        cdef size_t index
+        if not self.has_bound:
+            for index in range(rows):
+                truths[index] = 1
+            return
+        for index in range(count):
+            leading[index] = self.bound[index]
+            leading[index].column = index
+        memset(truths, 0, rows * sizeof(uint64_t))
+        for index in range(_c.mr_top_bound_select(leading, count, count < self.key_count, columns, rows, self.selection)):
+            truths[self.selection[index]] = 1
+
+
+def numbered_rows(Columns rows not None, Columns numbers not None, Columns into not None):
+    """Returns ``into`` with the rows of a batch whose numbers are in the last column of another one."""
+    cdef uint32_t[1024] selection
+    cdef size_t index
+    if into.types != rows.types or numbers.types[-1:] != ("int",):
+        raise ValueError(f"rows of the types {rows.types} into {into.types}, by numbers of {numbers.types}")
+    for index in range(numbers.rows):
+        if numbers.column[numbers.count - 1].numbers[index] >= rows.rows:
+            raise IndexError(f"a number beyond {rows.rows} rows")
+        selection[index] = <uint32_t>numbers.column[numbers.count - 1].numbers[index]
+    return taken(rows, selection, numbers.rows, into)
+
+
+cdef Columns taken(Columns rows, const uint32_t *selection, size_t count, Columns into):
+    _c.mr_top_rows_take(rows.column, rows.count, selection, count, into.column)
+    into.rows = count
+    into.decode = rows.decode
+    into.owner = rows
+    return into

@@ -1,0 +1,55 @@
+"""Lets the reduce tasks of an aggregation drop the groups that the sort and limit behind it would not take.
+
+The sort stays, and gets few rows. See :mod:`mrcore.engine.rows.first_groups`.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.engine.row_spec import Select, Where, columns_after, is_native_step
+from mrcore.engine.spec import FirstRows
+from mrcore.formats.row_form import PLAIN_TYPES
+from mrcore.plan.physical.outputs import Lines
+from mrcore.plan.physical.partitions import decides_parts
+from mrcore.plan.physical.reducers import HashAggregate
+from mrcore.plan.physical.scans import LeftRows
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.plan.physical.stages import Source, StageGraph
+
+
+def limit_groups(graph: StageGraph) -> StageGraph:
+    """Returns the graph in which aggregations know of a top-N that is their only reader."""
+    stages = list(graph.stages)
+    for index, stage in enumerate(stages):
+        reducer = stage.reducer
+        if not isinstance(reducer, HashAggregate) or not reducer.grouping.by or reducer.grouping.is_of_pieces:
+            continue
+        is_private = not stage.kept and stage.cell is None and index not in graph.ends
+        if not is_private or type(stage.emit) is not Lines or stage.left_columns is None or stage.limit is not None:
+            continue
+        sources = [source for reader in graph.readers[index] for source in stages[reader].sources]
+        if len(sources) != 1 or decides_parts(graph, index):
+            continue
+        first = _first_rows(sources[0], reducer)
+        if first is not None:
+            stages[index] = msgspec.structs.replace(stage, reducer=msgspec.structs.replace(reducer, first=first))
+    return msgspec.structs.replace(graph, stages=tuple(stages))
+
+
+def _first_rows(source: Source, aggregation: HashAggregate) -> FirstRows | None:
+    """Returns which groups a source sorts and takes; None if it is no native top-N."""
+    key = source.key
+    if key is None or key.role != "sorted" or not key.limit or not key.by or not isinstance(source.read, LeftRows):
+        return None
+    steps = source.leading_steps
+    if len(steps) != len(source.operators) - 1:
+        return None
+    if not all(isinstance(step, Where | Select) and is_native_step(step) for step in steps):
+        return None
+    types = {column.name: column.type for column in columns_after(aggregation.results, steps)}
+    if any(column.as_float or types.get(column.name) not in PLAIN_TYPES for column in key.by):
+        return None
+    return FirstRows(steps, tuple([(column.name, column.descends) for column in key.by]), key.limit)
