@@ -5,7 +5,7 @@ import random
 import pytest
 
 import mrcore as mr
-from mrcore import col
+from mrcore import col, config
 
 pa = pytest.importorskip("pyarrow")
 pq = pytest.importorskip("pyarrow.parquet")
@@ -65,3 +65,12 @@ def test_a_row_that_overflows_fails_although_it_is_not_among_the_first(path):
     rows = mr.read_parquet(path).with_columns(large=col("number") * (2**63 // (ROWS - 5)))
     with pytest.raises(mr.MrcoreError, match="overflow"):
         rows.sort("number").head(3).collect(mr.Inline())
+
+
+@pytest.mark.parametrize("offset", [0, 3])
+def test_a_limit_holds_although_the_input_would_make_several_part_files(path, tmp_path, monkeypatch, offset):
+    monkeypatch.setattr(config, "reducers", lambda size: 3)
+    ordered = mr.read_parquet(path).select("number").sort("number", descending=True)
+    (ordered.slice(offset, 4) if offset else ordered.head(4)).write_csv(f"{tmp_path}/out/", executor=mr.Inline())
+    (part,) = (tmp_path / "out").glob("part-*")
+    assert part.read_text().split() == ["number", *[str(ROWS - 1 - offset - row) for row in range(4)]]
