@@ -71,7 +71,12 @@ def _normalize_rows(plan: Node) -> Node:
         from mrcore.plan.lists import read_fields
 
         plan = read_fields(plan)
-    return type_expressions(key_json_values(plan))
+    plan = type_expressions(key_json_values(plan))
+    if any(isinstance(node, nodes.GroupBy) and not node.by and len(node.aggregates) > 1 for node in walk(plan)):
+        from mrcore.plan.rewrite.shifted_sums import share_shifted_sums
+
+        plan = share_shifted_sums(plan)
+    return plan
 
 
 def _optimize_rows(plan: Node, memory: int | None) -> Node:
