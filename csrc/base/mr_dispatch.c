@@ -1,5 +1,6 @@
 #include "base/mr_dispatch.h"
 
+#include "analytic/mr_frame_sums.h"
 #include "corpus/mr_document.h"
 #include "corpus/mr_quality_text.h"
 #include "corpus/mr_shingles.h"
@@ -68,4 +69,13 @@ const mr_dispatch *mr_dispatch_at(mr_cpu_level level)
 #endif
     default: return &scalar;
     }
+}
+
+mr_frame_sums_fn mr_dispatch_frame_sums(const mr_dispatch *path)
+{
+#if defined(__x86_64__)
+    if (path != &scalar)
+        return path == &avx512 ? mr_frame_sums_avx512 : mr_frame_sums_avx2;
+#endif
+    return mr_frame_sums_scalar;
 }

@@ -71,24 +71,40 @@ cdef class BatchEncoder:
         if len(self.pending) == 1:
             self.append(columns, 0, self.order, columns.rows)
         else:
-            self.scatter(columns)
+            self.scatter_by_hash(columns)
 
-    cdef int scatter(self, Columns columns) except -1:
+    def add_to(self, Columns columns not None, bytes partitions not None):
+        """Appends each row to the partition that its byte names."""
+        self.check(columns)
+        if <size_t>len(partitions) != columns.rows:
+            raise ValueError(f"{len(partitions)} partitions for {columns.rows} rows")
+        self.scatter(columns, partitions)
+
+    cdef int scatter_by_hash(self, Columns columns) except -1:
         cdef uint64_t hashes[ROWS_MAX]
-        cdef uint32_t ends[PARTITIONS_MAX + 1]
-        cdef size_t row, column, partition, start = 0, count = len(self.pending)
+        cdef uint8_t partitions[ROWS_MAX]
+        cdef size_t row, column
+        cdef uint32_t count = len(self.pending)
         memset(hashes, 0, sizeof(hashes))
-        memset(ends, 0, sizeof(ends))
         for column in self.by:
             _c.mr_chunk_hash(&columns.column[column], columns.rows, hashes)
+        for row in range(columns.rows):
+            partitions[row] = <uint32_t>hashes[row] % count
+        return self.scatter(columns, partitions)
+
+    cdef int scatter(self, Columns columns, const uint8_t *partitions) except -1:
+        cdef uint32_t ends[PARTITIONS_MAX + 1]
+        cdef size_t row, partition, start = 0, count = len(self.pending)
+        memset(ends, 0, sizeof(ends))
         for row in range(columns.rows):  # a counting sort
-            hashes[row] = <uint32_t>hashes[row] % <uint32_t>count
-            ends[hashes[row] + 1] += 1
+            if partitions[row] >= count:
+                raise ValueError(f"partition {partitions[row]} of {count}")
+            ends[partitions[row] + 1] += 1
         for partition in range(count):
             ends[partition + 1] += ends[partition]
         for row in range(columns.rows):
-            self.order[ends[hashes[row]]] = row
-            ends[hashes[row]] += 1
+            self.order[ends[partitions[row]]] = row
+            ends[partitions[row]] += 1
         for partition in range(count):
             self.append(columns, partition, self.order + start, ends[partition] - start)
             start = ends[partition]

@@ -1,0 +1,442 @@
+#include "analytic/mr_over.h"
+
+#include "aggregates/mr_sum.h"
+#include "values/mr_decimal.h"
+#include "values/mr_ordered.h"
+
+/* The callers pass constants for `kind` and the like, so each gets a loop of its own. */
+#define INLINE static inline __attribute__((always_inline))
+
+typedef unsigned __int128 uint128;
+typedef enum { INTEGERS, FLOATS, STRINGS, WIDE } value_kind;
+
+/* The rows of a partition, in the direction of the function. */
+typedef struct {
+    size_t first, count;
+    size_t step; /* 1, or -1 modulo 2^64 */
+} row_walk;
+
+INLINE double float_of(uint64_t bits)
+{
+    double value;
+    memcpy(&value, &bits, sizeof value);
+    return value;
+}
+
+INLINE uint64_t bits_of(double value)
+{
+    uint64_t bits;
+    memcpy(&bits, &value, sizeof bits);
+    return bits;
+}
+
+INLINE int is_nan(value_kind kind, uint64_t word) { return kind == FLOATS && (word & ~MR_SUM_SIGN) > MR_SUM_INFINITY; }
+
+INLINE __int128 wide_of(const mr_array *array, uint64_t word)
+{
+    mr_wide number = 0;
+    mr_wide_load(mr_array_string(array, word), &number);
+    return number;
+}
+
+INLINE void set_result(const mr_over *over, size_t row, uint64_t word, int is_null)
+{
+    over->result.values[row] = is_null ? 0 : word;
+    over->result.nulls[row] = (uint8_t)is_null;
+}
+
+/* Whether one value is less than another, or greater. Neither is NaN. */
+INLINE int is_better(const mr_array *array, value_kind kind, int wants_max, uint64_t word, uint64_t other)
+{
+    const uint64_t low = wants_max ? other : word;
+    const uint64_t high = wants_max ? word : other;
+    if (kind == WIDE)
+        return wide_of(array, low) < wide_of(array, high);
+    if (kind == STRINGS)
+        return mr_array_compare_strings(mr_array_string(array, low), mr_array_string(array, high)) < 0;
+    return kind == FLOATS ? float_of(low) < float_of(high) : (int64_t)low < (int64_t)high;
+}
+
+/* ---- exact sums ------------------------------------------------------------------------ */
+
+typedef struct {
+    uint128 low;  /* of integers, in two's complement  */
+    int64_t high; /* the further bits of wide numbers  */
+    mr_sum finite;
+    int64_t nans, plus_infinities, minus_infinities;
+} exact_sum;
+
+/* Adds a value, or subtracts it if `sign` is -1. `limbs` is the room for a sum of floats that has to become wide. */
+INLINE void add_exactly(exact_sum *sum, const mr_array *array, value_kind kind, uint64_t word, int sign, uint64_t *limbs)
+{
+    if (kind == INTEGERS) {
+        sum->low += (uint128)((__int128)(int64_t)word * sign);
+    } else if (kind != FLOATS) {
+        const uint128 number = (uint128)wide_of(array, word);
+        const int64_t extension = -(int64_t)(number >> 127);
+        if (sign > 0)
+            sum->high += extension + __builtin_add_overflow(sum->low, number, &sum->low);
+        else
+            sum->high -= extension + __builtin_sub_overflow(sum->low, number, &sum->low);
+    } else if ((word & ~MR_SUM_SIGN) < MR_SUM_INFINITY) {
+        const uint64_t signed_word = sign > 0 ? word : word ^ MR_SUM_SIGN;
+        if (mr_sum_add(&sum->finite, signed_word) != MR_OK) {
+            mr_sum_widen(&sum->finite, limbs);
+            mr_sum_add(&sum->finite, signed_word);
+        }
+    } else {
+        *(is_nan(kind, word) ? &sum->nans : word & MR_SUM_SIGN ? &sum->minus_infinities : &sum->plus_infinities) += sign;
+    }
+}
+
+/* Returns the float nearest to a sum of floats, divided by a count. */
+static uint64_t float_quotient(const exact_sum *sum, uint64_t count)
+{
+    if (sum->nans || (sum->plus_infinities && sum->minus_infinities))
+        return MR_SUM_NAN;
+    if (sum->plus_infinities || sum->minus_infinities)
+        return MR_SUM_INFINITY | (sum->minus_infinities ? MR_SUM_SIGN : 0);
+    uint64_t bits;
+    mr_sum_divide(&sum->finite, count, &bits); /* an overflow gives an infinity, as an addition of floats does */
+    return bits;
+}
+
+/* Returns the float nearest to a sum of ints or decimals. */
+INLINE double integer_as_float(const exact_sum *sum, mr_type type)
+{
+    const unsigned scale = mr_type_is_decimal(type) ? mr_type_scale(type) : 0;
+    const int64_t narrow = (int64_t)sum->low;
+    if ((__int128)sum->low == narrow)
+        return scale ? mr_decimal_to_float(narrow, scale) : (double)narrow;
+    const uint32_t anchor_of_one = 1074;
+    const mr_sum units = {(uint64_t)sum->low, (uint64_t)(sum->low >> 64), anchor_of_one, 0};
+    uint64_t bits;
+    mr_sum_divide_units(&units, 1, mr_decimal_units[scale], &bits);
+    return float_of(bits);
+}
+
+/* Sets the result of a row to a sum. Returns whether it fits. */
+INLINE int set_sum(mr_over *over, size_t row, const exact_sum *sum, value_kind kind)
+{
+    if (kind == FLOATS) {
+        set_result(over, row, float_quotient(sum, 1), 0);
+        return 1;
+    }
+    if (kind == INTEGERS) {
+        set_result(over, row, (uint64_t)sum->low, 0);
+        return (__int128)sum->low == (int64_t)sum->low;
+    }
+    uint8_t cell[MR_WIDE_BYTES];
+    mr_wide_store(cell, (mr_wide)sum->low);
+    set_result(over, row, mr_array_add_string(&over->result, (mr_string){cell, sizeof cell}), 0);
+    const __int128 limit = (__int128)UINT64_C(10000000000000000000) * UINT64_C(10000000000000000000); /* 38 digits */
+    return sum->high == -(int64_t)(sum->low >> 127) && (__int128)sum->low < limit && (__int128)sum->low > -limit;
+}
+
+/* ---- functions without a frame --------------------------------------------------------- */
+
+INLINE void shift(const mr_over *over, row_walk walk)
+{
+    for (size_t index = 0, row = walk.first; index < walk.count; index++, row += walk.step) {
+        const size_t source = row - over->size * walk.step;
+        if (index < over->size)
+            set_result(over, row, 0, 1);
+        else
+            set_result(over, row, over->argument.values[source], mr_array_is_null(&over->argument, source));
+    }
+}
+
+INLINE void fill(const mr_over *over, row_walk walk)
+{
+    size_t source = walk.first;
+    for (size_t index = 0, row = walk.first; index < walk.count; index++, row += walk.step) {
+        source = mr_array_is_null(&over->argument, row) ? source : row;
+        set_result(over, row, over->argument.values[source], mr_array_is_null(&over->argument, source));
+    }
+}
+
+INLINE void repeat(const mr_over *over, size_t start, size_t stop, uint64_t word, int is_null)
+{
+    for (size_t row = start; row < stop; row++)
+        set_result(over, row, word, is_null);
+}
+
+INLINE void cumulative_count(const mr_over *over, row_walk walk)
+{
+    uint64_t count = 0;
+    for (size_t index = 0, row = walk.first; index < walk.count; index++, row += walk.step) {
+        count += !mr_array_is_null(&over->argument, row);
+        set_result(over, row, count, 0);
+    }
+}
+
+INLINE int cumulative_sum(mr_over *over, row_walk walk, value_kind kind)
+{
+    exact_sum sum = {0};
+    double rounded = -0.0; /* to which any float can be added without a change, also -0.0 */
+    int fits = 1;
+    for (size_t index = 0, row = walk.first; index < walk.count; index++, row += walk.step) {
+        if (mr_array_is_null(&over->argument, row)) {
+            set_result(over, row, 0, 1);
+        } else if (kind == FLOATS) {
+            rounded += float_of(over->argument.values[row]);
+            set_result(over, row, bits_of(rounded), 0);
+        } else {
+            add_exactly(&sum, &over->argument, kind, over->argument.values[row], 1, NULL);
+            fits &= set_sum(over, row, &sum, kind);
+        }
+    }
+    return fits;
+}
+
+INLINE void cumulative_extreme(const mr_over *over, row_walk walk, value_kind kind, int wants_max)
+{
+    uint64_t best = 0;
+    int has_best = 0;
+    for (size_t index = 0, row = walk.first; index < walk.count; index++, row += walk.step) {
+        const uint64_t word = over->argument.values[row];
+        const int is_null = mr_array_is_null(&over->argument, row);
+        if (!is_null && (!has_best || is_nan(kind, best) || is_better(&over->argument, kind, wants_max, word, best))) {
+            best = word;
+            has_best = 1;
+        }
+        set_result(over, row, best, is_null);
+    }
+}
+
+INLINE int ties(const mr_array *array, value_kind kind, uint64_t word, uint64_t other)
+{
+    if (kind == WIDE)
+        return wide_of(array, word) == wide_of(array, other);
+    if (kind == STRINGS)
+        return !mr_array_compare_strings(mr_array_string(array, word), mr_array_string(array, other));
+    return kind == FLOATS ? mr_ordered_of_float(word) == mr_ordered_of_float(other) : word == other;
+}
+
+INLINE void rank(const mr_over *over, size_t start, size_t stop, value_kind kind)
+{
+    const uint64_t *values = over->argument.values;
+    for (; start < stop && mr_array_is_null(&over->argument, start); start++)
+        set_result(over, start, 0, 1);
+    uint64_t distinct = 0;
+    for (size_t tie_start = start, tie_stop; tie_start < stop; tie_start = tie_stop) {
+        tie_stop = tie_start + 1;
+        while (over->kind != MR_OVER_RANK_ORDINAL && tie_stop < stop &&
+               ties(&over->argument, kind, values[tie_start], values[tie_stop]))
+            tie_stop++;
+        const uint64_t lowest = tie_start - start + 1;
+        const uint64_t highest = tie_stop - start;
+        distinct++;
+        uint64_t word = over->kind == MR_OVER_RANK_DENSE ? distinct : over->kind == MR_OVER_RANK_MAX ? highest : lowest;
+        if (over->kind == MR_OVER_RANK_AVERAGE)
+            word = bits_of((double)(int64_t)(lowest + highest) / 2);
+        repeat(over, tie_start, tie_stop, word, 0);
+    }
+}
+
+/* ---- rolling functions ----------------------------------------------------------------- */
+
+typedef struct {
+    size_t start, stop;
+} frame;
+
+/* Whether a row is too early for the frame that begins at a time. */
+INLINE int is_before(const mr_over *over, size_t row, __int128 start_time)
+{
+    return (int64_t)over->times.values[row] < start_time + !over->includes_start;
+}
+
+/* Returns the frame of a row, given that of the row before it. */
+INLINE frame next_frame(const mr_over *over, frame partition, frame last, size_t row)
+{
+    if (!over->times.values)
+        return (frame){row - partition.start < over->size ? partition.start : row + 1 - over->size, row + 1};
+    const int64_t time = (int64_t)over->times.values[row];
+    const __int128 start_time = over->frame_starts ? (int64_t)over->frame_starts[row] : (__int128)time - over->size;
+    frame next = last;
+    while (next.stop < partition.stop && (int64_t)over->times.values[next.stop] < (__int128)time + over->includes_end)
+        next.stop++;
+    /* A month before 31 March, 01:00 is earlier than a month before 30 March, 23:00. */
+    while (over->frame_starts && next.start > partition.start && !is_before(over, next.start - 1, start_time))
+        next.start--;
+    while (next.start < next.stop && is_before(over, next.start, start_time))
+        next.start++;
+    return next;
+}
+
+/* Counts, sums and means. Each value enters the sum once and leaves it once. */
+INLINE int rolling_sum(mr_over *over, frame partition, value_kind kind)
+{
+    const mr_array *argument = &over->argument;
+    const int is_count = over->kind == MR_OVER_ROLLING_COUNT;
+    uint64_t limbs[MR_SUM_LIMBS];
+    exact_sum sum = {0};
+    uint64_t count = 0;
+    int fits = 1;
+    frame held = {partition.start, partition.start};
+    for (size_t row = partition.start; row < partition.stop; row++) {
+        const frame wanted = next_frame(over, partition, held, row);
+        if (wanted.start < held.start || wanted.start >= held.stop) {
+            sum = (exact_sum){0};
+            count = 0;
+            held = (frame){wanted.start, wanted.start};
+        }
+        for (; held.start < wanted.start; held.start++) {
+            count -= !mr_array_is_null(argument, held.start);
+            if (!is_count && !mr_array_is_null(argument, held.start))
+                add_exactly(&sum, argument, kind, argument->values[held.start], -1, limbs);
+        }
+        for (; held.stop < wanted.stop; held.stop++) {
+            count += !mr_array_is_null(argument, held.stop);
+            if (!is_count && !mr_array_is_null(argument, held.stop))
+                add_exactly(&sum, argument, kind, argument->values[held.stop], 1, limbs);
+        }
+        if (is_count)
+            set_result(over, row, count, 0);
+        else if (count < over->min_count || (!count && over->kind == MR_OVER_ROLLING_MEAN))
+            set_result(over, row, 0, 1);
+        else if (over->kind == MR_OVER_ROLLING_SUM)
+            fits &= set_sum(over, row, &sum, kind);
+        else if (kind == FLOATS)
+            set_result(over, row, float_quotient(&sum, count), 0);
+        else
+            set_result(over, row, bits_of(integer_as_float(&sum, argument->type) / (double)(int64_t)count), 0);
+    }
+    return fits;
+}
+
+/* Sums and means of floats in frames of rows. Each frame is added anew, many neighbouring ones at a time. */
+INLINE void rolling_rounded_sum(const mr_over *over, frame partition)
+{
+    const mr_array *argument = &over->argument;
+    const size_t rows = partition.stop - partition.start;
+    const uint64_t *addends = argument->values + partition.start;
+    uint64_t *sums = over->result.values + partition.start;
+    if (argument->nulls) {
+        for (size_t index = 0; index < rows; index++)
+            over->scratch[index] = argument->nulls[partition.start + index] ? bits_of(-0.0) : addends[index];
+        addends = over->scratch;
+    }
+    const size_t short_frames = rows < over->size ? rows : over->size - 1;
+    double prefix = -0.0;
+    for (size_t index = 0; index < short_frames; index++) {
+        prefix += float_of(addends[index]);
+        sums[index] = bits_of(prefix);
+    }
+    over->frame_sums(sums + short_frames, addends, over->size, rows - short_frames);
+    uint64_t count = 0;
+    for (size_t row = partition.start; row < partition.stop; row++) {
+        count += !mr_array_is_null(argument, row);
+        if (row - partition.start >= over->size)
+            count -= !mr_array_is_null(argument, row - over->size);
+        const uint64_t sum = over->result.values[row];
+        const int is_mean = over->kind == MR_OVER_ROLLING_MEAN;
+        const int is_null = count < over->min_count || (is_mean && !count);
+        set_result(over, row, is_mean && count ? bits_of(float_of(sum) / (double)(int64_t)count) : sum, is_null);
+    }
+}
+
+/* Keeps a queue of the rows that no later one beats. Each row enters it once, so the width of frames does not matter. */
+INLINE void rolling_extreme(const mr_over *over, frame partition, value_kind kind, int wants_max)
+{
+    const mr_array *argument = &over->argument;
+    const uint64_t *values = argument->values;
+    uint64_t *queue = over->scratch;
+    size_t head = 0;
+    size_t tail = 0;
+    size_t nan_stop = 0; /* behind the last NaN */
+    uint64_t count = 0;
+    frame held = {partition.start, partition.start};
+    for (size_t row = partition.start; row < partition.stop; row++) {
+        const frame wanted = next_frame(over, partition, held, row);
+        if (wanted.start < held.start || wanted.start >= held.stop) {
+            head = tail = nan_stop = count = 0;
+            held = (frame){wanted.start, wanted.start};
+        }
+        for (; held.start < wanted.start; held.start++) {
+            count -= !mr_array_is_null(argument, held.start);
+            head += head < tail && queue[head] == held.start;
+        }
+        for (; held.stop < wanted.stop; held.stop++) {
+            if (mr_array_is_null(argument, held.stop))
+                continue;
+            count++;
+            if (is_nan(kind, values[held.stop])) {
+                nan_stop = held.stop + 1;
+                continue;
+            }
+            while (tail > head && is_better(argument, kind, wants_max, values[held.stop], values[queue[tail - 1]]))
+                tail--;
+            if (tail == head) /* so that most inputs touch little of the scratch */
+                head = tail = 0;
+            queue[tail++] = held.stop;
+        }
+        if (!count || count < over->min_count)
+            set_result(over, row, 0, 1);
+        else
+            set_result(over, row, nan_stop > held.start ? MR_SUM_NAN : values[queue[head]], 0);
+    }
+}
+
+INLINE int rolling(mr_over *over, frame partition, value_kind kind)
+{
+    for (; partition.start < partition.stop && mr_array_is_null(&over->times, partition.start); partition.start++)
+        set_result(over, partition.start, 0, 1);
+    if (over->kind == MR_OVER_ROLLING_MIN)
+        rolling_extreme(over, partition, kind, 0);
+    else if (over->kind == MR_OVER_ROLLING_MAX)
+        rolling_extreme(over, partition, kind, 1);
+    else if (kind == FLOATS && !over->times.values && over->kind != MR_OVER_ROLLING_COUNT)
+        rolling_rounded_sum(over, partition);
+    else
+        return rolling_sum(over, partition, kind);
+    return 1;
+}
+
+/* ---- all partitions -------------------------------------------------------------------- */
+
+/* Returns whether all results of a partition fit their type. */
+INLINE int run_partition(mr_over *over, size_t start, size_t stop, value_kind kind)
+{
+    const row_walk walk = {over->is_reversed ? stop - 1 : start, stop - start, over->is_reversed ? SIZE_MAX : 1};
+    switch (over->kind) {
+    case MR_OVER_SHIFT: shift(over, walk); break;
+    case MR_OVER_FILL: fill(over, walk); break;
+    case MR_OVER_FIRST:
+        repeat(over, start, stop, over->argument.values[walk.first], mr_array_is_null(&over->argument, walk.first));
+        break;
+    case MR_OVER_LEN: repeat(over, start, stop, walk.count, 0); break;
+    case MR_OVER_CUM_COUNT: cumulative_count(over, walk); break;
+    case MR_OVER_CUM_SUM: return cumulative_sum(over, walk, kind);
+    case MR_OVER_CUM_MIN: cumulative_extreme(over, walk, kind, 0); break;
+    case MR_OVER_CUM_MAX: cumulative_extreme(over, walk, kind, 1); break;
+    case MR_OVER_RANK_AVERAGE:
+    case MR_OVER_RANK_MIN:
+    case MR_OVER_RANK_MAX:
+    case MR_OVER_RANK_DENSE:
+    case MR_OVER_RANK_ORDINAL: rank(over, start, stop, kind); break;
+    default: return rolling(over, (frame){start, stop}, kind);
+    }
+    return 1;
+}
+
+INLINE mr_status run_partitions(mr_over *over, const uint64_t *offsets, size_t count, value_kind kind)
+{
+    mr_over held = *over; /* a copy, which the results that are written cannot alias */
+    for (size_t number = 0; number < count; number++)
+        if (offsets[number] < offsets[number + 1] && !run_partition(&held, offsets[number], offsets[number + 1], kind))
+            return MR_OVERFLOW;
+    over->result = held.result;
+    return MR_OK;
+}
+
+mr_status mr_over_run(mr_over *over, const uint64_t *offsets, size_t count)
+{
+    if (over->is_wide)
+        return run_partitions(over, offsets, count, WIDE);
+    if (mr_type_is_text(over->argument.type))
+        return run_partitions(over, offsets, count, STRINGS);
+    if (over->argument.type == MR_TYPE_FLOAT)
+        return run_partitions(over, offsets, count, FLOATS);
+    return run_partitions(over, offsets, count, INTEGERS);
+}

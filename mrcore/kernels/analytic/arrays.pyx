@@ -1,0 +1,228 @@
+"""Arrays of all rows of a task (``csrc/analytic/mr_array.h``), and the memory or the temporary files that hold them."""
+from libc.string cimport memcpy, memset
+
+from mrcore.errors import CorruptionError, UsageError
+from mrcore.kernels.base._c cimport uint8_t, uint64_t
+from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.analytic cimport _c
+from mrcore.kernels.values.columns cimport Columns
+from mrcore.kernels.values.value cimport number_of_type
+
+cdef enum:
+    BLOCK_MIN = 4096
+
+cdef size_t BATCH_TEXT_MAX = 0xFFFFFFFF  # so that the size of each string fits its field
+
+
+cdef class Block:
+    """Bytes that a :class:`Workspace` has given out. They are valid as long as this object lives."""
+
+
+cdef class Workspace:
+    """Gives out blocks of memory up to a limit, and mapped temporary files beyond it. It reuses those that come back.
+
+    Args:
+        map_file: returns a writable buffer of so many zeros, in a file.
+
+    Attributes:
+        peak: the most bytes that it has held in memory.
+    """
+
+    def __init__(self, size_t memory, map_file):
+        self.memory = memory
+        self.map_file = map_file
+        self.spare = []
+
+    cdef Block take(self, size_t size, bint is_zeroed=False):
+        cdef Block block
+        cdef Pages pages
+        cdef uint8_t[::1] view
+        size = max(size, <size_t>BLOCK_MIN)
+        for block in self.spare:
+            if size <= block.size <= 2 * size:
+                self.spare.remove(block)
+                if is_zeroed:
+                    memset(block.address, 0, size)
+                return block
+        for block in list(self.spare):
+            if not block.is_file and self.held + size > self.memory:
+                self.spare.remove(block)
+                self.held -= block.size
+                block.owner = None
+        block = Block()
+        block.size = size
+        block.is_file = self.held + size > self.memory and size > BLOCK_MIN
+        if block.is_file:
+            block.owner = view = self.map_file(size)
+            block.address = &view[0]
+        else:
+            block.owner = pages = Pages(size)
+            block.address = <uint8_t *>pages.address
+            self.held += size
+            self.peak = max(self.peak, self.held)
+        return block
+
+    cdef Block grown(self, Block block, size_t used, size_t size):
+        """Returns a block of at least ``size`` bytes that begins with the used ones of another, which it replaces."""
+        if block is not None and size <= block.size:
+            return block
+        cdef Block larger = self.take(size if block is None else max(size, 2 * block.size))
+        if block is not None:
+            memcpy(larger.address, block.address, used)
+            # The old block is not kept: what grows does not need it again.
+            self.held -= 0 if block.is_file else block.size
+        return larger
+
+    cdef int give(self, Block block) except -1:
+        """Takes a block back that nobody uses any more, or None."""
+        if block is not None:
+            self.spare.insert(len(self.spare) if block.is_file else 0, block)  # memory is reused first
+        return 0
+
+
+cdef class Array:
+    """The values of a column in a known number of rows.
+
+    Attributes:
+        filled: how many rows have been written. All must be before any is read.
+    """
+
+    def __init__(self, Workspace workspace not None, str type not None, size_t rows):
+        self.workspace = workspace
+        self.type = type
+        self.rows = rows
+        self.array.type = <_c.mr_type>number_of_type(type)
+        self.values = workspace.take(rows * sizeof(uint64_t))
+        self.array.values = <uint64_t *>self.values.address
+
+    def append(self, Columns batch not None, size_t column):
+        """Writes a column of a batch to the next rows."""
+        self.put(batch, column, NULL)
+
+    def place(self, Columns batch not None, size_t column, size_t position_column):
+        """Writes a column of a batch to the rows that another column names.
+
+        Raises:
+            CorruptionError: the array has no such row.
+        """
+        cdef size_t row
+        if position_column >= batch.count or batch.column[position_column].type != _c.MR_TYPE_INT:
+            raise ValueError(f"column {position_column} of {batch.types} has no positions")
+        cdef const uint64_t *positions = batch.column[position_column].numbers
+        for row in range(batch.rows):
+            if positions[row] >= self.rows:
+                raise CorruptionError(f"a window has a result for row {positions[row]} of {self.rows}")
+        if not self.filled:  # a row that damaged positions miss must still have a valid word
+            memset(self.array.values, 0, self.rows * sizeof(uint64_t))
+        self.put(batch, column, positions)
+
+    cpdef free(self):
+        """Gives its memory back to the workspace. The text stays, which other arrays may share."""
+        self.workspace.give(self.values)
+        self.workspace.give(self.nulls)
+        self.values = self.nulls = None
+        self.rows = self.filled = 0
+
+    cdef int put(self, Columns batch, size_t column, const uint64_t *positions) except -1:
+        cdef size_t size
+        if column >= batch.count or batch.column[column].type != self.array.type:
+            raise ValueError(f"column {column} of {batch.types} is not of type {self.type}")
+        if batch.rows > self.rows - self.filled:
+            raise CorruptionError(f"a window gets more than the {self.rows} rows that its input has declared")
+        if batch.column[column].nulls and self.nulls is None:
+            self.add_nulls(True)
+        if _c.mr_type_is_text(self.array.type):
+            size = _c.mr_array_text_size(&batch.column[column], batch.rows)
+            if size > BATCH_TEXT_MAX:
+                raise UsageError(f"a window takes values of less than 4 GiB, got {size:,} bytes: shorten them first")
+            self.reserve_text(size)
+        _c.mr_array_put(&self.array, &batch.column[column], batch.rows, self.filled, positions)
+        self.filled += batch.rows
+        return 0
+
+    cdef int add_nulls(self, bint is_zeroed) except -1:
+        self.nulls = self.workspace.take(self.rows, is_zeroed)
+        self.array.nulls = self.nulls.address
+        return 0
+
+    cdef int reserve_text(self, size_t size) except -1:
+        if self.text is None:
+            self.text = self.workspace.take(_c.MR_ARRAY_SIZE_BYTES + size)
+            self.array.text_size = _c.MR_ARRAY_SIZE_BYTES
+            memset(self.text.address, 0, _c.MR_ARRAY_SIZE_BYTES)  # the empty string
+        self.text = self.workspace.grown(self.text, self.array.text_size, self.array.text_size + size)
+        self.array.text = self.text.address
+        return 0
+
+    cdef int share_text(self, Array source) except -1:
+        self.text = source.text
+        self.array.text = source.array.text
+        return 0
+
+    cdef int check_full(self, size_t rows) except -1:
+        """Checks that it has so many rows, which can be read."""
+        if self.values is None or self.rows != rows:
+            raise ValueError(f"an array of {self.rows} rows, not of {rows}")
+        if self.filled != rows:
+            raise CorruptionError(f"a window gets {self.filled} of the {rows} rows that its input has declared")
+        if self.text is None and _c.mr_type_is_text(self.array.type):
+            self.reserve_text(0)
+        return 0
+
+    cdef Array moved(self, const uint64_t *order, bint is_gather):
+        """Returns a copy in which the rows are gathered by a permutation, or scattered."""
+        cdef Array copy = Array(self.workspace, self.type, self.rows)
+        copy.share_text(self)
+        copy.filled = self.rows
+        if self.nulls is not None:
+            copy.add_nulls(False)
+        with nogil:
+            if is_gather:
+                _c.mr_array_gather(&self.array, order, self.rows, &copy.array)
+            else:
+                _c.mr_array_scatter(&self.array, order, self.rows, &copy.array)
+        return copy
+
+
+cdef class ArrayReader:
+    """Makes batches of some columns of other batches, followed by the values of arrays. Each is valid until the next.
+
+    Args:
+        arrays: of equal lengths.
+        types: of the columns of the other batches.
+        carried: the indices of those that are passed on.
+    """
+
+    def __init__(self, arrays, types=(), carried=()):
+        cdef Array array
+        self.arrays = tuple(arrays)
+        self.carried = tuple(carried)
+        self.rows = self.arrays[0].rows if self.arrays else 0
+        for array in self.arrays:
+            array.check_full(self.rows)
+        self.own = Columns([array.type for array in self.arrays])
+        self.joined = Columns([*[types[column] for column in self.carried], *self.own.types])
+
+    def read(self, size_t first, size_t rows, Columns batch=None):
+        """Returns so many rows of the arrays, behind the carried columns of a batch that has as many."""
+        if rows > <size_t>_c.MR_BATCH or first > self.rows or rows > self.rows - first:
+            raise ValueError(f"{rows} rows from {first} on, of {self.rows}")
+        return self.fill(batch, first, NULL, rows)
+
+    cdef Columns fill(self, Columns batch, size_t first, const uint64_t *positions, size_t rows):
+        cdef size_t column, index = 0
+        cdef Array array
+        for column in self.carried:
+            if batch is None or batch.rows != rows or column >= batch.count:
+                raise ValueError(f"no column {column} with {rows} rows")
+            if batch.column[column].type != self.joined.column[index].type:
+                raise ValueError(f"column {column} of {batch.types} is not of type {self.joined.types[index]}")
+            self.joined.column[index] = batch.column[column]
+            index += 1
+        for column, array in enumerate(self.arrays):
+            array.check_full(self.rows)
+            _c.mr_array_get(&array.array, first, positions, rows, &self.own.column[column])
+            self.joined.column[index + column] = self.own.column[column]
+        self.joined.rows = rows
+        self.joined.owner = batch
+        return self.joined

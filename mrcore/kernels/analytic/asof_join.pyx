@@ -1,0 +1,73 @@
+"""Joins each row with at most one row of some arrays: the closest in time of its partition (``csrc/analytic/mr_asof.h``)."""
+from libc.string cimport memcpy
+
+from mrcore.kernels.base._c cimport uint64_t
+from mrcore.kernels.analytic cimport _c
+from mrcore.kernels.analytic.arrays cimport Array, ArrayReader, Block
+from mrcore.kernels.analytic.partition_order cimport PartitionKeys, Partitions, RowOrder
+from mrcore.kernels.values.columns cimport Columns
+
+STRATEGIES = ("backward", "forward", "nearest")  # by their numbers in mr_asof.h
+
+
+cdef class AsofJoin:
+    """Finds the right row for each left one.
+
+    Args:
+        order: of the right rows, by their times if they have any. It must not be freed before this object.
+        keys: of the left rows.
+        reader: of the right columns that are taken, and of the left ones that are carried.
+        times: of the right rows, in their input order and without nulls; None: a partition's first row is its match.
+        time_column: the index of the time among the left columns.
+        tolerance: the largest distance, as a number of the times' type; None: any.
+    """
+
+    cdef _c.mr_asof asof
+    cdef RowOrder order
+    cdef Block entries, hints
+    cdef PartitionKeys keys
+    cdef ArrayReader reader
+    cdef Array times
+    cdef size_t time_column
+    cdef uint64_t[1024] matches
+
+    def __init__(
+        self, RowOrder order not None, PartitionKeys keys not None, ArrayReader reader not None, Array times=None, *,
+        size_t time_column=0, str strategy="backward", bint allows_equal=True, tolerance=None,
+    ):
+        cdef Partitions partitions = order.partitions
+        cdef double real
+        if reader.arrays and reader.rows != partitions.rows:
+            raise ValueError(f"arrays of {reader.rows} rows, not of {partitions.rows}")
+        self.order = order
+        self.keys = keys
+        self.reader = reader
+        self.asof.offsets = partitions.bounds()
+        self.asof.count = partitions.table.count
+        self.asof.order = order.entries()
+        self.entries = order.order
+        if times is None:
+            return
+        if keys.types[time_column] != times.type:
+            raise ValueError(f"times of the types {keys.types[time_column]} and {times.type}")
+        self.time_column = time_column
+        self.times = order.arranged(times)
+        self.hints = partitions.workspace.take(partitions.table.count * sizeof(uint64_t), True)
+        self.asof.times = self.times.array
+        self.asof.hints = <uint64_t *>self.hints.address
+        self.asof.strategy = <_c.mr_asof_strategy><int>STRATEGIES.index(strategy)
+        self.asof.allows_equal = allows_equal
+        self.asof.has_tolerance = tolerance is not None
+        if tolerance is not None and times.type == "float":
+            real = abs(tolerance)  # without the sign of -0.0
+            memcpy(&self.asof.tolerance, &real, sizeof(real))
+        elif tolerance is not None:
+            self.asof.tolerance = tolerance
+
+    def run(self, Columns batch not None):
+        """Returns the carried columns of a batch and those of each row's match, or nulls. They are valid until the next."""
+        if batch.types != self.keys.types or self.order.order is not self.entries:
+            raise ValueError(f"columns of {batch.types}, not of {self.keys.types}; or the order was freed")
+        self.order.partitions.find(self.keys, batch, self.matches)
+        _c.mr_asof_match(&self.asof, &batch.column[self.time_column], batch.rows, self.matches)
+        return self.reader.fill(batch, 0, self.matches, batch.rows)
