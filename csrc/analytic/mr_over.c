@@ -218,6 +218,8 @@ INLINE void rank(const mr_over *over, size_t start, size_t stop, value_kind kind
     const uint64_t *values = over->argument.values;
     for (; start < stop && mr_array_is_null(&over->argument, start); start++)
         set_result(over, start, 0, 1);
+    for (; start < stop && mr_array_is_null(&over->argument, stop - 1); stop--)
+        set_result(over, stop - 1, 0, 1);
     uint64_t distinct = 0;
     for (size_t tie_start = start, tie_stop; tie_start < stop; tie_start = tie_stop) {
         tie_stop = tie_start + 1;
@@ -386,7 +388,8 @@ INLINE int rolling(mr_over *over, frame partition, value_kind kind)
         rolling_extreme(over, partition, kind, 0);
     else if (over->kind == MR_OVER_ROLLING_MAX)
         rolling_extreme(over, partition, kind, 1);
-    else if (kind == FLOATS && !over->times.values && over->kind != MR_OVER_ROLLING_COUNT)
+    else if (kind == FLOATS && !over->times.values && over->size <= MR_OVER_ROUNDED_ROWS_MAX &&
+             over->kind != MR_OVER_ROLLING_COUNT)
         rolling_rounded_sum(over, partition);
     else
         return rolling_sum(over, partition, kind);

@@ -3,8 +3,8 @@
  * The arrays (mr_array.h) are sorted by partition, and within each by the function's order. Every function scans them
  * from one end to the other, with at most two more cursors, so they may be mapped files of any size.
  *
- * Floats are added from left to right by cumulative sums and in frames of rows, so that results do not depend on how
- * the work is done. Frames of time have exact sums (mr_sum.h). Ints and decimals are added in 128 bits, and wide
+ * Floats are added from left to right by cumulative sums, and in frames of up to MR_OVER_ROUNDED_ROWS_MAX rows. Longer
+ * frames and those of time have exact sums (mr_sum.h). Ints and decimals are added in 128 bits, and wide
  * numbers (mr_wide.h) in 192, so only a result can overflow.
  */
 #ifndef MR_OVER_H
@@ -15,6 +15,8 @@
 #include "base/mr_status.h"
 #include "values/mr_wide.h"
 
+#define MR_OVER_ROUNDED_ROWS_MAX 10000 /* the time of such sums grows with the width of a frame */
+
 typedef enum {
     MR_OVER_SHIFT,
     MR_OVER_FILL,
@@ -24,7 +26,7 @@ typedef enum {
     MR_OVER_CUM_SUM,
     MR_OVER_CUM_MIN, /* these two skip NaN, unless there is no other value so far */
     MR_OVER_CUM_MAX,
-    MR_OVER_RANK_AVERAGE, /* the rows are sorted by the argument */
+    MR_OVER_RANK_AVERAGE, /* the rows are sorted by the argument, with nulls first or last */
     MR_OVER_RANK_MIN,
     MR_OVER_RANK_MAX,
     MR_OVER_RANK_DENSE,

@@ -95,6 +95,14 @@ def whole_number(value: object, least: int, what: str) -> int:
     return min(value, sys.maxsize)
 
 
+def flag_for_each(flags: Any, count: int, name: str) -> list[bool]:
+    """Returns a flag for each key of a sort, given one for all or a list."""
+    each = [flags] * count if isinstance(flags, bool) else flags
+    if not isinstance(each, list | tuple) or len(each) != count:
+        raise UsageError(f"{name}={flags!r}: write True or False, or a list with one of them for each of {count} keys")
+    return [bool(flag) for flag in each]
+
+
 def path_of(path: Path, *, may_be_url: bool = False) -> str | bytes:
     """Returns a path as str or bytes.
 

@@ -829,7 +829,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         >>> mr.read_csv("sales.csv").select("country", cents=mr.col("amount") * 100).take(3)
 
         If all columns are aggregates, such as ``mr.col("amount").sum()``, the result is one row. Beside other columns,
-        an aggregate has the same value in each row, at the cost of a join and a sort.
+        an aggregate has the same value in each row.
 
         Args:
             columns: names, expressions, or lists of both.
@@ -1096,6 +1096,41 @@ class Dataset(CorpusMethods, Generic[T_co]):
             remedy = difference(self._plan) or difference(other.plan) or "call it before map(), or after select()"
             raise UsageError(f"join() needs rows whose columns are known: {remedy}")
         return Dataset(made)
+
+    def join_asof(
+        self, other: Dataset[Any], *, on: str | None = None, left_on: str | None = None, right_on: str | None = None,
+        by: str | Sequence[str] | None = None, by_left: str | Sequence[str] | None = None,
+        by_right: str | Sequence[str] | None = None, strategy: str = "backward",
+        tolerance: str | Timedelta | float | None = None, allow_exact_matches: bool = True, suffix: str = "_right",
+        coalesce: bool = True, check_sortedness: bool = True,
+    ) -> Dataset[dict[str, Any]]:  # fmt: skip
+        """Gives each row the columns of the row of ``other`` that is closest in time, or nulls if there is none.
+
+        Neither side has to be sorted, and the result has the order of this one. A null matches nothing.
+
+        >>> trades.join_asof(quotes, on="time", by="symbol", tolerance="5s")
+
+        Args:
+            on: the column to search by: times, numbers or text. With two names, pass ``left_on`` and ``right_on``.
+            by: columns that must be equal. With two sets of names, pass ``by_left`` and ``by_right``.
+            strategy: ``backward`` takes the last row that is not later, ``forward`` the first that is not earlier,
+                and ``nearest`` the last of those at the least distance.
+            tolerance: the largest distance: a duration for times, else a number.
+            allow_exact_matches: False rules out a row with the same time.
+            suffix: appended to the columns of ``other`` whose names are taken.
+            coalesce: False keeps the right column of ``on``, even if both sides have the same name for it.
+            check_sortedness: has no effect; Polars has it.
+
+        Raises:
+            UsageError: a column does not exist, the types of a pair differ, or a side is a stream.
+        """
+        from mrcore.dataflow.methods.asof_join import join_asof, key_names
+
+        return join_asof(
+            [self._rows(needs_types=True), _dataset_of("join_asof", other)._rows(needs_types=True)],
+            key_names(on, left_on, right_on, "on"), key_names(by, by_left, by_right, "by"), strategy=strategy,
+            tolerance=tolerance, allows_equal=allow_exact_matches, suffix=suffix, coalesce=coalesce,
+        )  # fmt: skip
 
     def group_by(self, /, *columns: Any, **computed: Any) -> Grouped[Any]:
         """Groups rows by key columns. :meth:`Grouped.agg` then returns one row per group, sorted by key.

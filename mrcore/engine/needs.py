@@ -15,6 +15,7 @@ import msgspec
 
 from mrcore.engine.spec import (
     NO_DOCUMENT,
+    AnalyticTask,
     CorpusTask,
     ElementSource,
     IndexKeys,
@@ -76,6 +77,9 @@ def _file_lists(spec: TaskSpec) -> Iterator[tuple[FileList, int]]:
             yield (operator.documents,), WHOLE
         elif isinstance(operator, CorpusTask):
             yield from ((names, partition) for _, names, partition in operator.reads)
+        elif isinstance(operator, AnalyticTask):
+            yield operator.runs, spec.task
+            yield operator.right_runs, spec.task
     source = spec.source
     if isinstance(source, RunSource):
         partition = WHOLE if source.whole else spec.partition

@@ -321,6 +321,27 @@ class BuildTable(msgspec.Struct, frozen=True, array_like=True, tag="build"):
     bytes_max: int
 
 
+class AnalyticTask(msgspec.Struct, frozen=True, array_like=True, tag="analytic"):
+    """A phase of window functions or of a single join; see :mod:`mrcore.engine.analytic.tasks`.
+
+    The right rows of a join are the only side of the source.
+
+    Attributes:
+        step: a :data:`mrcore.engine.analytic.steps.AnalyticStep` in MessagePack, whose module other jobs do not load.
+        runs, right_runs: the run files of the phase before, of which it reads the partition with its number.
+        sizes, right_rows: how many rows a task that evaluates gets of each range, and of the right run files.
+        is_right: a task that distributes takes the right rows.
+    """
+
+    phase: str
+    step: bytes
+    runs: tuple[bytes, ...] = ()
+    right_runs: tuple[bytes, ...] = ()
+    sizes: tuple[int, ...] = ()
+    right_rows: int = 0
+    is_right: bool = False
+
+
 class FindRows(msgspec.Struct, frozen=True, array_like=True, tag="find rows"):
     """Finds where the rows of spans of CSV end. The first span begins with a row, unless the task ``guesses``."""
 
@@ -504,7 +525,7 @@ class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
 Source = TextSource | ElementSource | RowSource | RunSource
 Operator = (
     CountKeys | IndexKeys | SortLines | GroupRows | FindSessions | FindRows | RunOperators | CopyText | MergeLines
-    | WriteRows | BuildTable | GroupPartitions | CorpusTask
+    | WriteRows | BuildTable | GroupPartitions | CorpusTask | AnalyticTask
 )  # fmt: skip
 Target = ShuffleWrite | PartWrite | SketchWrite | NumberOnly
 

@@ -10,6 +10,7 @@ import msgspec
 from mrcore.engine.skipped_rows import SkipLog
 from mrcore.engine.spec import (
     NO_KEYS,
+    AnalyticTask,
     BuildTable,
     CopyText,
     CorpusTask,
@@ -48,6 +49,7 @@ RUNNERS: dict[tuple[object, ...], str] = {
     ("map", RunOperators): "mrcore.engine.operators.map_task.run_operator_map",
     ("map", WriteRows): "mrcore.engine.rows.join_tasks.run_write_rows",
     ("map", BuildTable): "mrcore.engine.rows.join_tasks.run_build_table",
+    ("map", AnalyticTask): "mrcore.engine.analytic.tasks.run_analytic_task",
     ("map", CopyText): "mrcore.engine.copy_task.run_copy",
     ("map", FindRows): "mrcore.engine.scan.boundary_task.run_find_rows",
     ("map", CorpusTask): "mrcore.corpus.runner.run_corpus_task",

@@ -108,7 +108,7 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return _show_io("read", file_format(node.form).name, _show_paths(node.paths) + given)
     if isinstance(node, nodes.Where):
         return f"where({show(node.condition, most)})"
-    if isinstance(node, nodes.Explode | nodes.Curate | nodes.CorpusEnd):
+    if isinstance(node, nodes.Explode | nodes.Over | nodes.Curate | nodes.CorpusEnd):
         return str(node.step)
     if isinstance(node, nodes.Order):
         return f"sort_by({', '.join([f'-{name}' if descends else name for name, descends in node.by])})"

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 
     from mrcore.connectors.listen.listener import Listener
     from mrcore.engine import row_spec
+    from mrcore.engine.analytic.steps import AnalyticStep
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.operators import Operator
     from mrcore.engine.python.program import BatchFunction
@@ -459,6 +460,28 @@ class Join(Node, frozen=True, eq=False):
         if left is self.left and right is self.right:
             return self
         return msgspec.structs.replace(self, left=left, right=right)
+
+
+class Over(Node, frozen=True, eq=False):
+    """The rows of its first input in their order, with the results of window functions or the columns of a partner.
+
+    Attributes:
+        branches: the rows; for a join also the right ones, such as the groups of an aggregation.
+        columns: the schema of each of them; set by state_columns().
+    """
+
+    branches: tuple[Node, ...]
+    step: AnalyticStep
+    columns: tuple[tuple[Column, ...], ...] = ()
+
+    @property
+    def inputs(self) -> tuple[Node, ...]:
+        """The branches."""
+        return self.branches
+
+    def reading(self, inputs: tuple[Node, ...]) -> Node:
+        """Returns this node with other branches."""
+        return self if all(map(operator.is_, inputs, self.branches)) else msgspec.structs.replace(self, branches=inputs)
 
 
 class Verify(Step, frozen=True, eq=False):

@@ -63,6 +63,8 @@ def required_of_inputs(node: Node, of_output: Required) -> tuple[Required, ...]:
     """Returns what a node requires of each input, given what its readers require of it."""
     if isinstance(node, nodes.Join):
         return _required_of_sides(node, of_output)
+    if isinstance(node, nodes.Over) and node.step.joins_groups:  # of which each row has one, in any order
+        return Required.LOGICAL if of_output else Required.NOTHING, Required.NOTHING
     return (_required_of_each_input(node, of_output),) * len(node.inputs)
 
 
@@ -72,7 +74,7 @@ def _required_of_each_input(node: Node, of_output: Required) -> Required:
             return of_output
         case nodes.Collect() | nodes.Cache() | nodes.Limit() | nodes.Slice() | nodes.RowIndex() | nodes.SortedRows():
             return Required.LOGICAL
-        case nodes.Write(single=True):
+        case nodes.Write(single=True) | nodes.Over():
             return Required.LOGICAL
         case nodes.GroupBy():
             return Required.ARRIVAL if shows_arrival_order(node) else Required.NOTHING

@@ -28,7 +28,7 @@ _KEEPS_TYPE = nodes.Distinct | nodes.SortLines
 _TIMED = nodes.Clocked | nodes.InWindows | nodes.InSessions
 _OF_ROWS = (  # rows from rows
     nodes.RowIndex | nodes.Select | nodes.Explode | nodes.GroupBy | nodes.Join | nodes.Union | _TIMED
-    | nodes.LateForSessions
+    | nodes.LateForSessions | nodes.Over
 )  # fmt: skip
 NATIVE_ENCODINGS = ("utf-8", "ascii")  # sorting and writing the bytes of such text gives the same as decoding it
 

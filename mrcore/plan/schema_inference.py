@@ -76,6 +76,10 @@ def infer_schema(node: nodes.Node, inputs: Sequence[Schema | None]) -> Schema | 
             return _of_union(schemas)
         case nodes.Join():
             return _of_join(node, *schemas)
+        case nodes.Over():
+            from mrcore.plan.analytic import schema_after
+
+            return schema_after(node.step, schemas)
         case nodes.Explode():
             return _of_explode(node, schemas[0])
         case nodes.RowIndex():

@@ -324,19 +324,31 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
     return Select(rows, tuple(made.items()), True) if made else rows, tuple(fitted)
 
 
+def sort_key_of(rows: Node, name: str) -> Expression:
+    """Returns the values by which a column is sorted: those that its texts or timedeltas stand for, else its own."""
+    schema = schema_of(rows) or NO_COLUMNS
+    column = schema.get(name)
+    if column is not None and column.numbers:
+        return as_number(rows, column)
+    if schema.logical_type(name).unit == TIMEDELTA:
+        return Call("dt.to_microseconds", (Col(name),))
+    if column is not None and (times := _as_time(rows, column)) is not None:
+        return times
+    _tell_of_text(rows, name, column)
+    return Col(name)
+
+
 def fit_order(rows: Node, order: Order, make: Callable[[Node, Order], Node]) -> Node:
     """Returns the node that ``make`` builds on rows and an order, by the values that texts and timedeltas stand for."""
-    schema, made, fitted = schema_of(rows) or NO_COLUMNS, dict[str, "Expression"](), []
+    schema = schema_of(rows) or NO_COLUMNS
+    made: dict[str, Expression] = {}
+    fitted = []
     for name, descends in order:
-        if (column := schema.get(name)) is not None and column.numbers:
-            made[name := unused_name(f"{name} as number", schema)] = as_number(rows, column)
-        elif schema.logical_type(name).unit == TIMEDELTA:
-            microseconds = Call("dt.to_microseconds", (Col(name),))
-            made[name := unused_name(f"{name} as number", schema)] = microseconds
-        elif column is not None and (times := _as_time(rows, column)) is not None:
-            made[name := unused_name(f"{name} as time", schema)] = times
-        else:
-            _tell_of_text(rows, name, column)
+        key = sort_key_of(rows, name)
+        if key != Col(name):
+            is_time = schema[name].type == "string" and not schema[name].numbers
+            name = unused_name(f"{name} as {'time' if is_time else 'number'}", schema)
+            made[name] = key
         fitted.append((name, descends))
     if not made:
         return make(rows, order)

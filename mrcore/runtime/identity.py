@@ -30,7 +30,7 @@ from mrcore.formats.discovery.growing import Snapshot
 from mrcore.plan.physical.describe import describe
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.partitions import decides_parts
-from mrcore.plan.physical.reducers import Count, Distinct, Index, LineSort, Size
+from mrcore.plan.physical.reducers import Analytic, Count, Distinct, Index, LineSort, Size
 from mrcore.plan.physical.scans import Earlier, Files, LeftRows, Rows, Stored, Text
 from mrcore.storage.filesystem.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
 from mrcore.storage.inputs.mapped import shown_name
@@ -181,6 +181,10 @@ def _strategies(graph: StageGraph, index: int) -> list[str]:
     stage = graph.stages[index]
     if stage.exchange is not None and stage.exchange.is_optional:
         return ["optional shuffle"]
+    if isinstance(stage.reducer, Analytic):
+        from mrcore.plan.physical.partitions import fixed_ranges
+
+        return [f"ranges {fixed_ranges(graph, index)}"]
     joins = graph.readers[index] if isinstance(stage.emit, Runs) else [index]
     if all(graph.stages[one].join is None for one in joins):
         return []

@@ -11,6 +11,7 @@ import re
 from collections import Counter, defaultdict
 from typing import Any
 
+import over_reference
 import reference
 
 from mrcore.engine import row_spec
@@ -275,6 +276,7 @@ _MEANINGS: dict[type[nodes.Node], Any] = {
     nodes.Union: lambda node, inputs, texts: [element for branch in inputs for element in branch],
     Limit: lambda node, inputs, texts: inputs[0][: node.limit],
     nodes.Slice: lambda node, inputs, texts: inputs[0][node.start : node.stop][:: -1 if node.is_reversed else 1],
+    nodes.Over: lambda node, inputs, texts: over_reference.apply_step(node.step, *inputs),
     nodes.Ends: lambda node, inputs, texts: inputs,
     nodes.Verify: lambda node, inputs, texts: inputs[0],
     nodes.Cache: lambda node, inputs, texts: inputs[0],

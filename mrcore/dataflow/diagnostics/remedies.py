@@ -40,7 +40,7 @@ _DATASET = {
     "astype": "write cast({'column': float})",
     "merge": "write join(other, on='column', how='left')",
     "cross_join": "write join(other, how='cross')",
-    "join_asof join_where": "mrcore joins only on equal keys: join on a coarser key, and filter the result",
+    "join_where": "use join_asof() for the closest row, or join on a coarser key and filter the result",
     "extend append concat union_all union_by_name": "write mr.concat([this, other])",
     "hstack": "call with_row_index() on both, and join them on 'index'",
     "subtract except_all intersect intersection": "write join(other, on='column', how='anti'), or how='semi'",
@@ -85,7 +85,6 @@ _EXPRESSION = {
     "eq_missing ne_missing eq_null_safe": "write (a == b).fill_null(a.is_null() & b.is_null())",
     "asc desc sort_by reverse": "sort the rows: write dataset.sort('column', descending=True)",
     "value_counts unique_counts mode": f"on the dataset, {_COUNTS}",
-    "is_unique is_first_distinct": "write ~mr.col('column').is_duplicated(), or dataset.unique('column')",
     "top_k bottom_k arg_max arg_min max_by min_by": (
         "write dataset.top_k(3, by='column'), or group_by('key').top(3, 'column') for each group"
     ),
@@ -93,8 +92,7 @@ _EXPRESSION = {
     "explode": "write dataset.explode('column')",
     "ffill bfill": "write forward_fill() or backward_fill()",
     "cumsum cummax cummin": "write cum_sum(), cum_max() or cum_min()",
-    "pct_change": "write v.diff() / v.shift()",
-    "rolling": "write rolling_mean(3), or use window() for spans of time",
+    "rolling": "write rolling_mean(3), or rolling_mean_by('time', '1h') for spans of time",
     "interpolate cum_prod rolling_std ewm_mean": _NONE,
     "tolist": "write dataset['column'].to_list()",
     "map_elements map_batches apply map": _BY_FUNCTION,

@@ -14,6 +14,7 @@ import msgspec
 from mrcore.dataflow.arguments import (
     explains_calls,
     explains_methods,
+    flag_for_each,
     missing_name,
     refuse_uncalled,
     warn,
@@ -27,7 +28,9 @@ from mrcore.dataflow.expr.placeholders import (
     Columns,
     Filtered,
     Ordered,
+    OrderKey,
     Reshaped,
+    WindowOptions,
     aggregated,
     is_pattern,
     misplaced,
@@ -63,7 +66,6 @@ if TYPE_CHECKING:
     _Cases = tuple["_Cases", "Expr", Any] | None  # the cases before the last one, its condition, and its value
 
 VALUES_MAX, VALUES_BYTES_MAX = 1_000_000, 32 << 20  # of is_in(); each task gets them all
-ROWS_BACK_MAX = 10_000  # of shift() and rolling_*(), which a task holds
 _DIGITS = "a decimal literal has at most 18 digits and no exponent: to compare with a wider one, pass it as a str"
 
 
@@ -510,92 +512,172 @@ class Expr(NumberMethods, Operand):
         values = self._calls.arguments[0] if isinstance(self._calls, Filtered) else self._calls
         return self.filter(Expr(values).is_not_null())
 
-    def over(self, *partition_by: str | Expr | Iterable[str | Expr]) -> Expr:
-        """Gives each row the aggregate of the rows with the same keys, as in ``col("v").sum().over("k")``.
+    def over(
+        self, *partition_by: str | Expr | Iterable[str | Expr],
+        order_by: str | Expr | Iterable[str | Expr] | None = None, descending: bool | Sequence[bool] = False,
+        nulls_last: bool | Sequence[bool] = False,
+    ) -> Expr:  # fmt: skip
+        """Computes aggregates and window functions within each group, as in ``col("v").sum().over("k")``.
 
-        The job joins the rows with their groups, and sorts them back into their order.
+        The rows keep their order. An ``over()`` inside another one, or inside ``agg()``, divides the outer groups.
+
+        Args:
+            partition_by: names or expressions. Null is a key like any other.
+            order_by: in which functions such as :meth:`shift` and :meth:`first` take the rows of a group. Ties keep
+                their order.
+            descending, nulls_last: as for :meth:`Dataset.sort`.
         """
-        keys = _names("over", partition_by)
+        keys = _window_keys("over", [key for key in partition_by if key is not None], is_optional=order_by is not None)
+        order: tuple[OrderKey, ...] = ()
+        if order_by is not None:
+            sort_keys = _window_keys("order_by", [order_by])
+            descends = flag_for_each(descending, len(sort_keys), "descending")
+            order = tuple(map(OrderKey, sort_keys, descends, flag_for_each(nulls_last, len(sort_keys), "nulls_last")))
 
         def change(leaf: Col | Lit) -> Expression:
             if isinstance(leaf, Reshaped):
                 raise UsageError(f"over() does not apply to {leaf.name}: use group_by(), or sort() on the dataset")
             if not isinstance(leaf, Aggregated):
                 return leaf
-            # A window that has keys of its own divides each group further.
-            return msgspec.structs.replace(leaf, keys=tuple(dict.fromkeys((*keys, *leaf.keys))))
+            # A window that has keys of its own divides each group further, and sorts what is in the outer order.
+            return msgspec.structs.replace(leaf, keys=(*keys, *leaf.keys), order=(*leaf.order, *order))
 
         return self._like(with_all_leaves(self._calls, change), self._name)
 
     def is_duplicated(self) -> Expr:
         """Whether another row has the same value in this column."""
-        return (row_count().over(self) > 1).alias(self._name)
+        return self._among_equals("is_duplicated", "len") > 1
+
+    def is_unique(self) -> Expr:
+        """Whether no other row has the same value in this column."""
+        return self._among_equals("is_unique", "len") == 1
+
+    def is_first_distinct(self) -> Expr:
+        """Whether no earlier row has the same value in this column."""
+        return self._among_equals("is_first_distinct", "row_number") == 1
+
+    def is_last_distinct(self) -> Expr:
+        """Whether no later row has the same value in this column."""
+        return self._among_equals("is_last_distinct", "row_number", is_reversed=True) == 1
+
+    def _among_equals(self, shown: str, method: str, *, is_reversed: bool = False) -> Expr:
+        """Returns a function that counts the rows with the same value."""
+        name = f"{show(self._calls)}.{shown}()"
+        return self._like(Ordered(name, method, (), WindowOptions(is_reversed), (self.unresolved,)), self._name)
 
     # ---- in the order of rows --------------------------------------------------------------------
 
     def shift(self, n: int = 1) -> Expr:
         """The value ``n`` rows earlier, or later if ``n`` is negative; null if there is no such row."""
-        count = _rows_back(abs(n) if type(n) is int else n, 0, "shift")
-        return self._ordered("shift", count, is_reversed=n < 0)
+        count = _row_count(abs(n) if type(n) is int else n, 0, "shift")
+        return self._ordered("shift", WindowOptions(n < 0, count))
 
     def diff(self, n: int = 1) -> Expr:
         """The value minus that ``n`` rows earlier."""
         return self - self.shift(n)
 
+    def pct_change(self, n: int = 1) -> Expr:
+        """The change since ``n`` rows earlier, as a fraction of the value there; null if that is 0."""
+        return self.diff(n) / self.shift(n)
+
     def forward_fill(self) -> Expr:
         """The last value so far that is not null."""
-        return self._ordered("forward_fill")
+        return self._ordered("forward_fill", WindowOptions(), "fill")
 
     def backward_fill(self) -> Expr:
         """The next value that is not null."""
-        return self._ordered("forward_fill", is_reversed=True)
+        return self._ordered("backward_fill", WindowOptions(is_reversed=True), "fill")
 
     def cum_sum(self, *, reverse: bool = False) -> Expr:
         """The sum of the values so far; null for a null."""
-        return self._ordered("cum_sum", is_reversed=reverse)
+        return self._ordered("cum_sum", WindowOptions(bool(reverse)))
 
     def cum_min(self, *, reverse: bool = False) -> Expr:
         """The smallest value so far; null for a null."""
-        return self._ordered("cum_min", is_reversed=reverse)
+        return self._ordered("cum_min", WindowOptions(bool(reverse)))
 
     def cum_max(self, *, reverse: bool = False) -> Expr:
         """The largest value so far; null for a null."""
-        return self._ordered("cum_max", is_reversed=reverse)
+        return self._ordered("cum_max", WindowOptions(bool(reverse)))
 
     def cum_count(self, *, reverse: bool = False) -> Expr:
         """The number of non-null values so far."""
-        return self._ordered("cum_count", is_reversed=reverse)
+        return self._ordered("cum_count", WindowOptions(bool(reverse)))
 
     def rolling_sum(self, window_size: int, *, min_samples: int | None = None) -> Expr:
         """The sum of the last ``window_size`` rows; null unless all, or ``min_samples``, have a value."""
-        return self._rolling("sum", window_size, min_samples)
+        return self._rolling("rolling_sum", window_size, min_samples)
 
     def rolling_mean(self, window_size: int, *, min_samples: int | None = None) -> Expr:
         """Their mean; see :meth:`rolling_sum`."""
-        return self._rolling("mean", window_size, min_samples)
+        return self._rolling("rolling_mean", window_size, min_samples)
 
     def rolling_min(self, window_size: int, *, min_samples: int | None = None) -> Expr:
         """Their smallest value; see :meth:`rolling_sum`."""
-        return self._rolling("min", window_size, min_samples)
+        return self._rolling("rolling_min", window_size, min_samples)
 
     def rolling_max(self, window_size: int, *, min_samples: int | None = None) -> Expr:
         """Their largest value; see :meth:`rolling_sum`."""
-        return self._rolling("max", window_size, min_samples)
+        return self._rolling("rolling_max", window_size, min_samples)
+
+    def rolling_sum_by(
+        self, by: str | Expr, window_size: str | datetime.timedelta, *, min_samples: int = 0, closed: str = "right"
+    ) -> Expr:
+        """The sum of the rows whose time lies within ``window_size`` before that of this row.
+
+        The rows need not be sorted, and those with equal times have the same result. It is null if the time is.
+
+        Args:
+            by: dates, timestamps, or ints.
+            window_size: a duration such as ``"2h"`` or ``"1mo"``; for ints, a size such as ``"3i"``.
+            min_samples: the result is null if fewer rows have a value.
+            closed: which ends belong to the window: ``right``, ``left``, ``both`` or ``none``.
+        """
+        return self._rolling_by("rolling_sum", by, window_size, min_samples, closed)
+
+    def rolling_mean_by(
+        self, by: str | Expr, window_size: str | datetime.timedelta, *, min_samples: int = 1, closed: str = "right"
+    ) -> Expr:
+        """Their mean; see :meth:`rolling_sum_by`."""
+        return self._rolling_by("rolling_mean", by, window_size, min_samples, closed)
+
+    def rolling_min_by(
+        self, by: str | Expr, window_size: str | datetime.timedelta, *, min_samples: int = 1, closed: str = "right"
+    ) -> Expr:
+        """Their smallest value; see :meth:`rolling_sum_by`."""
+        return self._rolling_by("rolling_min", by, window_size, min_samples, closed)
+
+    def rolling_max_by(
+        self, by: str | Expr, window_size: str | datetime.timedelta, *, min_samples: int = 1, closed: str = "right"
+    ) -> Expr:
+        """Their largest value; see :meth:`rolling_sum_by`."""
+        return self._rolling_by("rolling_max", by, window_size, min_samples, closed)
 
     def rank(self, method: str = "average", *, descending: bool = False) -> Expr:
         """The rank from 1. Ties get their ``average``, ``min`` or ``max``; or it is ``dense`` or ``ordinal``."""
         if method not in ("average", "min", "max", "dense", "ordinal"):
             raise UsageError(f"rank({method!r}): use 'average', 'min', 'max', 'dense' or 'ordinal'")
-        return self._ordered("rank", method, is_reversed=descending)
+        return self._ordered("rank", WindowOptions(bool(descending)), f"rank_{method}")
 
-    def _rolling(self, name: str, size: int, least: int | None) -> Expr:
-        size = _rows_back(size, 1, f"rolling_{name}")
-        least = size if least is None else whole_number(least, 1, "min_samples")
-        return self._ordered(f"rolling_{name}", (size, least))
+    def _rolling(self, method: str, size: int, min_samples: int | None) -> Expr:
+        size = _row_count(size, 1, method)
+        min_count = size if min_samples is None else min(whole_number(min_samples, 1, "min_samples"), INT_MAX)
+        return self._ordered(method, WindowOptions(size=size, min_count=min_count))
 
-    def _ordered(self, method: str, setting: Any = None, *, is_reversed: bool = False) -> Expr:
-        made = Ordered(f"{show(self._calls)}.{method}()", method, (self.unresolved,), (setting, bool(is_reversed)))
-        return self._like(made, self._name)
+    def _rolling_by(self, method: str, by: Any, window_size: Any, min_samples: int, closed: str) -> Expr:
+        if closed not in ("right", "left", "both", "none"):
+            raise UsageError(f"{method}_by(closed={closed!r}): use 'right', 'left', 'both' or 'none'")
+        times = _window_keys(f"{method}_by", [by])
+        if len(times) > 1:
+            raise UsageError(f"{method}_by() needs one column of times, got {by!r}")
+        min_count = min(whole_number(min_samples, 0, "min_samples"), INT_MAX)
+        options = WindowOptions(min_count=min_count, period=_frame_length(window_size), closed=closed)
+        name = f"{show(self._calls)}.{method}_by()"
+        return self._like(Ordered(name, method, (self.unresolved, *times), options), self._name)
+
+    def _ordered(self, shown: str, options: WindowOptions, method: str = "") -> Expr:
+        name = f"{show(self._calls)}.{shown}()"
+        return self._like(Ordered(name, method or shown, (self.unresolved,), options), self._name)
 
     # ---- as the only column of select() ----------------------------------------------------------
 
@@ -723,10 +805,42 @@ def n_unique(*columns: str) -> Expr:
     return col(*columns).n_unique()
 
 
-def _rows_back(count: Any, least: int, method: str) -> int:
-    if (found := whole_number(count, least, f"the number of rows of {method}()")) > ROWS_BACK_MAX:
-        raise UsageError(f"{method}() takes at most {ROWS_BACK_MAX:,} rows: for more, join on with_row_index()")
-    return found
+def _row_count(count: Any, least: int, method: str) -> int:
+    """Returns the rows of a shift or a frame. No table has as many as the largest int, so more make no difference."""
+    return min(whole_number(count, least, f"the number of rows of {method}()"), INT_MAX)
+
+
+def _frame_length(window_size: Any) -> str | int:
+    """Returns the length of a frame of time: a duration as text, or the number of a size such as ``3i``."""
+    from mrcore.windowing.times import parse_period
+
+    if isinstance(window_size, str) and window_size.endswith("i") and window_size[:-1].isdecimal():
+        size = int(window_size[:-1])
+        if not 0 < size <= INT_MAX:
+            raise UsageError(f"window_size={window_size!r}: it must be more than 0, and fit an int64")
+        return size
+    period = parse_period(window_size, "window_size")
+    if max(period.months, period.microseconds) <= 0:
+        raise UsageError(f"window_size={window_size!r}: it must be more than 0")
+    return window_size if isinstance(window_size, str) else f"{period.microseconds}us"
+
+
+def _window_keys(method: str, given: Sequence[Any], *, is_optional: bool = False) -> tuple[Expression, ...]:
+    """Returns the expressions among arguments, which may be names and lists."""
+    keys: list[Expression] = []
+    for key in [item for each in given for item in (each if isinstance(each, list | tuple | set) else [each])]:
+        if not isinstance(key, str | Expr):
+            raise UsageError(f"{method}() needs column names or expressions, got {key!r}")
+        expression = Col(key) if isinstance(key, str) else key.unresolved
+        if not isinstance(expression, Columns):
+            keys.append(expression)
+        elif expression.unwanted or any(is_pattern(name) or name.startswith(EACH) for name in expression.wanted):
+            raise UsageError(f"{method}() cannot select columns by a pattern or a type: name each of them")
+        else:
+            keys += map(Col, expression.wanted)
+    if not keys and not is_optional:
+        raise UsageError(f"{method}() needs at least one column name or expression")
+    return tuple(keys)
 
 
 def _has_timedelta(values: Iterable[Any]) -> bool:

@@ -8,6 +8,7 @@ import msgspec
 
 from mrcore.engine.expr.expressions import Call, Col, Lit, compact, fold, show
 from mrcore.errors import UsageError
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -43,6 +44,39 @@ class Applied(Placeholder, frozen=True):
     arguments: tuple[Any, ...]
     option: Any = None
 
+    @property
+    def parts(self) -> tuple[Any, ...]:
+        """All expressions inside it."""
+        return self.arguments
+
+    def with_parts(self, change: Callable[[Expression], Expression]) -> Applied:
+        """Returns it with other expressions inside."""
+        return msgspec.structs.replace(self, arguments=tuple(map(change, self.arguments)))
+
+
+class OrderKey(NamedTuple):
+    """An expression of ``over(order_by=)``."""
+
+    values: Any
+    descends: bool
+    nulls_last: bool
+
+
+class WindowOptions(NamedTuple):
+    """The options of a window function.
+
+    Attributes:
+        is_reversed: it takes the rows from the last to the first, or ranks the largest value first.
+        size: the rows of a shift or a frame.
+        period: the length of a frame of time: a duration, or a number if the times are ints.
+    """
+
+    is_reversed: bool = False
+    size: int = 0
+    min_count: int = 0
+    period: str | int | None = None
+    closed: str = "right"
+
 
 class Aggregated(Applied, frozen=True):
     """An aggregate, such as ``col("v").sum()``. The condition of ``filter()`` is its second argument.
@@ -50,14 +84,34 @@ class Aggregated(Applied, frozen=True):
     The method of an object such as ``mr.sum("v")`` is ``of``, and the object is its option.
 
     Attributes:
-        keys: the columns of ``over()``.
+        keys: the expressions of ``over()``, and of each ``over()`` around that.
+        order: their ``order_by``, the innermost first.
     """
 
-    keys: tuple[str, ...] = ()
+    keys: tuple[Any, ...] = ()
+    order: tuple[OrderKey, ...] = ()
+
+    @property
+    def is_window(self) -> bool:
+        """Whether it has a value for each row, and not one for all."""
+        return bool(self.keys or self.order) or isinstance(self, Ordered)
+
+    @property
+    def parts(self) -> tuple[Any, ...]:
+        return (*self.arguments, *self.keys, *[key.values for key in self.order])
+
+    def with_parts(self, change: Callable[[Expression], Expression]) -> Applied:
+        order = tuple([key._replace(values=change(key.values)) for key in self.order])
+        arguments = tuple(map(change, self.arguments))
+        return msgspec.structs.replace(self, arguments=arguments, keys=tuple(map(change, self.keys)), order=order)
 
 
 class Ordered(Aggregated, frozen=True):
-    """A function such as ``col("v").shift()``. Its option is a setting, and whether it goes backwards."""
+    """A function such as ``col("v").shift()``. Its option is a :class:`WindowOptions`.
+
+    Its method is one of :data:`mrcore.kernels.analytic.over_functions.FUNCTIONS`, or ``row_number``. The times of a
+    frame are its second argument.
+    """
 
 
 class Filtered(Applied, frozen=True):
@@ -103,8 +157,7 @@ def with_all_leaves(expression: Expression, change: Callable[[Col | Lit], Expres
 
     def nested(leaf: Col | Lit) -> Expression:
         if isinstance(leaf, Applied):
-            inside = tuple([with_all_leaves(one, change) for one in leaf.arguments])
-            leaf = msgspec.structs.replace(leaf, arguments=inside)
+            leaf = leaf.with_parts(lambda part: with_all_leaves(part, change))
         return change(leaf)
 
     return with_leaves(expression, nested)

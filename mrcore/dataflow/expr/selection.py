@@ -194,7 +194,7 @@ def selectors_in(expression: Expression) -> list[Columns]:
     """Returns the placeholders of several columns in an expression, also those inside others."""
     found = []
     for one in placeholders_in(expression):
-        inside = one.arguments if isinstance(one, Applied) else ()
+        inside = one.parts if isinstance(one, Applied) else ()
         found += [one] if isinstance(one, Columns) else [each for part in inside for each in selectors_in(part)]
     return found
 

@@ -12,7 +12,6 @@ from mrcore.dataflow.expr.operands import call
 from mrcore.dataflow.expr.placeholders import (
     Aggregated,
     Filtered,
-    Ordered,
     Reshaped,
     aggregated,
     misplaced,
@@ -20,15 +19,12 @@ from mrcore.dataflow.expr.placeholders import (
     with_all_leaves,
     with_leaves,
 )
-from mrcore.dataflow.expr.selection import column_names, expressions_of, is_bool
+from mrcore.dataflow.expr.selection import expressions_of, is_bool
 from mrcore.dataflow.methods.row_methods import (
     apart_from_nulls,
     as_read,
     column,
-    in_input_order,
-    join_equal,
     new_name,
-    per_partition,
     restored,
 )
 from mrcore.engine.aggregates.registry import AGGREGATES
@@ -75,7 +71,7 @@ def aggregate(
             raise UsageError(f"{name}: column {loose[0]!r} needs an aggregate, as in mr.col({loose[0]!r}).sum()")
         for one in [one for one in placeholders_in(result) if not isinstance(one, Aggregated)]:
             raise misplaced(one)
-        for one in [one for one in aggregates_in(result) if one.keys or isinstance(one, Ordered)]:
+        for one in [one for one in aggregates_in(result) if one.is_window]:
             raise UsageError(f"{name}: {one.name} has a value for each row: use it in with_columns(), or aggregate it")
     rows, results = _with_inner(rows, keys, results, is_whole=is_whole)
     parts = _Parts(rows, [*keys, *results])
@@ -104,7 +100,8 @@ def _with_inner(
             return inner
         if not is_whole:
             raise UsageError(f"{aggregates_in(inner)[0].name} is inside an aggregate, which windows do not support")
-        columns[name := new_name(rows, f"inner {len(columns) + 1}")] = Expr(inner).over(keys) if keys else Expr(inner)
+        name = new_name(rows, f"inner {len(columns) + 1}")
+        columns[name] = Expr(inner).over(keys) if keys else Expr(inner)
         return Col(name)
 
     def change(leaf: Col | Lit) -> Expression:
@@ -139,7 +136,7 @@ def before_keys(
         if not isinstance(leaf, Aggregated):
             return leaf
         read = functools.partial(inside, is_object=leaf.method == "of")
-        return msgspec.structs.replace(leaf, arguments=tuple([with_all_leaves(one, read) for one in leaf.arguments]))
+        return leaf.with_parts(lambda part: with_all_leaves(part, read))
 
     return copies, {name: one if callable(one) else with_leaves(one, change) for name, one in results.items()}
 
@@ -160,7 +157,7 @@ def select_aggregated(rows: Rows, columns: Mapping[str, Any], *, keeps: bool) ->
         constants = {name: Expr(one) for name, one in columns.items() if name not in results}
         row = rows.agg(**results)
         return restored(row.with_columns(**constants), [*columns]) if constants else row
-    rows, made, before = _beside_rows(rows, columns)
+    rows, made, before = _with_windows(rows, columns)
     return restored(rows.with_columns(**made), [*dict.fromkeys(before) | made]) if keeps else rows.select(**made)
 
 
@@ -169,53 +166,20 @@ def where_aggregated(rows: Rows, condition: Expr) -> Rows:
     parts = expressions_of("filter", rows.plan, [condition])
     if not any(map(aggregates_in, parts)):
         return rows.filter([Expr(Expr(one).made) for one in parts])  # which refuses other placeholders
-    rows, made, before = _beside_rows(rows, {str(at): one for at, one in enumerate(parts)})
+    rows, made, before = _with_windows(rows, {str(at): one for at, one in enumerate(parts)})
     return restored(rows.filter([*made.values()]), before)
 
 
 def _is_of_all_rows(expression: Any) -> bool:
     """Whether an expression has the same value for all rows."""
-    is_of_row = any(one.keys or isinstance(one, Ordered) for one in aggregates_in(expression))
+    is_of_row = any(one.is_window for one in aggregates_in(expression))
     return not (callable(expression) or columns_in(expression) or is_of_row)
 
 
-def _beside_rows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict[str, Any], list[str]]:
-    """Joins each row with the aggregates that expressions have: those of all rows, or of its group in ``over()``.
+def _with_windows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict[str, Any], list[str]]:
+    from mrcore.dataflow.methods.window_columns import with_windows  # which plain aggregations do not load
 
-    Returns:
-        The rows in their order, the expressions without aggregates, and the names that the columns had.
-    """
-    found = list(dict.fromkeys([one for each in expressions.values() for one in aggregates_in(each)]))
-    if not rows.plan.is_bounded:
-        raise UsageError(f"{found[0].name} needs all rows, and a stream has no end: use group_by().agg().changes()")
-    before = column_names(found[0].method, rows.plan)
-    names = {one: new_name(rows, f"aggregate {at}", *expressions) for at, one in enumerate(found, 1)}
-
-    def joined(rows: Rows, numbered: Rows, number: str) -> Rows:
-        left, whole = numbered, [one for one in found if not isinstance(one, Ordered)]
-        for ordered in [one for one in found if isinstance(one, Ordered)]:
-            from mrcore.dataflow.expr.ordered_functions import computed
-
-            left = left.join(computed(numbered, number, ordered, names[ordered]), number)
-        for keys in dict.fromkeys([one.keys for one in whole]):
-            results = {
-                names[one]: Expr(Aggregated(one.name, one.method, one.arguments, one.option))
-                for one in whole if one.keys == keys
-            }  # fmt: skip
-            left = join_equal(left, rows.group_by(*keys).agg(**results) if keys else rows.agg(**results), keys)
-        return left
-
-    def change(leaf: Col | Lit) -> Expression:
-        return Col(names[leaf]) if isinstance(leaf, Aggregated) else leaf
-
-    made = {name: one if callable(one) else Expr(with_leaves(one, change)) for name, one in expressions.items()}
-    # A window inside another one may span several partitions of the outer one.
-    is_nested = any(aggregates_in(argument) for window in found for argument in window.arguments)
-    common_keys = [key for key in found[0].keys if not is_nested and all(key in window.keys for window in found)]
-    with_results = per_partition(
-        rows, common_keys, tuple(names.items()), lambda part: in_input_order(part, functools.partial(joined, part))
-    )
-    return with_results, made, before
+    return with_windows(rows, expressions)
 
 
 class _Parts:

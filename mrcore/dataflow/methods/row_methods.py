@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.dataflow.arguments import flag_for_each
 from mrcore.dataflow.expr.expressions import Expr, lit
 from mrcore.dataflow.expr.selection import column_names, existing_names, expressions_of
 from mrcore.engine.expr.expressions import Col, Lit
@@ -91,7 +92,7 @@ def sorted_rows(rows: Rows, keys: Sequence[Any], descending: Any, nulls_last: An
     if not found:
         raise UsageError(f"sort() of rows needs columns, as in sort({''.join(names[:1])!r})")
     computed, order = dict[str, Expr](), dict[str, bool]()
-    flags = _for_each(descending, len(found), "descending"), _for_each(nulls_last, len(found), "nulls_last")
+    flags = [flag_for_each(descending, len(found), "descending"), flag_for_each(nulls_last, len(found), "nulls_last")]
     for at, (key, descends, is_last) in enumerate(zip(found, *flags, strict=True), 1):
         if descends != is_last and not _is_never_null(rows.plan, key):  # sort_by() takes null for the smallest value
             name = new_name(rows, f"null {at}")
@@ -101,13 +102,6 @@ def sorted_rows(rows: Rows, keys: Sequence[Any], descending: Any, nulls_last: An
         order.setdefault(key.name if type(key) is Col else name, descends)
     rows = rows.with_columns(**computed) if computed else rows
     return restored(rows.sort_by(*order, descending=[*order.values()]), names)
-
-
-def _for_each(flags: Any, count: int, name: str) -> list[bool]:
-    found = [flags] * count if isinstance(flags, bool) else flags
-    if not isinstance(found, list | tuple) or len(found) != count:
-        raise UsageError(f"{name}={flags!r}: write True or False, or a list with one of them for each of {count} keys")
-    return [bool(one) for one in found]
 
 
 def _is_never_null(rows: nodes.Node, key: Any) -> bool:
@@ -136,12 +130,6 @@ def per_partition(rows: Rows, keys: Iterable[str], purpose: object, change: Call
     """Applies steps that treat each partition of rows alone; see :func:`mrcore.plan.partition_wise.partition_wise`."""
     dataset = type(rows)
     return dataset(partition_wise(rows.plan, keys, purpose, lambda begin: change(dataset(begin)).plan))
-
-
-def in_input_order(rows: Rows, change: Callable[[Rows, str], Rows]) -> Rows:
-    """Applies steps that keep all columns but not the order of rows, and restores that. They get :func:`numbered`."""
-    rows, number = numbered(rows)
-    return change(rows, number).sort_by(number).drop(column(number))
 
 
 def unique_rows(rows: Rows, subset: Any, keep: str, *, maintain_order: bool) -> Rows:

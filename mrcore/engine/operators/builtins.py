@@ -45,10 +45,11 @@ _ROWS = "mrcore.engine.functions.row_functions"
 _KNOWN = "mrcore.engine.functions.known_columns"
 _MAKERS = "mrcore.engine.functions.row_makers"
 _IMPLIED = "mrcore.engine.functions.implied_rows"
-_ORDERED = "mrcore.engine.functions.ordered_windows"
+_ANALYTIC = "mrcore.engine.analytic.python_values"
 _SAMPLES = "mrcore.engine.functions.sampled"
 _WINDOWS = "mrcore.engine.functions.window_functions"
 _SESSIONS = {"gap": int, "grace": int, "close_delay": int, "names": _Names}
+_ENCODINGS = {"encodings": tuple[tuple[str, str, str], ...]}
 _GROUPS = {"by": _Names, "aggregates": tuple[RowAggregate, ...], "shown": _Names, "wide": _Names}
 
 BUILTINS: dict[str, Definition] = {
@@ -91,9 +92,9 @@ BUILTINS: dict[str, Definition] = {
     # Elements of any type, as the documents of corpus steps.
     "line_of": Definition("mrcore.corpus.elements"),
     "element_of": Definition("mrcore.corpus.elements"),
-    # Window functions that depend on the order of rows.
-    "partition_pair": Definition(_ORDERED, {"keys": _Names, "names": _Names}),
-    "ordered_results": Definition(_ORDERED, {"method": str, "setting": Any}, "over", is_shown=True),
+    # Values that the kernels of window functions do not know.
+    "EncodeValues": Definition(_ANALYTIC, _ENCODINGS),
+    "DecodeValues": Definition(_ANALYTIC, _ENCODINGS),
     # Session windows.
     "visible": Definition(_WINDOWS),
     "SessionPair": Definition(_WINDOWS, {"by": _Names, "names": _Names}),

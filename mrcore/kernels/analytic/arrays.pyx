@@ -99,17 +99,18 @@ cdef class Array:
         """Writes a column of a batch to the next rows."""
         self.put(batch, column, NULL)
 
-    def place(self, Columns batch not None, size_t column, size_t position_column):
-        """Writes a column of a batch to the rows that another column names.
+    def place(self, Columns batch not None, size_t column, size_t position_column, uint64_t first):
+        """Writes a column of a batch to the rows that another column names, which counts them from ``first``.
 
         Raises:
             CorruptionError: the array has no such row.
         """
         cdef size_t row
+        cdef uint64_t[1024] positions
         if position_column >= batch.count or batch.column[position_column].type != _c.MR_TYPE_INT:
             raise ValueError(f"column {position_column} of {batch.types} has no positions")
-        cdef const uint64_t *positions = batch.column[position_column].numbers
         for row in range(batch.rows):
+            positions[row] = batch.column[position_column].numbers[row] - first
             if positions[row] >= self.rows:
                 raise CorruptionError(f"a window has a result for row {positions[row]} of {self.rows}")
         if not self.filled:  # a row that damaged positions miss must still have a valid word

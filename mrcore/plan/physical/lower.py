@@ -156,6 +156,8 @@ class _Lowering:
             return self._union(node, inputs, ordered=ordered)
         if isinstance(node, nodes.Join):
             return self._broadcast_join(node, *inputs)
+        if isinstance(node, nodes.Over):
+            return self._over(node, inputs)
         stage = inputs[0]
         match node:
             case nodes.Verify() | nodes.Ends() | nodes.InOrder() | nodes.InParts():
@@ -334,6 +336,17 @@ class _Lowering:
             lookup = join.broadcast(len(source.sides), build_columns)
             sources.append(Source(source.read, (*source.operators, lookup), (*source.sides, side)))
         return Stage(tuple(sources))
+
+    def _over(self, node: nodes.Over, inputs: list[Stage]) -> Stage:
+        """Each input is left in column files, where the tasks can count its rows and read them twice."""
+        of_inputs = required_of_inputs(node, self._required[node.digest])
+        sources = [
+            self._materialize(rows, columns, ordered=required is Required.LOGICAL).sources[0]
+            for rows, columns, required in zip(inputs, node.columns, of_inputs, strict=True)
+        ]
+        given = {column.name: column for column in node.columns[0]}
+        columns = (*[given[name] for name in node.step.kept], *node.step.results(*node.columns))
+        return self._close_as_rows(Stage(tuple(sources), reducer=reducers.Analytic(node.step)), columns)
 
     def _limit(self, node: nodes.Limit, stage: Stage) -> Stage:
         """Rows stay rows, unless Python merges them behind a shuffle."""

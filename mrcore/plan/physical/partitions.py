@@ -135,6 +135,16 @@ def parts_of(files: list[Lines]) -> int | None:
     return next((lines.parts for lines in files if lines.parts is not None), None)
 
 
+def fixed_ranges(graph: StageGraph, index: int) -> int | None:
+    """Returns into how many files a stage of window functions has to divide its rows.
+
+    That is 0 if their size has to decide it, and None if no result can tell.
+    """
+    from mrcore.plan.physical.task_bounds import has_visible_parts
+
+    return (parts_of(graph.files_of(index)) or 0) if has_visible_parts(graph, index) else None
+
+
 def shuffle_of(stage: Stage, partitions: int) -> tuple[int, tuple[bytes, ...] | None]:
     """Returns the partitions of a stage that merges groups, and their splitters if they are ranges: there is one."""
     assert stage.exchange is not None

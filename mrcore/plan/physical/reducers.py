@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.column_names import HIDDEN, PIECE_KEY
-from mrcore.engine.least_memory import MERGE_LEAST, combiner_least, grouper_least
+from mrcore.engine.least_memory import COMBINER_LEAST, MERGE_LEAST, combiner_least, grouper_least
 from mrcore.engine.operators import Operator
 from mrcore.engine.operators.text import ParseLines, show_stop_words
 from mrcore.engine.row_spec import Grouping, Select, columns_after
@@ -17,6 +17,7 @@ from mrcore.formats.text.line_order import LineOrder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.engine.analytic.steps import AnalyticStep
     from mrcore.engine.spec import FirstRows, KeyExtraction
     from mrcore.formats.row_form import Column, RowForm
     from mrcore.plan.physical.input_splits import Splits
@@ -254,6 +255,32 @@ class HashAggregate(FusedReducer, frozen=True):
             if types.get(aggregate.name) == "json":
                 types[aggregate.name] = f"list of {grouping.type_of(aggregate.column)}"
         return ParseLines("row", tuple(types.items()))
+
+
+class Analytic(FusedReducer, frozen=True):
+    """Computes window functions, or joins each row with one partner. It shuffles by itself, if it has to.
+
+    Its sources are the column files of earlier stages; see :mod:`mrcore.runtime.stages.analytic_tasks`.
+    """
+
+    step: AnalyticStep
+    combines = False
+
+    @property
+    def method(self) -> str:
+        return self.step.method
+
+    def describe(self) -> str:
+        return str(self.step)
+
+    def least_memory(self, stage: Stage, splits: Splits, partitions: int) -> int:
+        return COMBINER_LEAST  # its arrays are files if they have to be
+
+    def shuffled_bytes(self, stage: Stage, splits: Splits) -> int:
+        return 2 * splits.size
+
+    def parser(self, stage: Stage) -> None:
+        return None
 
 
 class MultiPass(FusedReducer, frozen=True):

@@ -13,7 +13,7 @@ import msgspec
 
 from mrcore.plan.digests import Identity, digest_of
 from mrcore.plan.physical.outputs import Runs
-from mrcore.plan.physical.reducers import Count, Index
+from mrcore.plan.physical.reducers import Count, Distinct, Index, Size
 from mrcore.plan.physical.scans import Objects, Shuffled
 from mrcore.plan.physical.stages import Exchange, Source, Stage, StageGraph
 from mrcore.tuples import NamedTuple
@@ -82,7 +82,7 @@ def _of_fused(graph: StageGraph) -> list[tuple[int, _Shuffle]]:
     """
     alike: dict[bytes, list[int]] = {}
     for index, stage in enumerate(graph.stages):
-        counts_keys = stage.is_fused and stage.grouping is None and stage.line_order is None
+        counts_keys = isinstance(stage.reducer, Count | Distinct | Index | Size)
         if counts_keys and (stage.exchange is None or not stage.is_sketched):
             alike.setdefault(digest_of((stage.text, isinstance(stage.reducer, Index))), []).append(index)
     return [(index, shuffle) for same in alike.values() for index, shuffle in _parted(graph, same)]

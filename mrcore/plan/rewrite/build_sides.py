@@ -17,6 +17,7 @@ from mrcore.plan.nodes import (
     Limit,
     Node,
     Order,
+    Over,
     RowIndex,
     Select,
     Table,
@@ -70,6 +71,6 @@ def _estimate(node: Node) -> _Estimate:
         return _Estimate(size * part, fraction * part)
     if isinstance(node, Limit):
         return _Estimate(node.limit * ROW_BYTES, 0)
-    if isinstance(node, Select | Explode | GroupBy | Order | RowIndex):
-        return _estimate(node.input)
+    if isinstance(node, Select | Explode | GroupBy | Order | Over | RowIndex):
+        return _estimate(node.inputs[0])
     return _Estimate(0, 1)

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from mrcore.engine.analytic.steps import SingleJoin
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.formats.arrow.arrow_library import import_pyarrow
@@ -29,6 +30,7 @@ from mrcore.plan.nodes import (
     Limit,
     Node,
     Order,
+    Over,
     RowIndex,
     Sample,
     Select,
@@ -162,6 +164,10 @@ def _named(nodes: list[Node], at_end: Iterable[Column]) -> dict[str, bool]:
         elif isinstance(node, EventTime | Clocked):
             clock = node.clock if isinstance(node, EventTime) else node.step
             read += [clock.time, *clock.ids]
+        elif isinstance(node, Over):
+            read += node.step.operands
+            if isinstance(node.step, SingleJoin):
+                read += [*node.step.right_operands, *[old for new, old in node.step.taken if named.get(new)]]
         elif isinstance(node, Join):
             read += [*node.left_on, *node.right_on, *[name.removesuffix(node.suffix) for name in named if named[name]]]
         named |= dict.fromkeys(read, True)
@@ -177,6 +183,8 @@ def _carried(node: Node, inputs: list[_Rows], named: dict[str, bool]) -> _Rows:
         return _Rows(node, {})
     if isinstance(node, Join):
         return _joined(node, *inputs)
+    if isinstance(node, Over):
+        return _windowed(node, inputs)
     if isinstance(node, Union):
         return _united(node, inputs)
     rows = inputs[0]
@@ -236,6 +244,21 @@ def _joined(node: Join, left: _Rows, right: _Rows) -> _Rows:
     if not stored or not set(names.values()).isdisjoint(sides[0]):  # two hidden columns would have one name
         return _Rows(node, {})
     return _Rows(node.reading((left.node, right.node)), stored)
+
+
+def _windowed(node: Over, inputs: list[_Rows]) -> _Rows:
+    step = node.step
+    stored = {name: column for name, column in inputs[0].stored.items() if name in step.kept}
+    kept = tuple(dict.fromkeys([*step.kept, *[column.name for column in stored.values() if column.name]]))
+    step = replace(step, kept=kept)
+    if isinstance(step, SingleJoin):
+        taken = dict(step.taken)
+        for new, old in step.taken:
+            if (column := inputs[1].stored.get(old)) is not None:
+                stored[new] = replace(column, name=column.name and f"{HIDDEN}stored right {new}")
+                taken |= {stored[new].name: column.name} if column.name else {}
+        step = replace(step, taken=tuple(taken.items()))
+    return _Rows(Over(tuple([rows.node for rows in inputs]), step), stored) if stored else _Rows(node, {})
 
 
 def _united(node: Union, branches: list[_Rows]) -> _Rows:

@@ -269,7 +269,25 @@ class _PurePushdown(_Pushdown):
         if isinstance(node, nodes.GroupBy) and _may_filter_below(node):
             # The filter stays, too: an aggregation that a sink reads directly is divided into other part files.
             return [_key_route(node.input, node.by)._replace(is_exact=False)]
+        if isinstance(node, nodes.Over):
+            return self._window_routes(node)
         return self._join_routes(node) if isinstance(node, nodes.Join) else []
+
+    def _window_routes(self, node: nodes.Over) -> list[_Route]:
+        from mrcore.engine.analytic.steps import SingleJoin
+
+        step = node.step
+        rows = node.inputs[0]
+        on_keys = _key_route(rows, [name for name in step.partition_by if name in step.kept])
+        if not isinstance(step, SingleJoin):
+            return [on_keys]
+        right = node.inputs[1]
+        pairs = zip(step.partition_by, step.right_by, strict=True)
+        right_keys = {own: Col(other) for own, other in pairs if own in step.kept}
+        compares = _key_route(right, step.right_by).accepts
+        across = _Route(1, right_keys.get, False, lambda term: compares(term) and self._prover.is_pure(term, right))
+        # Groups are made of the same rows, so a filter on the left side alone would only make a copy of these.
+        return [on_keys if step.asof is None else _Route(0, _columns_among(rows, step.kept).get), across]
 
     def _join_routes(self, join: nodes.Join) -> list[_Route]:
         left_columns = _columns_among(join.left)

@@ -113,6 +113,11 @@ class _Projections:
             return [set(columns_used(node.by, node.aggregates))]
         if isinstance(node, nodes.Join):
             return _required_of_sides(node, names)
+        if isinstance(node, nodes.Over):
+            from mrcore.plan.analytic import columns_required
+
+            of_inputs = zip(node.inputs, columns_required(node.step), strict=True)
+            return [required or _any_column(rows) for rows, required in of_inputs]
         if isinstance(node, nodes.Select) and not node.keeps:
             names = set()
         if names is None:
@@ -163,7 +168,7 @@ class _PruningProjections(_Projections):
         self._reader_counts = Counter(source for node in self._nodes for source in node.inputs)
 
     def _projects_inputs(self, node: Node) -> bool:
-        return super()._projects_inputs(node) or _columns_consumed(node) is not None
+        return super()._projects_inputs(node) or isinstance(node, nodes.Over) or _columns_consumed(node) is not None
 
     def _is_stored_for_readers(self, node: Node) -> bool:
         return isinstance(node, _ROW_STEPS) and self._reader_counts[node] > 1 and not _is_unprojected_text(node)
@@ -177,6 +182,10 @@ class _PruningProjections(_Projections):
             if not columns and not node.keeps:  # rows cannot be without columns
                 columns = list(node.columns[:1])
             return replace(node, columns=tuple(columns))
+        if isinstance(node, nodes.Over) and _are_columns(node, names):
+            from mrcore.plan.analytic import pruned_step
+
+            return replace(node, step=pruned_step(node.step, names))
         # An aggregation reads and computes only what it uses, so a removed aggregate would take its checks with it.
         if isinstance(node, nodes.GroupBy) and not _text_forms(node) and not _has_computed_columns(node):
             aggregates = [
@@ -214,7 +223,7 @@ class _PruningProjections(_Projections):
             return replace(node, columns=None)
         if isinstance(node, nodes.Order | nodes.Best):
             return replace(node, names=(), columns=())
-        if isinstance(node, nodes.GroupBy | nodes.RowIndex | nodes.Slice | nodes.SortedRows):
+        if isinstance(node, nodes.GroupBy | nodes.Over | nodes.RowIndex | nodes.Slice | nodes.SortedRows):
             return replace(node, columns=())
         return node
 

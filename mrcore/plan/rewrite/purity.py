@@ -131,6 +131,8 @@ def _definitions(node: Node, name: str) -> list[tuple[Expression, Node]]:
         isinstance(node, nodes.Explode) and name not in node.step.names
     ):
         definitions = [(Col(name), node.input)]
+    elif isinstance(node, nodes.Over) and name in node.step.kept:
+        definitions = [(Col(name), node.inputs[0])]
     elif isinstance(node, nodes.GroupBy):
         definitions = [(value, node.input) for value in _group_definitions(node, name)]
     elif isinstance(node, nodes.Join):

@@ -15,6 +15,7 @@ from mrcore.plan.nodes import (
     Join,
     Node,
     Order,
+    Over,
     RowIndex,
     Select,
     Slice,
@@ -43,6 +44,8 @@ def state_columns(plan: Node) -> Node:
             floats = check_keys(kinds[0], kinds[1], node)
             whole = has_all_columns(node.left), has_all_columns(node.right)
             return msgspec.structs.replace(node, columns=(sides[0], sides[1]), floats=floats, whole=whole)
+        if isinstance(node, Over) and not node.columns:
+            return msgspec.structs.replace(node, columns=tuple([columns_of(rows) or () for rows in node.inputs]))
         if isinstance(node, GroupBy):
             return msgspec.structs.replace(node, columns=node.columns or fields_of(node.input) or ())
         if isinstance(node, Order | Best) and not node.names:

@@ -18,6 +18,7 @@ from mrcore.plan.nodes import (
     GroupBy,
     Join,
     Node,
+    Over,
     RowBatches,
     RowIndex,
     Select,
@@ -67,6 +68,6 @@ def _are_made_natively(rows: Node) -> bool:
         if isinstance(maker, Cache | Checkpoint) or (isinstance(maker, Union) and columns_of(maker) is not None):
             left += [one for one in maker.inputs if one.digest not in seen]
             seen.update(one.digest for one in maker.inputs)
-        elif not isinstance(maker, Table | Join | GroupBy | RowBatches | RowIndex | Slice):
+        elif not isinstance(maker, Table | Join | GroupBy | Over | RowBatches | RowIndex | Slice):
             return False
     return True

@@ -26,6 +26,7 @@ from mrcore.plan.nodes import (
     Node,
     Operate,
     Order,
+    Over,
     RowIndex,
     Select,
     Size,
@@ -69,6 +70,10 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
             from mrcore.plan.physical.row_shuffles import plan_row_shuffle
 
             return plan_row_shuffle(node, mixed)
+        if isinstance(node, Over):
+            from mrcore.plan.rewrite.over_encodings import with_native_columns
+
+            return with_native_columns(node)
         if isinstance(node, RowIndex | Slice) and not (node.columns and can_be_left(node.columns)):
             from mrcore.plan.row_index import through_pickles
 

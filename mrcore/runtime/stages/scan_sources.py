@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from mrcore.engine.spec import NO_DOCUMENT, Elements, ElementSource, RowSource, Span, TextSource
 from mrcore.formats.row_form import Columnar, JsonLines
+from mrcore.plan.physical.reducers import Analytic
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import LeftRows, Output, Rows, Stored, Text
 
@@ -74,7 +75,9 @@ def row_sources(steps: StageSteps, index: int, number: int) -> list[RowSource]:
     from mrcore.runtime.stages.left_splits import split_rows
 
     parts = steps.left.read_by(index, read.stage)
-    if not stage.is_fused and steps.graph.stages[read.stage].limit is None:  # a limit has a part file even if empty
+    writer = steps.graph.stages[read.stage]
+    keeps_empty_parts = writer.limit is not None or isinstance(writer.reducer, Analytic)
+    if not stage.is_fused and not keeps_empty_parts:
         # A result without rows keeps one part file, from which readers learn its columns.
         parts = parts[:1] if number == 0 and _writes_no_rows(steps, index) else [part for part in parts if part.rows]
     return [replace(rows, spans=spans) for spans in split_rows(parts, steps.graph, index, source, steps.sizing.slots)]

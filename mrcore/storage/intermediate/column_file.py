@@ -161,17 +161,6 @@ class ColumnFile:
                 yield row, end - at
             row += rows
 
-    def read_rows(self, start: int, stop: int) -> Iterator[int]:
-        """Reads the batches that have any of the rows with these numbers; yields the number of each one's first row."""
-        row = 0
-        for at, end, _, rows in self._entries():
-            if row >= stop:
-                return
-            if row + rows > start:
-                self._read(at, end, rows)
-                yield row
-            row += rows
-
     def read_partition(self, partition: int) -> Iterator[int]:
         """Reads the batches of a partition; yields the number of rows of each."""
         if not self._partitions:

@@ -30,6 +30,8 @@ class Change(NamedTuple):
         return all(re.search(pattern, text, re.DOTALL) for pattern, text in zip(patterns, texts, strict=True))
 
 
+WINDOWS = r"\.(over|cum_\w+|shift|diff|rank|rolling_\w+|forward_fill|backward_fill|is_duplicated)\("
+
 DELIBERATE = [
     Change(
         "a slice of Parquet reads only its own rows",
@@ -49,6 +51,24 @@ DELIBERATE = [
         program=r"how='cross'|\.tail\(|head\(-",
         aspect="^counter (reduce_tasks|merge_passes|merged_bytes|fetched_bytes)$",
         today="absent",
+    ),
+    Change(
+        "a job is named after its steps, and the window functions of a key are one step now",
+        example="rows-8",
+        program=WINDOWS,
+        aspect=r"_manifest.json \.job\.(name|stages|verb|by|agg)",
+    ),
+    Change(
+        "the part files after a window have equally many rows, where a sample of the row numbers chose their bounds",
+        example="reshapes-25",
+        program=rf"({WINDOWS}).*reducers=",
+        aspect=r"_manifest.json \.parts\.|^content .*part-",
+    ),
+    Change(
+        "a window reads its input once, so it counts a skipped record once",
+        example="skips-21",
+        program=rf"skip_bad.*({WINDOWS})",
+        aspect="^counter records_skipped$",
     ),
     Change(
         "the manifest of a chain with corpus steps describes all of the job, and described only what followed them",

@@ -105,6 +105,7 @@ PASSED = {
     "concat": lambda rows: mr.concat([rows, rows]),
     "other filter": lambda rows: rows.filter((col("k") * 2 < 9) & (col("f") < col("day") + 1)),
     "over": lambda rows: rows.drop("tags").with_columns(x=col("k").max().over("day"), y=col("k").shift().over("day")),
+    "a nested window": lambda rows: rows.drop("tags").with_columns(x=(col("f") - col("f").mean()).max().over("day")),
     "last of each key": lambda rows: rows.drop("tags").unique("day", keep="last", maintain_order=True),
 }
 
@@ -129,7 +130,6 @@ STOPPING = {
     "a cache": lambda rows: rows.cache(),
     "other partitions": lambda rows: rows.group_by("k").top(1, "f"),
     "a wider window": lambda rows: rows.with_columns(x=col("k").max().over("day"), y=col("k").max().over("k")),
-    "a nested window": lambda rows: rows.with_columns(x=(col("f") - col("f").mean()).max().over("day")),
     "an overflow in a window": lambda rows: rows.with_columns(x=(col("big") * 2).max().over("day")),
     "two lists": lambda rows: rows.with_columns(more=col("tags")).explode("tags", "more"),
 }

@@ -1,0 +1,221 @@
+"""Plans the window functions and aggregates of expressions that have a value for each row.
+
+Each becomes a temporary column. Functions with the same keys share one :class:`~mrcore.plan.nodes.Over` node. So do
+aggregates, whose node joins each row with its group, so that they have the very results of ``group_by().agg()``.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from msgspec.structs import replace
+
+from mrcore.dataflow.expr.expressions import Expr
+from mrcore.dataflow.expr.operands import call
+from mrcore.dataflow.expr.placeholders import (
+    Aggregated,
+    Ordered,
+    WindowOptions,
+    placeholders_in,
+    with_all_leaves,
+    with_leaves,
+)
+from mrcore.dataflow.expr.selection import is_bool
+from mrcore.dataflow.methods.operand_columns import OperandColumns, as_timestamps
+from mrcore.dataflow.methods.row_methods import as_read, column
+from mrcore.engine.analytic.steps import Over, SingleJoin, SortKey, WindowFunction
+from mrcore.engine.expr.expressions import TIMES, Col
+from mrcore.errors import UsageError
+from mrcore.formats.row_form import WIDE_TYPES
+from mrcore.plan import nodes
+from mrcore.plan.properties import columns_of, schema_of
+from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
+from mrcore.windowing.times import parse_period, show_period
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.expr.placeholders import OrderKey
+    from mrcore.engine.expr.expressions import Expression, Lit
+
+    Rows = Dataset[Any]
+    Keys = tuple[str, ...]
+
+_ORDER_SENSITIVE = ("first", "last", "implode", "of")  # methods of aggregates; an object may be mr.first()
+NAME_CHARACTERS_MAX = 60  # of a temporary column, which explain() and errors show
+
+
+def with_windows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict[str, Any], list[str]]:
+    """Adds a column for each window function and aggregate in some expressions, among which may be UDFs.
+
+    Returns:
+        The rows in their order, the same expressions of their columns, and the names that the columns had.
+    """
+    leaves = [leaf for value in expressions.values() for leaf in placeholders_in(value)]
+    first = next(leaf for leaf in leaves if isinstance(leaf, Aggregated))
+    if not rows.plan.is_bounded:
+        raise UsageError(f"{first.name} needs all rows, and a stream has no end: use group_by().agg().changes()")
+    operands = OperandColumns(first.method, rows, expressions)
+    windows = _Windows(operands)
+    inner_fields = {field.name for field in (schema_of(rows.plan) or NO_COLUMNS).inner}
+
+    def flattened(leaf: Col | Lit) -> Expression:
+        """The fields of objects do not survive a projection, so they get columns."""
+        return Col(operands.of(Expr(leaf))) if type(leaf) is Col and leaf.name in inner_fields else leaf
+
+    def computed(leaf: Col | Lit) -> Expression:
+        return windows.result_of(leaf).unresolved if isinstance(leaf, Aggregated) else leaf
+
+    results = {
+        name: value if callable(value) else Expr(with_leaves(with_all_leaves(value, flattened), computed))
+        for name, value in expressions.items()
+    }
+    return windows.added_to(operands.projected()), results, operands.names
+
+
+class _Windows:
+    """Collects the functions and the aggregates of each set of keys."""
+
+    def __init__(self, operands: OperandColumns) -> None:
+        self._operands = operands
+        self._functions: dict[Keys, list[WindowFunction]] = {}
+        self._aggregates: dict[tuple[Keys, tuple[SortKey, ...]], dict[str, Expr]] = {}
+        self._results: dict[str, Expr] = {}
+
+    def result_of(self, window: Aggregated) -> Expr:
+        """Returns the value of a window function or an aggregate, in terms of the columns that will be added."""
+        identity = repr(window)  # in which 1, 1.0 and True differ
+        if identity in self._results:
+            return self._results[identity]
+        keys = tuple(dict.fromkeys([self._partition_key(key) for key in window.keys]))
+        if window.method in ("first", "last") and window.order and len(window.arguments) == 1:
+            options = WindowOptions(is_reversed=window.method == "last")
+            window = Ordered(window.name, "first", window.arguments, options, window.keys, window.order)
+        result = self._function(window, keys) if isinstance(window, Ordered) else self._aggregate(window, keys)
+        self._results[identity] = result
+        return result
+
+    def added_to(self, rows: Rows) -> Rows:
+        """Returns the rows, which have all operands, with the results."""
+        plan = rows.plan
+        for keys, functions in self._functions.items():
+            plan = nodes.Over((plan,), Over(_names_of(plan), keys, tuple(functions)))
+        for (keys, order), aggregates in self._aggregates.items():
+            members = rows
+            if order:
+                members = rows.sort(
+                    [column(key.column) for key in order], descending=[key.descends for key in order],
+                    nulls_last=[key.nulls_last for key in order],
+                )  # fmt: skip
+            results = [value.alias(name) for name, value in aggregates.items()]
+            groups = members.group_by(*map(column, keys)).agg(results) if keys else members.agg(results)
+            taken = tuple([(name, name) for name in aggregates])
+            plan = nodes.Over((plan, groups.plan), SingleJoin(_names_of(plan), keys, keys, taken))
+        return type(rows)(plan)
+
+    # ---- keys
+
+    def _partition_key(self, key: Expression) -> str:
+        return self._operands.of(self._as_number(self._operands.of(Expr(key))), "key")
+
+    def _sort_keys(self, order: Sequence[OrderKey]) -> tuple[SortKey, ...]:
+        sort_key = self._operands.sort_key
+        return tuple([SortKey(sort_key(Expr(key.values)), key.descends, key.nulls_last) for key in order])
+
+    def _as_number(self, name: str) -> Expr:
+        """Returns a column, with microseconds in place of timedeltas."""
+        return call("dt.to_microseconds", column(name)) if self._is_timedelta(name) else column(name)
+
+    def _is_timedelta(self, name: str) -> bool:
+        return self._operands.field(name).logical.unit == TIMEDELTA
+
+    # ---- results
+
+    def _aggregate(self, window: Aggregated, keys: Keys) -> Expr:
+        order = self._sort_keys(window.order) if window.method in _ORDER_SENSITIVE else ()
+        name = self._operands.new_name(window.name[:NAME_CHARACTERS_MAX])
+        self._aggregates.setdefault((keys, order), {})[name] = Expr(replace(window, keys=(), order=()))
+        return column(name)
+
+    def _function(self, window: Ordered, keys: Keys) -> Expr:
+        operands = self._operands
+        options: WindowOptions = window.option
+        method = window.method
+        function = WindowFunction(
+            window.name[:NAME_CHARACTERS_MAX], method, "", (), options.is_reversed, options.size, options.min_count
+        )
+        if method in ("len", "row_number"):  # which count rows, whatever their values are
+            order = self._sort_keys(window.order) if method == "row_number" else ()
+            return self._add(keys, replace(function, function="len" if method == "len" else "cum_count", order=order))
+        argument = operands.of(as_read(operands.rows.plan, window.arguments[0]))
+        if method.startswith("rank"):
+            return self._add(keys, self._rank(function, argument, window))
+        if options.period is None:
+            function = replace(function, order=self._sort_keys(window.order))
+        else:
+            function = self._with_time_frame(function, window)
+        is_timedelta = self._is_timedelta(argument)
+        values = self._as_number(argument)
+        if method.endswith(("sum", "mean")):
+            result = self._sum(keys, function, operands.of(values))
+        else:
+            use = "extreme" if method.endswith(("min", "max")) else ""
+            result = self._add(keys, replace(function, argument=operands.of(values, use)))
+        return call("dt.from_microseconds", result) if is_timedelta and method != "cum_count" else result
+
+    def _rank(self, function: WindowFunction, argument: str, window: Ordered) -> WindowFunction:
+        descends = function.is_reversed
+        key = self._operands.sort_key(column(argument))
+        order = [SortKey(key, descends, nulls_last=descends)]
+        if key != argument and self._operands.field(argument).column.type == "string":
+            order.append(SortKey(argument, descends, nulls_last=descends))  # a text that is no time has a rank, too
+        else:
+            argument = key
+        ties = self._sort_keys(window.order) if function.function == "rank_ordinal" else ()
+        return replace(function, argument=argument, order=(*order, *ties), is_reversed=False)
+
+    def _sum(self, keys: Keys, function: WindowFunction, argument: str) -> Expr:
+        operands = self._operands
+        numbers = column(argument)
+        if is_bool(operands.rows.plan, numbers.made):
+            argument = operands.of((numbers & True).cast(int))
+        elif operands.field(argument).column.type not in ("int", "float"):
+            argument = operands.of(numbers + 0)  # which refuses what is no number, and reads a text column of numbers
+        kind = operands.field(argument).column.type
+        if kind in TIMES:
+            raise UsageError(f"{function.name} needs numbers, got {kind}: subtract a time first, or use dt.epoch()")
+        function = replace(function, argument=operands.of(column(argument), "addend"), is_wide=kind in WIDE_TYPES)
+        if not function.is_wide or function.function != "rolling_mean":
+            return self._add(keys, function)
+        total = self._add(keys, replace(function, function="rolling_sum"))
+        return total.cast(float) / self._add(keys, replace(function, function="rolling_count"))
+
+    def _with_time_frame(self, function: WindowFunction, window: Ordered) -> WindowFunction:
+        operands = self._operands
+        period = window.option.period
+        times = as_timestamps(operands, operands.sort_key(Expr(window.arguments[1])))
+        field = operands.field(times)
+        function = replace(function, times=times, order=(SortKey(times),), closed=window.option.closed)
+        wanted = "int" if isinstance(period, int) else "timestamp"
+        if field.column.type != wanted:
+            remedy = "dates and timestamps take a duration such as '2h', and ints a size such as '3i'"
+            raise UsageError(f"{window.name} cannot measure its window in values of type {field.column.type}: {remedy}")
+        if isinstance(period, int):
+            return replace(function, size=period)
+        length = parse_period(period, "window_size")
+        has_local_days = field.logical.zone and not field.logical.is_zone_ignored and re.search("[dw]", period)
+        if not length.months and not has_local_days:
+            return replace(function, size=length.microseconds)
+        return replace(function, frame_starts=operands.of(column(times).dt.offset_by(f"-{show_period(length)}")))
+
+    def _add(self, keys: Keys, function: WindowFunction) -> Expr:
+        function = replace(function, name=self._operands.new_name(function.name))
+        self._functions.setdefault(keys, []).append(function)
+        return column(function.name)
+
+
+def _names_of(rows: nodes.Node) -> tuple[str, ...]:
+    return tuple([column.name for column in columns_of(rows) or ()])

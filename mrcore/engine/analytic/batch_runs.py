@@ -1,0 +1,88 @@
+"""Shuffles batches of columns through run files, so that a task on another machine fetches only its partition.
+
+::
+
+    block = (rows:u32 size:u32 batch)+
+
+A batch is that of a column file (:mod:`mrcore.kernels.formats.chunks`). The rows of a partition stay in their order.
+"""
+
+from __future__ import annotations
+
+import struct
+
+from mrcore.kernels.formats.chunks import BatchDecoder
+from mrcore.kernels.values.columns import BATCH, Columns
+from mrcore.storage.intermediate.runfile import RunReader
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    from mrcore.storage.intermediate.runfile import RunWriter
+
+HEADER = struct.Struct("<II")
+BLOCK_BYTES_MIN = 16 << 10
+BLOCK_BYTES_MAX = 256 << 10
+
+
+class BlockWriter:
+    """Collects the encoded batches of each partition, and writes them as a segment whenever they fill a block.
+
+    Args:
+        memory: bytes that all partitions together may hold, about.
+
+    Attributes:
+        sizes: the rows of each partition.
+    """
+
+    def __init__(self, run: RunWriter, memory: int) -> None:
+        self._run = run
+        self._block_bytes = min(BLOCK_BYTES_MAX, max(BLOCK_BYTES_MIN, memory // run.partitions))
+        self._blocks: dict[int, list[bytes]] = {}
+        self._held = [0] * run.partitions
+        self.sizes = [0] * run.partitions
+
+    def add(self, partition: int, rows: int, batch: memoryview) -> None:
+        """Appends a batch; it is the ``take`` of a :class:`mrcore.kernels.formats.chunks.BatchEncoder`."""
+        self._blocks.setdefault(partition, []).append(HEADER.pack(rows, len(batch)) + batch)
+        self._held[partition] += len(batch)
+        self.sizes[partition] += rows
+        if self._held[partition] >= self._block_bytes:
+            self._write(partition)
+
+    def flush(self) -> None:
+        """Writes all batches that it holds."""
+        for partition in sorted(self._blocks):
+            self._write(partition)
+
+    def _write(self, partition: int) -> None:
+        batches = self._blocks.pop(partition)
+        self._held[partition] = 0
+        self._run.segment(partition, [b"".join(batches)], batches.__len__)
+
+
+def read_partition(
+    paths: Iterable[bytes], partition: int, types: Sequence[str], progress: Callable[[int], None]
+) -> Iterator[Columns]:
+    """Yields the batches of a partition, file after file. Each is valid until the next.
+
+    Raises:
+        CorruptionError, InputError: a file is damaged, or missing.
+    """
+    batch = Columns(types)
+    decoder = BatchDecoder(batch, len(types), range(len(types)))
+    for path in paths:
+        with RunReader(path) as run:
+            for segment in run.segments(partition):
+                for block in run.blocks(segment):
+                    start = 0
+                    while start < len(block):
+                        rows, size = HEADER.unpack_from(block, start) if start + HEADER.size <= len(block) else (0, 0)
+                        start += HEADER.size
+                        is_valid = 0 < rows <= BATCH and start + size <= len(block)
+                        if not is_valid or not decoder.decode(block, start, start + size, rows):
+                            raise run.corrupt(segment.offset, "a batch of columns is damaged or cut off")
+                        yield batch
+                        start += size
+                progress(0)

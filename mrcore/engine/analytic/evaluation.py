@@ -1,0 +1,118 @@
+"""Evaluates window functions and single joins on the rows that one task gets.
+
+The columns that a step looks at are loaded into arrays. Window functions sort them by partition and order, scan them,
+and put the results back into the order of the input. A join sorts only its right rows, and probes them batch by batch.
+"""
+
+from __future__ import annotations
+
+from mrcore.errors import UserCodeError
+from mrcore.kernels.analytic.arrays import Array, ArrayReader
+from mrcore.kernels.analytic.asof_join import AsofJoin
+from mrcore.kernels.analytic.over_functions import evaluate
+from mrcore.kernels.analytic.partition_order import PartitionKeys, Partitions, RowOrder
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from mrcore.engine.analytic.steps import Over, SingleJoin, SortKey, WindowFunction
+    from mrcore.formats.row_form import Column
+    from mrcore.kernels.analytic.arrays import Workspace
+    from mrcore.kernels.values.columns import Columns
+
+LOCAL_BYTES_MIN = 256 << 20  # of an array that the page cache is expected to hold, whatever the task's memory is
+WORD_BYTES = 8
+
+
+class Batches(NamedTuple):
+    """A known number of rows, which can be read once."""
+
+    columns: tuple[Column, ...]
+    rows: int
+    batches: Iterable[Columns]
+
+
+def compute_window(over: Over, source: Batches, workspace: Workspace, copied: Sequence[str] = ()) -> list[Array]:
+    """Returns the columns ``copied``, and then the results of each function, in the order of the input.
+
+    Raises:
+        UserCodeError: a sum does not fit its type.
+    """
+    by_order: dict[tuple[SortKey, ...], list[WindowFunction]] = {}
+    names = list(copied)
+    for function in over.functions:
+        by_order.setdefault(function.order, []).append(function)
+        names += [*function.inputs, *[key.column for key in function.order]]
+    partitions, arrays = _load(source, over.partition_by, names, workspace)
+    partitions.forget_keys()
+    results: dict[str, Array] = {}
+    for keys, functions in by_order.items():
+        sort_keys = [(arrays[key.column], key.descends, key.nulls_last) for key in keys]
+        order = RowOrder(partitions, sort_keys, _local_rows(workspace))
+        for function in functions:
+            results[function.name] = _compute(function, partitions, order, arrays)
+        order.free()
+    return [*[arrays[name] for name in copied], *[results[function.name] for function in over.functions]]
+
+
+def _compute(function: WindowFunction, partitions: Partitions, order: RowOrder, arrays: Mapping[str, Array]) -> Array:
+    inputs = {name: order.arranged(arrays[name]) if order.moves_rows else arrays[name] for name in function.inputs}
+    try:
+        results = evaluate(
+            partitions, function.function, inputs.get(function.argument), size=function.size,
+            min_count=function.min_count, is_reversed=function.is_reversed, is_wide=function.is_wide,
+            times=inputs.get(function.times), frame_starts=inputs.get(function.frame_starts), closed=function.closed,
+        )  # fmt: skip
+    except OverflowError:
+        limit = "38 digits" if function.is_wide else "int64 range"
+        raise UserCodeError(f"{function.name} is out of {limit}: convert its values with cast(float) first") from None
+    if not order.moves_rows:
+        return results
+    for array in inputs.values():
+        array.free()
+    restored = order.restored(results)
+    results.free()
+    return restored
+
+
+def build_join(
+    join: SingleJoin, right: Batches, left_columns: Sequence[Column], carried: Sequence[str], workspace: Workspace
+) -> AsofJoin:
+    """Returns what makes, of each batch of left rows, their columns ``carried`` and those of their partners."""
+    asof = join.asof
+    taken = [old for _, old in join.taken]
+    partitions, arrays = _load(right, join.right_by, taken if asof is None else [*taken, asof.right_on], workspace)
+    names = [column.name for column in left_columns]
+    types = [column.type for column in left_columns]
+    keys = PartitionKeys(workspace, types, [names.index(name) for name in join.partition_by])
+    reader = ArrayReader([arrays[name] for name in taken], types, [names.index(name) for name in carried])
+    if asof is None:
+        return AsofJoin(RowOrder(partitions, (), _local_rows(workspace)), keys, reader)
+    times = arrays[asof.right_on]
+    return AsofJoin(
+        RowOrder(partitions, [(times, False, False)], _local_rows(workspace)), keys, reader, times,
+        time_column=names.index(asof.left_on), strategy=asof.strategy, allows_equal=asof.allows_equal,
+        tolerance=asof.tolerance,
+    )  # fmt: skip
+
+
+def _load(
+    source: Batches, partition_by: Sequence[str], wanted: Iterable[str], workspace: Workspace
+) -> tuple[Partitions, dict[str, Array]]:
+    """Returns the partitions of some rows, and an array for each wanted column."""
+    names = [column.name for column in source.columns]
+    types = [column.type for column in source.columns]
+    partitions = Partitions(PartitionKeys(workspace, types, [names.index(name) for name in partition_by]), source.rows)
+    arrays = {name: Array(workspace, types[names.index(name)], source.rows) for name in dict.fromkeys(wanted)}
+    targets = [(array, names.index(name)) for name, array in arrays.items()]
+    for batch in source.batches:
+        partitions.add(batch)
+        for array, column in targets:
+            array.append(batch, column)
+    return partitions, arrays
+
+
+def _local_rows(workspace: Workspace) -> int:
+    return max(LOCAL_BYTES_MIN, workspace.memory) // WORD_BYTES

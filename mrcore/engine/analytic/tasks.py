@@ -1,0 +1,264 @@
+"""The tasks of a stage of window functions or of a single join; :mod:`mrcore.runtime.stages.analytic_tasks` plans them.
+
+The input is in column files, and is divided into *ranges* of consecutive rows. There are three phases:
+
+``distribute``
+    Reads the operands of a range with the position of each row, and shuffles them by a hash of their key.
+``evaluate``
+    Computes the results for one partition of that shuffle, or for all rows, and shuffles them back by range.
+``attach``
+    Writes the rows of a range with their results. Without such a shuffle, it computes the results itself.
+
+So only operands and results are shuffled, and the other columns are copied once, in their order.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import mmap
+import os
+import tempfile
+
+import msgspec
+
+from mrcore.engine.analytic.batch_runs import BlockWriter, read_partition
+from mrcore.engine.analytic.evaluation import Batches, build_join, compute_window
+from mrcore.engine.analytic.steps import AnalyticStep, Over, SingleJoin
+from mrcore.engine.parts import open_part
+from mrcore.engine.scan.column_rows import ColumnReader
+from mrcore.engine.spec import AnalyticTask, PartWrite, RowSource, ShuffleWrite, TaskResult
+from mrcore.errors import CorruptionError
+from mrcore.formats.row_form import ROW_NUMBER
+from mrcore.kernels.analytic.arrays import Array, ArrayReader, Workspace
+from mrcore.kernels.analytic.partition_order import PartitionKeys
+from mrcore.kernels.formats.chunks import BatchEncoder
+from mrcore.kernels.values.columns import BATCH
+from mrcore.storage.filesystem.files import writing
+from mrcore.storage.intermediate.runfile import RunWriter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.spec import Span, TaskSpec
+    from mrcore.formats.row_form import Column
+    from mrcore.kernels.values.columns import Columns
+
+BUFFER_BYTES = 2 << 20  # of a task's memory, for the batches that it reads and writes
+BLOCKS_SHARE = 4  # the blocks of a shuffle may take a quarter of the memory, beside the encoder's batches
+
+
+def run_analytic_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a task of any phase; see :func:`mrcore.engine.task.run_task`."""
+    env.drop()  # frees the buffers that were kept for other map tasks
+    with contextlib.ExitStack() as cleanup:
+        task = _Task(spec, env, cleanup)
+        return {"distribute": task.distribute, "evaluate": task.evaluate, "attach": task.attach}[task.work.phase]()
+
+
+class _Task:
+    def __init__(self, spec: TaskSpec, env: TaskEnv, cleanup: contextlib.ExitStack) -> None:
+        assert isinstance(spec.operator, AnalyticTask) and isinstance(spec.source, RowSource)
+        self.work = spec.operator
+        self._spec = spec
+        self._env = env
+        self._source = spec.source
+        self._step: AnalyticStep = msgspec.msgpack.decode(self.work.step, type=AnalyticStep)
+        self._right_columns = self._source.sides[0].columns if self._source.sides else ()
+        self._results = self._step.results(self._source.columns, self._right_columns)
+        # Not a method, whose cycle would keep the arrays until the next garbage collection.
+        self._workspace = Workspace(max(0, spec.memory - BUFFER_BYTES), lambda size: _map_file(size, env, cleanup))
+
+    # ---- the phases
+
+    def distribute(self) -> TaskResult:
+        step = self._step
+        if self.work.is_right:
+            assert isinstance(step, SingleJoin)
+            rows = self._right_rows()
+            partition_by = step.right_by
+        else:
+            rows = self._scan(self._source.spans, (*self._operands(), ROW_NUMBER))
+            partition_by = step.partition_by
+        names = [column.name for column in rows.columns]
+        keys = PartitionKeys(self._workspace, _types(rows.columns), [names.index(name) for name in partition_by])
+        with self._open_run() as run:
+            blocks = BlockWriter(run, self._spec.memory // BLOCKS_SHARE)
+            encoder = BatchEncoder(_types(rows.columns), blocks.add, run.partitions)
+            for batch in rows.batches:
+                encoder.add_to(batch, keys.spread(batch, run.partitions))
+            encoder.finish()
+            blocks.flush()
+        return self._shuffled(run, blocks)
+
+    def evaluate(self) -> TaskResult:
+        ranges = self._ranges()
+        positions = (ROW_NUMBER,) if self.work.runs else ()
+        types = _types((*positions, *self._results))
+        with self._open_run() as run:
+            blocks = BlockWriter(run, BUFFER_BYTES // BLOCKS_SHARE * run.partitions)  # it holds one range at a time
+            for number, batches in enumerate(self._results_of(ranges, [column.name for column in positions])):
+                encoder = BatchEncoder(types, lambda _, rows, batch, number=number: blocks.add(number, rows, batch))
+                for batch in batches:
+                    encoder.add(batch)
+                encoder.finish()
+                blocks.flush()
+        return self._shuffled(run, blocks)
+
+    def attach(self) -> TaskResult:
+        spec = self._spec
+        assert isinstance(spec.target, PartWrite)
+        with open_part(self._env.output, spec.target, sync=spec.sync, disk=self._env.disk) as part:
+            for batch in self._whole_rows():
+                part.add(batch)
+        return TaskResult(
+            spec.task, self._env.output, 0, part.size, part.rows, part.rows, part.check, memory=self._workspace.peak,
+            payload=part.payload, raw_bytes=part.raw_bytes,
+        )  # fmt: skip
+
+    # ---- computing
+
+    def _results_of(self, ranges: Sequence[Batches], copied: Sequence[str]) -> Iterator[Iterable[Columns]]:
+        """Yields for each range the batches of its columns ``copied`` and of its results."""
+        step = self._step
+        columns = ranges[0].columns
+        if isinstance(step, SingleJoin):
+            join = build_join(step, self._right_rows(), columns, copied, self._workspace)
+            for rows in ranges:
+                yield map(join.run, rows.batches)
+            return
+        batches = itertools.chain.from_iterable([rows.batches for rows in ranges])
+        all_rows = Batches(columns, sum(rows.rows for rows in ranges), batches)
+        reader = ArrayReader(compute_window(step, all_rows, self._workspace, copied))
+        start = 0
+        for rows in ranges:
+            stop = start + rows.rows
+            yield (reader.read(first, min(BATCH, stop - first)) for first in range(start, stop, BATCH))
+            start = stop
+
+    def _whole_rows(self) -> Iterator[Columns]:
+        """Yields the kept columns and the results of the task's range."""
+        step = self._step
+        spans = self._source.spans
+        if self.work.runs:
+            results = self._shuffled_results()
+        elif isinstance(step, Over):
+            results = compute_window(step, self._scan(spans, self._operands()), self._workspace)
+        else:
+            rows = self._scan(spans, self._columns((*step.kept, *step.operands)))
+            join = build_join(step, self._right_rows(), rows.columns, step.kept, self._workspace)
+            yield from map(join.run, rows.batches)
+            return
+        kept = self._scan(spans, self._columns(step.kept))
+        reader = ArrayReader(results, _types(kept.columns), range(len(kept.columns)))
+        if not kept.columns:
+            yield from (reader.read(first, min(BATCH, kept.rows - first)) for first in range(0, kept.rows, BATCH))
+            return
+        first = 0
+        for batch in kept.batches:
+            yield reader.read(first, batch.rows, batch)
+            first += batch.rows
+
+    def _shuffled_results(self) -> list[Array]:
+        """Returns the results that tasks of the phase ``evaluate`` have left for this range."""
+        work = self.work
+        spans = self._source.spans
+        arrays = [Array(self._workspace, column.type, _count_rows(spans)) for column in self._results]
+        has_positions = len(work.runs) > 1
+        first_position = spans[0].rows + (spans[0].row_range or (0,))[0] if spans else 0
+        for batch in self._read_runs(work.runs, (ROW_NUMBER, *self._results) if has_positions else self._results):
+            for column, array in enumerate(arrays):
+                if has_positions:
+                    array.place(batch, column + 1, 0, first_position)
+                else:
+                    array.append(batch, column)
+        return arrays
+
+    # ---- reading
+
+    def _ranges(self) -> list[Batches]:
+        """Returns the operands that a task of the phase ``evaluate`` gets of each range."""
+        work = self.work
+        if work.runs:
+            columns = (*self._operands(), ROW_NUMBER)
+            runs = zip(work.runs, work.sizes, strict=True)
+            return [Batches(columns, rows, self._read_runs([name], columns)) for name, rows in runs]
+        ranges = []
+        spans = iter(self._source.spans)
+        for rows in work.sizes:  # no span crosses the end of a range
+            taken: list[Span] = []
+            while rows > 0:
+                taken.append(next(spans))
+                rows -= _count_rows(taken[-1:])
+            ranges.append(self._scan(taken, self._operands()))
+        return ranges
+
+    def _right_rows(self) -> Batches:
+        work = self.work
+        if work.right_runs:
+            return Batches(self._right_columns, work.right_rows, self._read_runs(work.right_runs, self._right_columns))
+        return self._scan(self._source.sides[0].spans, self._right_columns)
+
+    def _operands(self) -> tuple[Column, ...]:
+        return self._columns(self._step.operands)
+
+    def _columns(self, names: Iterable[str]) -> tuple[Column, ...]:
+        columns = {column.name: column for column in self._source.columns}
+        return tuple([columns[name] for name in dict.fromkeys(names)])
+
+    def _scan(self, spans: Sequence[Span], columns: tuple[Column, ...]) -> Batches:
+        rows = _count_rows(spans)
+
+        def read() -> Iterator[Columns]:
+            reader = ColumnReader(RowSource((), self._source.form, columns), self._env.progress)
+            for span in spans:
+                yield from reader.batches(self._env.located(span))
+            if reader.rows != rows:
+                raise CorruptionError(f"the column files of a window have {reader.rows:,} rows instead of {rows:,}")
+
+        return Batches(columns, rows, read())
+
+    def _read_runs(self, names: Sequence[bytes], columns: Sequence[Column]) -> Iterator[Columns]:
+        partition = self._spec.task
+        paths = [self._env.run_file(name, partition) for name in names]
+        yield from read_partition(paths, partition, _types(columns), self._env.progress)
+
+    # ---- writing
+
+    def _open_run(self) -> RunWriter:
+        target = self._spec.target
+        assert isinstance(target, ShuffleWrite)
+        return RunWriter(
+            self._env.output, target.partitions, kind="values", sync=self._spec.sync, disk=self._env.disk,
+            compress=target.compress,
+        )  # fmt: skip
+
+    def _shuffled(self, run: RunWriter, blocks: BlockWriter) -> TaskResult:
+        rows = sum(blocks.sizes)
+        return TaskResult(
+            self._spec.task, self._env.output, 0, run.size, rows, rows, run.check, memory=self._workspace.peak,
+            sizes=tuple(blocks.sizes),
+        )  # fmt: skip
+
+
+def _map_file(size: int, env: TaskEnv, cleanup: contextlib.ExitStack) -> mmap.mmap:
+    """Returns a buffer in a file without a name. Its space is reserved, or a write to a full disk would raise SIGBUS.
+
+    Raises:
+        BudgetError, DiskFullError: there is no room for it.
+    """
+    if env.disk is not None:
+        cleanup.callback(env.disk.give, env.disk.take(size, env.output))
+    with writing(env.output), tempfile.TemporaryFile(dir=os.fsdecode(os.path.dirname(env.output))) as file:
+        os.posix_fallocate(file.fileno(), 0, size)
+        return mmap.mmap(file.fileno(), size)
+
+
+def _count_rows(spans: Iterable[Span]) -> int:
+    return sum(len(range(*span.row_range or (0, 0))) for span in spans)
+
+
+def _types(columns: Iterable[Column]) -> list[str]:
+    return [column.type for column in columns]

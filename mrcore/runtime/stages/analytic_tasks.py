@@ -1,0 +1,221 @@
+"""Plans the steps of a stage of window functions or of a single join; see :mod:`mrcore.engine.analytic.tasks`.
+
+The rows are in column files by now, so their number is known. It decides how many phases the stage needs:
+
+==================================================  ======================================
+one range, or a join whose right rows are few       ``attach``
+no key, or operands that one task can hold          ``evaluate``, ``attach``
+otherwise                                           ``distribute``, ``evaluate``, ``attach``
+==================================================  ======================================
+
+Each choice follows from the plan, the results of earlier steps and :func:`table_limit`, so a resumed job has the same
+steps. The output is a column file for each range. Where a result could show their number, it depends on the rows alone.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+
+import msgspec
+from msgspec.structs import replace
+
+from mrcore import config
+from mrcore.engine.analytic.steps import Over
+from mrcore.engine.rows.broadcast_tables import TABLES_SHARE
+from mrcore.engine.spec import AnalyticTask, PartWrite, RowSource, ShuffleWrite, TaskSpec
+from mrcore.executors.base import Step
+from mrcore.formats.row_form import ColumnFiles
+from mrcore.kernels.analytic.partition_order import TASKS_MAX
+from mrcore.plan.physical.partitions import fixed_ranges
+from mrcore.plan.physical.reducers import Analytic
+from mrcore.plan.physical.scans import LeftRows
+from mrcore.runtime.stages.left_parts import span_of
+from mrcore.runtime.stages.runner import StageTasks
+from mrcore.runtime.stages.table_steps import table_limit
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from mrcore.engine.spec import Span, Target, TaskResult
+    from mrcore.formats.row_form import Column
+    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.runner import StageRunner
+
+WORD_BYTES = 8
+WORK_WORDS = 5  # that a task holds for each row besides operands and results: its partition, and the arrays of a sort
+MEMORY_MIN = 4 * config.MIB  # that a task is assumed to have, which the smallest budget gives it
+TASK_ROWS_MIN = 1 << 20  # fewer take less time than another step does
+PROBE_ROWS_MIN = 1 << 18  # the same for a join that needs no further step
+SHUFFLE_SLOTS_MIN = 4  # with fewer, shuffling the operands costs more time than dividing their work saves
+CHUNK_BYTES = 18 << 10  # that a distributing task holds for each column and partition, with its share of a block
+
+
+class _Input(NamedTuple):
+    """The rows of one source, in column files."""
+
+    parts: Sequence[LeftPart]
+    columns: tuple[Column, ...]
+
+    @property
+    def rows(self) -> int:
+        return sum(part.rows for part in self.parts)
+
+    @property
+    def raw_bytes(self) -> int:
+        return sum(part.raw_bytes for part in self.parts)
+
+    def bytes_of(self, names: Collection[str]) -> int:
+        """Returns an upper bound for the values of some columns. Only the text of all columns together is known."""
+        has_text = any(column.type in ("string", "binary") for column in self.columns if column.name in names)
+        text_bytes = self.raw_bytes - WORD_BYTES * self.rows * len(self.columns) if has_text else 0
+        return WORD_BYTES * self.rows * len(names) + max(0, text_bytes)
+
+    def ranges(self, count: int) -> list[tuple[Span, ...]]:
+        """Returns the spans of so many ranges with equally many rows."""
+        bounds = [self.rows * number // count for number in range(count + 1)]
+        ranges: list[list[Span]] = [[] for _ in range(count)]
+        number = 0
+        first = 0
+        for part in self.parts:
+            start = first
+            while start < first + part.rows:
+                while bounds[number + 1] <= start:
+                    number += 1
+                stop = min(bounds[number + 1], first + part.rows)
+                ranges[number].append(replace(span_of(part), rows=first, row_range=(start - first, stop - first)))
+                start = stop
+            first += part.rows
+        return [tuple(spans) for spans in ranges]
+
+
+class AnalyticTasks(StageTasks):
+    """See the module."""
+
+    last_phase = "map"
+
+    def __init__(self, runner: StageRunner, index: int) -> None:
+        super().__init__(runner, index)
+        assert isinstance(self.stage.reducer, Analytic)
+        self._step = self.stage.reducer.step
+        self._encoded_step = msgspec.msgpack.encode(self._step)
+        inputs = []
+        for source in self.stage.sources:
+            assert isinstance(source.read, LeftRows)
+            inputs.append(_Input(self.steps.left.read_by(index, source.read.stage), source.read.columns))
+        self._left = inputs[0]
+        self._right = inputs[1] if len(inputs) > 1 else _Input((), ())
+
+    @property
+    def target(self) -> Target:
+        return PartWrite(columns=self.stage.left_columns)
+
+    def run_without_shuffle(self) -> list[TaskResult]:
+        memory = max(MEMORY_MIN, TABLES_SHARE * table_limit(self.steps))
+        partitions = self._count_partitions(memory)
+        count = self._count_ranges(partitions, memory)
+        ranges = self._left.ranges(count)
+        if partitions == 1 and (count == 1 or self._is_broadcast()):
+            (right_spans,) = self._right.ranges(1)
+            attach = AnalyticTask("attach", self._encoded_step)
+        else:
+            right_spans = ()
+            attach = AnalyticTask("attach", self._encoded_step, self._evaluate(ranges, partitions))
+        # A job with a window has the counters of a native shuffle, whether or not it needs one.
+        self.steps.counters.add_maps((), native=True, reads_input=False)
+        self.steps.counters.add_reduces((), native=True)
+        return self._run([(attach, spans, right_spans) for spans in ranges], self.target)
+
+    # ---- choices
+
+    def _count_partitions(self, memory: int) -> int:
+        """Returns among how many tasks the keys are divided."""
+        step = self._step
+        if not step.partition_by:
+            return 1
+        if isinstance(step, Over):
+            held = self._left
+            names = step.operands
+            held_bytes = held.bytes_of(names) + WORD_BYTES * held.rows * (WORK_WORDS + len(step.functions))
+        else:
+            held = self._right
+            names = max(step.operands, tuple([column.name for column in held.columns]), key=len)
+            held_bytes = held.raw_bytes + WORD_BYTES * held.rows * WORK_WORDS
+        slots = self.steps.sizing.slots
+        count = -(-held_bytes // memory)
+        if count > 1 or slots >= SHUFFLE_SLOTS_MIN:
+            count = max(count, min(slots, held.rows // TASK_ROWS_MIN))
+        if count > slots:  # so that the slots end together
+            count += -count % slots
+        return max(1, min(count, TASKS_MAX, memory // (CHUNK_BYTES * (len(names) + 1))))
+
+    def _count_ranges(self, partitions: int, memory: int) -> int:
+        left = self._left
+        count = fixed_ranges(self.graph, self.index)
+        if count is not None:
+            return count or config.reducers(left.raw_bytes)
+        is_probed = partitions == 1 and self._is_broadcast()
+        count = min(self.steps.sizing.slots, left.rows // (PROBE_ROWS_MIN if is_probed else TASK_ROWS_MIN))
+        if partitions > 1:  # a task places the results of its range in any order, so they should fit its memory
+            results = self._step.results(left.columns, self._right.columns)
+            count = max(count, min(TASKS_MAX, -(-2 * WORD_BYTES * left.rows * len(results) // memory)))
+        return max(1, count)
+
+    def _is_broadcast(self) -> bool:
+        """Whether each task can load all right rows of a join in less time than it takes to shuffle the results."""
+        most = max(PROBE_ROWS_MIN, self._left.rows // self.steps.sizing.slots)
+        return not isinstance(self._step, Over) and self._right.rows <= most
+
+    # ---- steps
+
+    def _evaluate(self, ranges: Sequence[tuple[Span, ...]], partitions: int) -> tuple[bytes, ...]:
+        """Returns the names of the run files with the results, which have a partition for each range."""
+        evaluate = AnalyticTask("evaluate", self._encoded_step)
+        if partitions == 1:
+            sizes = tuple([sum(len(range(*span.row_range or (0, 0))) for span in spans) for spans in ranges])
+            (right_spans,) = self._right.ranges(1)
+            tasks = [(replace(evaluate, sizes=sizes), tuple(itertools.chain(*ranges)), right_spans)]
+            return _names(self._shuffle(tasks, len(ranges)))
+        distribute = AnalyticTask("distribute", self._encoded_step)
+        tasks = [(distribute, spans, ()) for spans in ranges]
+        if self._right.columns:
+            count = config.split_count(self._right.raw_bytes, self.steps.sizing.slots)
+            tasks += [(replace(distribute, is_right=True), (), spans) for spans in self._right.ranges(count)]
+        runs = self._shuffle(tasks, partitions)
+        left_runs = runs[: len(ranges)]
+        right_runs = runs[len(ranges) :]
+        evaluate = replace(evaluate, runs=_names(left_runs), right_runs=_names(right_runs))
+        tasks = []
+        for partition in range(partitions):
+            sizes = tuple([run.sizes[partition] for run in left_runs])
+            right_rows = sum(run.sizes[partition] for run in right_runs)
+            tasks.append((replace(evaluate, sizes=sizes, right_rows=right_rows), (), ()))
+        return _names(self._shuffle(tasks, len(ranges)))
+
+    def _shuffle(
+        self, tasks: Sequence[tuple[AnalyticTask, tuple[Span, ...], tuple[Span, ...]]], partitions: int
+    ) -> list[TaskResult]:
+        compresses = self.steps.sizing.compresses_buckets(self.steps.options)
+        runs = self._run(tasks, ShuffleWrite(partitions, compress=compresses))
+        self.steps.left.hold(self.index, [run.output for run in runs])
+        return runs
+
+    def _run(
+        self, tasks: Sequence[tuple[AnalyticTask, tuple[Span, ...], tuple[Span, ...]]], target: Target
+    ) -> list[TaskResult]:
+        """Runs a step. Each task is given with the spans of its left and its right rows."""
+        steps = self.steps
+        specs = []
+        for number, (work, spans, right_spans) in enumerate(tasks):
+            sides = (RowSource(right_spans, ColumnFiles(), self._right.columns),) if self._right.columns else ()
+            source = RowSource(spans, ColumnFiles(), self._left.columns, sides=sides)
+            specs.append(TaskSpec(number, source, (work,), target, steps.grant.memory, steps.grant.survives))
+        results, _ = steps.run(self.index, Step("map", specs, stays=True))
+        steps.counters.add_maps(results, native=False, reads_input=False)
+        return results
+
+
+def _names(runs: Sequence[TaskResult]) -> tuple[bytes, ...]:
+    return tuple([os.path.basename(run.output) for run in runs])
