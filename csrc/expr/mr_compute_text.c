@@ -4,6 +4,7 @@
 #include "base/mr_bytes.h"
 #include "strings/mr_characters.h"
 #include "expr/mr_compute.h"
+#include "expr/mr_find.h"
 #include "expr/mr_nulls.h"
 #include "expr/mr_vector.h"
 
@@ -89,9 +90,36 @@ static int matches(const mr_vector *vector, mr_string text, const like_pattern *
     return pattern->is_exact || is_like(text, pattern->text);
 }
 
+/* Whether there are rows, and all have the very same string, as those of a constant do. */
+static int is_constant(const mr_string *strings, size_t rows)
+{
+    return rows && !memcmp(strings, strings + 1, (rows - 1) * sizeof *strings);
+}
+
+static void contains(const mr_vector *vector, uint64_t *to, const mr_string *texts, const mr_string *parts, size_t rows)
+{
+    size_t offsets[MR_BATCH];
+    const int is_one_search = is_constant(parts, rows) && parts->size;
+    if (is_one_search)
+        mr_find_in_all(vector, texts, rows, *parts, offsets);
+    for (size_t i = 0; i < rows; i++)
+        to[i] = !parts[i].size || (is_one_search ? offsets[i] : vector->find(texts[i], parts[i])) != SIZE_MAX;
+}
+
 static void like(const mr_vector *vector, uint64_t *to, const mr_string *texts, const mr_string *patterns, size_t rows)
 {
     like_pattern pattern;
+    if (is_constant(patterns, rows)) {
+        split_pattern(&pattern, *patterns);
+        if (pattern.count > 2 && !pattern.literal[0].size) { /* only the texts with its first literal can match */
+            size_t offsets[MR_BATCH];
+            mr_find_in_all(vector, texts, rows, pattern.literal[1], offsets);
+            const int is_enough = pattern.is_exact && pattern.count == 3 && !pattern.literal[2].size;
+            for (size_t i = 0; i < rows; i++)
+                to[i] = offsets[i] != SIZE_MAX && (is_enough || matches(vector, texts[i], &pattern));
+            return;
+        }
+    }
     for (size_t i = 0; i < rows; i++) {
         if (!i || patterns[i].at != pattern.text.at || patterns[i].size != pattern.text.size)
             split_pattern(&pattern, patterns[i]);
@@ -124,7 +152,7 @@ void mr_compute_text(const mr_vector *vector, const mr_step *step, mr_column *co
     mr_nulls_join(out, a, b, rows);
     switch (step->operation) {
     case MR_LENGTH: EACH(a->type == MR_TYPE_BINARY ? x[i].size : mr_characters_count(x[i])); break;
-    case MR_CONTAINS: EACH(!y[i].size || vector->find(x[i], y[i]) != SIZE_MAX); break;
+    case MR_CONTAINS: contains(vector, to, x, y, rows); break;
     case MR_STARTS: EACH(x[i].size >= y[i].size && has_at(x[i], 0, y[i])); break;
     case MR_ENDS: EACH(x[i].size >= y[i].size && has_at(x[i], x[i].size - y[i].size, y[i])); break;
     case MR_LIKE: like(vector, to, x, y, rows); break;

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/mr_bytes.h"
-#include "strings/mr_characters.h"
+#include "strings/mr_utf8_strings.h"
 #include "values/mr_time.h"
 
 #define JULIAN_EPOCH 2440588 /* the Julian day of 1970-01-01, from which INT96 counts */
@@ -226,74 +226,6 @@ static size_t scale(const mr_parquet_leaf *leaf, uint64_t *numbers, size_t count
     return count_within(numbers, count, MR_DATE_MIN * day, (MR_DATE_MAX + 1) * day - 1);
 }
 
-static int is_ascii(const uint8_t *at, size_t size)
-{
-    enum { BLOCK = 512 };
-    uint8_t bits = 0;
-    for (; size >= BLOCK && bits < 0x80; at += BLOCK, size -= BLOCK)
-        for (size_t i = 0; i < BLOCK; i++)
-            bits |= at[i];
-    for (size_t i = 0; i < size % BLOCK; i++)
-        bits |= at[i];
-    return bits < 0x80;
-}
-
-/* UTF-8 (Unicode 16.0, table 3-7) as a shift-based automaton: a state is the position of 6 bits in a byte's row, which
- * have the next state. That takes one shift for a byte, where mr_utf8_valid() mispredicts a branch for most characters. */
-enum { INVALID = 0, WHOLE = 6, NEEDS_1 = 12, NEEDS_2 = 18, NEEDS_3 = 24, E0 = 30, ED = 36, F0 = 42, F4 = 48 };
-
-#define MOVE(from, to) ((uint64_t)(to) << (from))
-#define AFTER_LEAD(b)                                                                                 \
-    ((b) < 0x80 ? WHOLE : (b) < 0xC2 ? INVALID : (b) < 0xE0 ? NEEDS_1 : (b) == 0xE0 ? E0 : (b) == 0xED ? ED \
-     : (b) < 0xF0 ? NEEDS_2 : (b) == 0xF0 ? F0 : (b) < 0xF4 ? NEEDS_3 : (b) == 0xF4 ? F4 : INVALID)
-#define CONTINUATION(b)                                                        \
-    (MOVE(NEEDS_1, WHOLE) | MOVE(NEEDS_2, NEEDS_1) | MOVE(NEEDS_3, NEEDS_2) | \
-     MOVE((b) < 0xA0 ? ED : E0, NEEDS_1) | MOVE((b) < 0x90 ? F4 : F0, NEEDS_2))
-#define ROW(b) ((b) / 64 == 2 ? CONTINUATION(b) : MOVE(WHOLE, AFTER_LEAD(b)))
-#define ROWS_4(b) ROW(b), ROW(b + 1), ROW(b + 2), ROW(b + 3)
-#define ROWS_16(b) ROWS_4(b), ROWS_4(b + 4), ROWS_4(b + 8), ROWS_4(b + 12)
-#define ROWS_64(b) ROWS_16(b), ROWS_16(b + 16), ROWS_16(b + 32), ROWS_16(b + 48)
-static const uint64_t utf8_rows[256] = {ROWS_64(0), ROWS_64(64), ROWS_64(128), ROWS_64(192)};
-
-static inline int is_utf8(const uint8_t *at, size_t size)
-{
-    const uint64_t high_bits = 0x8080808080808080ull;
-    uint64_t state = WHOLE, first = 0, last = 0;
-    for (; size > MR_BYTES_SHORT; at += MR_BYTES_SHORT, size -= MR_BYTES_SHORT) {
-        if ((state & 63) == WHOLE && !((mr_bytes_load(at, 8) | mr_bytes_load(at + 8, 8)) & high_bits))
-            continue;
-        for (size_t i = 0; i < MR_BYTES_SHORT; i++)
-            state = utf8_rows[at[i]] >> (state & 63);
-    }
-    if (size)
-        mr_bytes_ends(at, size, &first, &last);
-    for (size_t i = 0; (first | last) & high_bits && i < size; i++) /* ASCII cannot complete a character */
-        state = utf8_rows[at[i]] >> (state & 63);
-    return (state & 63) == WHOLE;
-}
-
-/* Returns how many strings at the start are UTF-8. If `is_dense`, they ascend in one buffer with few bytes between
- * them: mostly the lengths of short strings, which are ASCII too. */
-static size_t count_text(const mr_string *strings, size_t count, int is_dense)
-{
-    const uint8_t *end = is_dense && count ? strings[count - 1].at + strings[count - 1].size : NULL;
-    if (end && is_ascii(strings[0].at, (size_t)(end - strings[0].at)))
-        return count;
-    /* One pass over the buffer has no mispredicted ends. Its parts are UTF-8 too, unless they cut a character. */
-    int is_one_text = end != NULL;
-    for (size_t i = 0; i < count && is_one_text; i++) {
-        const uint8_t *at = strings[i].at;
-        size_t size = strings[i].size;
-        is_one_text = !size || (size < 0x80 && !mr_continues(*at) && (at + size == end || !mr_continues(at[size])));
-    }
-    if (is_one_text && is_utf8(strings[0].at, (size_t)(end - strings[0].at)))
-        return count;
-    for (size_t i = 0; i < count; i++)
-        if (!is_utf8(strings[i].at, strings[i].size))
-            return i;
-    return count;
-}
-
 size_t mr_parquet_convert(const mr_parquet_leaf *leaf, mr_parquet_values values, const uint32_t *indices, size_t count,
                           uint64_t *numbers, mr_string *strings, int *is_cut)
 {
@@ -303,7 +235,7 @@ size_t mr_parquet_convert(const mr_parquet_leaf *leaf, mr_parquet_values values,
                 strings[i] = string_at(values, leaf->length, indices, i);
         else if (strings != values.strings)
             memcpy(strings, values.strings, count * sizeof *strings);
-        return leaf->type == MR_TYPE_STRING ? count_text(strings, count, !indices) : count;
+        return leaf->type == MR_TYPE_STRING ? mr_utf8_count_valid(leaf->vector, strings, count) : count;
     }
     if (leaf->physical >= MR_PARQUET_BYTE_ARRAY)
         count = convert_decimals(leaf, values, indices, count, numbers);

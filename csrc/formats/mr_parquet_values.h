@@ -35,6 +35,7 @@ typedef struct {
     int64_t multiplier; /* at least 1: from the unit in the file to that of `type` */
     mr_parquet_calendar calendar;
     int is_clipped; /* a date or timestamp outside of the years 1 to 9999 becomes the nearest one inside */
+    const struct mr_vector *vector; /* the CPU path on which text is checked */
 } mr_parquet_leaf;
 
 /* Values as the file has them. */

@@ -54,7 +54,7 @@ cdef class Matcher:
     cdef Scratch table, known, known_spans, pending, visits, shape, places, found
     cdef uint32_t counts[MR_BATCH]  # of matches in each row; `found` has a Span for each group of each match
     cdef int match(self, const mr_column *column, size_t rows) except -1
-    cdef int match_literal(self, mr_string text, size_t row) except -1
+    cdef int match_literal(self, mr_string text, size_t row, size_t at) except -1
     cdef int judge_cache(self) except -1
     cdef int load_program(self) except -1
     cdef int backtrack(self, mr_string text, size_t row) except -1

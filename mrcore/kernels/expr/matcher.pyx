@@ -30,6 +30,9 @@ cdef extern from "expr/mr_shapes.h" nogil:
     mr_status mr_shapes_next(const mr_shapes *, mr_string, mr_shape_cursor *, uint8_t *, uint32_t *, size_t *)
     size_t mr_shapes_find(const mr_shapes *, mr_string, size_t)
 
+cdef extern from "expr/mr_find.h" nogil:
+    void mr_find_in_all(const void *vector, const mr_string *strings, size_t count, mr_string part, size_t *offsets)
+
 BEGINS, ENDS, RUNS = MR_SHAPE_BEGINS, MR_SHAPE_ENDS, MR_SHAPE_RUNS
 MARK = "\x80"  # which is no symbol, and no symbol has its first byte
 
@@ -158,6 +161,7 @@ cdef class Matcher:
 
     cdef int match(self, const mr_column *column, size_t rows) except -1:
         """Sets ``counts`` and ``found``. A null has no matches."""
+        cdef size_t[MR_BATCH] offsets  # of the first match of a literal pattern
         cdef size_t row
         if self.pending.used:  # the last batch has failed
             self.make_table(0)
@@ -165,13 +169,16 @@ cdef class Matcher:
         self.found.reserve(0)
         memset(self.counts, 0, rows * sizeof(uint32_t))
         self.judge_cache()
+        if self.is_literal:
+            mr_find_in_all(self.shapes.vector, column.strings, rows, self.shapes.required, offsets)
         for row in range(rows if self.limit else 0):
             if column.nulls and column.null[row]:
                 continue
             if column.strings[row].size > TEXT_MAX:
                 raise OverflowError(f"a regular expression cannot search a string of more than {TEXT_MAX:,} bytes")
             if self.is_literal:
-                self.match_literal(column.strings[row], row)
+                if offsets[row] != NONE:
+                    self.match_literal(column.strings[row], row, offsets[row])
             elif not self.backtracks or not self.backtrack(column.strings[row], row):
                 self.visit(column.strings[row], row)
         return self.finish()
@@ -233,17 +240,16 @@ cdef class Matcher:
         self.backtracks = False
         return False
 
-    cdef int match_literal(self, mr_string text, size_t row) except -1:
-        cdef size_t at = 0
-        while self.counts[row] < self.limit:
-            at = mr_shapes_find(&self.shapes, text, at)
-            if at == NONE:
-                break
+    cdef int match_literal(self, mr_string text, size_t row, size_t at) except -1:
+        """Adds the matches of a row, of which the first is at an offset."""
+        while at != NONE:
             (<Span *>room_for(self.found, sizeof(Span)))[0] = Span(at, at + self.shapes.required.size)
             self.found.used += self.groups * sizeof(Span)
             check(self.found.used)
             self.counts[row] += 1
-            at += self.shapes.required.size
+            if self.counts[row] == self.limit:
+                break
+            at = mr_shapes_find(&self.shapes, text, at + self.shapes.required.size)
         return 0
 
     cdef int visit(self, mr_string text, size_t row) except -1:

@@ -191,6 +191,7 @@ cdef extern from "formats/mr_parquet_page.h" nogil:
         int64_t multiplier
         mr_parquet_calendar calendar
         bint is_clipped
+        const void *vector
     ctypedef struct mr_parquet_dictionary:
         mr_dictionary entries
     ctypedef struct mr_parquet_header:

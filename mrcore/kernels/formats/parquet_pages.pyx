@@ -162,7 +162,7 @@ cdef class ColumnCursor:
                  bint is_nanoseconds=False, int calendar=0, bint is_clipped=False):
         cdef _c.mr_parquet_leaf leaf = _c.mr_parquet_leaf(
             <_c.mr_parquet_type>physical, <_c.mr_type>number_of_type(type), length, max_definition, bits or 32,
-            is_unsigned, is_nanoseconds, multiplier, <_c.mr_parquet_calendar>calendar, is_clipped)
+            is_unsigned, is_nanoseconds, multiplier, <_c.mr_parquet_calendar>calendar, is_clipped, dispatch().vector)
         if not _c.mr_parquet_leaf_is_valid(&leaf):
             raise ValueError(f"Parquet's physical type {physical} cannot be read as {type}")
         self.pool, self.index, self.name = pool, index, name

@@ -130,18 +130,39 @@ def test_a_value_that_no_column_holds_matters_only_if_its_row_is_read():
                 assert caught.value.args == (7, 4)
 
 
-def test_strings_are_utf8_exactly_if_python_decodes_them():
+@pytest.mark.parametrize("level", cpu.available())
+def test_strings_are_utf8_exactly_if_python_decodes_them(level):
     edges = b"\x00\x7f\x80\x8f\x90\x9f\xa0\xbf\xc0\xc1\xc2\xdf\xe0\xe1\xec\xed\xee\xef\xf0\xf1\xf3\xf4\xf5\xff"
     tails = (b"", b"\x80", b"\xbf\x80", b"\x80a", b"a\x80", b"\x80\x80\x80", b"a" * 16 + b"\x80", b"\x80" + b"a" * 40)
     dice, columns = random.Random(4), Columns(["string"])
     for lead, tail in itertools.product(edges, tails):
         values = [b"a" * dice.choice([0, 13, 14, 15, 31]) + bytes([lead, second]) + tail for second in edges]
-        cursor = opened(Chunk(data_page(byte_arrays(*values), len(values)), len(values), STRING), exact_pool())
+        with cpu.forced(level):
+            cursor = opened(Chunk(data_page(byte_arrays(*values), len(values)), len(values), STRING), exact_pool())
         cursor.advance(cursor.available(0))
         for row, value in enumerate(values):
             is_valid = value.decode(errors="ignore").encode() == value
             with contextlib.nullcontext() if is_valid else pytest.raises(BadValueError):
                 cursor.read(columns, 0, 0, [row])
+
+
+@pytest.mark.parametrize("level", cpu.available())
+def test_one_bad_byte_is_found_among_many_strings_of_any_size(level):
+    dice = random.Random(8)
+    for case in range(60):
+        sizes = [dice.choice([0, 1, 30, 70, 70, 200, 5000 if row % 20 == 0 else 2]) for row in range(150)]
+        values = [dice.choice(["a", "é", "中", "\U0001f600"]).encode() * size for size in sizes]
+        bad_row = dice.randrange(len(values)) if case else None
+        if bad_row is not None:
+            values[bad_row] = dice.choice([values[bad_row] + b"\xf0\x9f\x98", b"\x80" + values[bad_row]])
+        with cpu.forced(level):
+            cursor = opened(Chunk(data_page(byte_arrays(*values), len(values)), len(values), STRING), exact_pool())
+        cursor.advance(cursor.available(0))
+        cursor.read(Columns(["string"]), 0, 0, [row for row in range(len(values)) if row != bad_row])
+        if bad_row is not None:
+            with pytest.raises(BadValueError) as error:
+                cursor.read(Columns(["string"]), 0, 0, None)
+            assert error.value.args[1] == bad_row
 
 
 @pytest.mark.parametrize("following", [b"", b"a", b"\xa9", b"a" * 0xA9])

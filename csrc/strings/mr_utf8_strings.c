@@ -1,0 +1,192 @@
+#include "strings/mr_utf8_strings.h"
+
+#include "base/mr_bytes.h"
+#include "base/mr_cpu.h"
+#include "expr/mr_vector.h"
+#include "strings/mr_adjacent.h"
+
+#if defined(__x86_64__)
+#include <immintrin.h>
+#endif
+
+#define JOINED_BYTES (12 << 10) /* of the strings that are checked together */
+#define PADDING 64              /* zeros before and behind them             */
+
+static int is_ascii(const uint8_t *at, size_t size)
+{
+    enum { BLOCK = 512 };
+    uint8_t bits = 0;
+    for (; size >= BLOCK && bits < 0x80; at += BLOCK, size -= BLOCK)
+        for (size_t i = 0; i < BLOCK; i++)
+            bits |= at[i];
+    for (size_t i = 0; i < size % BLOCK; i++)
+        bits |= at[i];
+    return bits < 0x80;
+}
+
+/* UTF-8 (Unicode 16.0, table 3-7) as a shift-based automaton: a state is the position of 6 bits in a byte's row, which
+ * have the next state. That takes one shift for a byte, where mr_utf8_valid() mispredicts a branch for most characters. */
+enum { INVALID = 0, WHOLE = 6, NEEDS_1 = 12, NEEDS_2 = 18, NEEDS_3 = 24, E0 = 30, ED = 36, F0 = 42, F4 = 48 };
+
+#define MOVE(from, to) ((uint64_t)(to) << (from))
+#define AFTER_LEAD(b)                                                                                 \
+    ((b) < 0x80 ? WHOLE : (b) < 0xC2 ? INVALID : (b) < 0xE0 ? NEEDS_1 : (b) == 0xE0 ? E0 : (b) == 0xED ? ED \
+     : (b) < 0xF0 ? NEEDS_2 : (b) == 0xF0 ? F0 : (b) < 0xF4 ? NEEDS_3 : (b) == 0xF4 ? F4 : INVALID)
+#define CONTINUATION(b)                                                        \
+    (MOVE(NEEDS_1, WHOLE) | MOVE(NEEDS_2, NEEDS_1) | MOVE(NEEDS_3, NEEDS_2) | \
+     MOVE((b) < 0xA0 ? ED : E0, NEEDS_1) | MOVE((b) < 0x90 ? F4 : F0, NEEDS_2))
+#define ROW(b) ((b) / 64 == 2 ? CONTINUATION(b) : MOVE(WHOLE, AFTER_LEAD(b)))
+#define ROWS_4(b) ROW(b), ROW(b + 1), ROW(b + 2), ROW(b + 3)
+#define ROWS_16(b) ROWS_4(b), ROWS_4(b + 4), ROWS_4(b + 8), ROWS_4(b + 12)
+#define ROWS_64(b) ROWS_16(b), ROWS_16(b + 16), ROWS_16(b + 32), ROWS_16(b + 48)
+static const uint64_t utf8_rows[256] = {ROWS_64(0), ROWS_64(64), ROWS_64(128), ROWS_64(192)};
+
+static inline int is_utf8(const uint8_t *at, size_t size)
+{
+    const uint64_t high_bits = 0x8080808080808080ull;
+    uint64_t state = WHOLE, first = 0, last = 0;
+    for (; size > MR_BYTES_SHORT; at += MR_BYTES_SHORT, size -= MR_BYTES_SHORT) {
+        if ((state & 63) == WHOLE && !((mr_bytes_load(at, 8) | mr_bytes_load(at + 8, 8)) & high_bits))
+            continue;
+        for (size_t i = 0; i < MR_BYTES_SHORT; i++)
+            state = utf8_rows[at[i]] >> (state & 63);
+    }
+    if (size)
+        mr_bytes_ends(at, size, &first, &last);
+    for (size_t i = 0; (first | last) & high_bits && i < size; i++) /* ASCII cannot complete a character */
+        state = utf8_rows[at[i]] >> (state & 63);
+    return (state & 63) == WHOLE;
+}
+
+#if defined(__x86_64__)
+
+/* What can be wrong with two bytes in a row. The upper and lower half of the first one and the upper half of the second
+ * each rule some faults out, and what all three leave is there (Keiser and Lemire, "Validating UTF-8 in less than one
+ * instruction per byte", 2021). */
+enum {
+    CUT = 1,          /* a lead byte without a continuation                              */
+    STRAY = 2,        /* a continuation behind ASCII                                     */
+    OVERLONG_2 = 4,   /* C0 or C1                                                        */
+    OVERLONG_3 = 8,   /* E0 80 to E0 9F                                                  */
+    SURROGATE = 16,   /* ED A0 to ED BF                                                  */
+    BEYOND_90 = 32,   /* F4 and above, before 90 to BF                                   */
+    BEYOND_80 = 64,   /* F0, or F5 and above, before 80 to 8F                            */
+    CONTINUED = 128,  /* two continuations, which is right only in a character of 3 or 4 bytes */
+    ANY_LOWER = CUT | STRAY | CONTINUED,
+    HIGH_LEAD = ANY_LOWER | BEYOND_90 | BEYOND_80,
+    ANY_CONTINUATION = STRAY | OVERLONG_2 | CONTINUED
+};
+static const uint8_t by_first_upper[16] = {
+    STRAY, STRAY, STRAY, STRAY, STRAY, STRAY, STRAY, STRAY, CONTINUED, CONTINUED, CONTINUED, CONTINUED,
+    CUT | OVERLONG_2, CUT, CUT | OVERLONG_3 | SURROGATE, CUT | BEYOND_90 | BEYOND_80};
+static const uint8_t by_first_lower[16] = {
+    ANY_LOWER | OVERLONG_2 | OVERLONG_3 | BEYOND_80, ANY_LOWER | OVERLONG_2, ANY_LOWER, ANY_LOWER, ANY_LOWER | BEYOND_90,
+    HIGH_LEAD, HIGH_LEAD, HIGH_LEAD, HIGH_LEAD, HIGH_LEAD, HIGH_LEAD, HIGH_LEAD, HIGH_LEAD, HIGH_LEAD | SURROGATE,
+    HIGH_LEAD, HIGH_LEAD};
+static const uint8_t by_second_upper[16] = {
+    CUT, CUT, CUT, CUT, CUT, CUT, CUT, CUT, ANY_CONTINUATION | OVERLONG_3 | BEYOND_80,
+    ANY_CONTINUATION | OVERLONG_3 | BEYOND_90, ANY_CONTINUATION | SURROGATE | BEYOND_90,
+    ANY_CONTINUATION | SURROGATE | BEYOND_90, CUT, CUT, CUT, CUT};
+
+MR_TARGET_AVX2 static inline __m256i load(const uint8_t *at) { return _mm256_loadu_si256((const __m256i *)at); }
+
+MR_TARGET_AVX2 static inline __m256i look_up(const uint8_t *table, __m256i halves)
+{
+    const __m256i entries = _mm256_broadcastsi128_si256(_mm_loadu_si128((const __m128i *)table));
+    return _mm256_shuffle_epi8(entries, _mm256_and_si256(halves, _mm256_set1_epi8(15)));
+}
+
+/* The text has PADDING on both sides. */
+MR_TARGET_AVX2 static int is_utf8_avx2(const uint8_t *text, size_t size)
+{
+    __m256i all = _mm256_setzero_si256(), faults = _mm256_setzero_si256();
+    for (const uint8_t *at = text; at < text + size; at += 64)
+        all = _mm256_or_si256(all, _mm256_or_si256(load(at), load(at + 32)));
+    if (!_mm256_movemask_epi8(all))
+        return 1;
+    for (const uint8_t *at = text; at < text + size + 3; at += 32) {
+        const __m256i first = load(at - 1);
+        __m256i pairs = look_up(by_first_upper, _mm256_srli_epi16(first, 4));
+        pairs = _mm256_and_si256(pairs, look_up(by_first_lower, first));
+        pairs = _mm256_and_si256(pairs, look_up(by_second_upper, _mm256_srli_epi16(load(at), 4)));
+        /* The upper bit of these says that a byte is the third or the fourth of a character. */
+        const __m256i is_third = _mm256_subs_epu8(load(at - 2), _mm256_set1_epi8(0xE0 - 0x80));
+        const __m256i is_fourth = _mm256_subs_epu8(load(at - 3), _mm256_set1_epi8(0xF0 - 0x80));
+        const __m256i expected = _mm256_and_si256(_mm256_or_si256(is_third, is_fourth), _mm256_set1_epi8((char)CONTINUED));
+        faults = _mm256_or_si256(faults, _mm256_xor_si256(pairs, expected));
+    }
+    return _mm256_testz_si256(faults, faults);
+}
+
+#endif
+
+static int is_joined_utf8(const mr_vector *vector, uint8_t *joined, size_t size)
+{
+    memset(joined + size, 0, PADDING);
+#if defined(__x86_64__)
+    if (vector != &mr_vector_scalar)
+        return is_utf8_avx2(joined, size);
+#endif
+    (void)vector;
+    return is_ascii(joined, size) || is_utf8(joined, size);
+}
+
+/* Copies adjacent strings at once, and clears the bytes between them. Returns their size, or 0 if nothing separates two
+ * of them that could share a character. */
+static size_t join_adjacent(const mr_string *strings, size_t count, uint8_t *joined)
+{
+    const uint8_t *start = strings[0].at;
+    const size_t size = (size_t)(strings[count - 1].at + strings[count - 1].size - start);
+    mr_bytes_copy(joined, start, size);
+    for (size_t i = 1; i < count; i++) {
+        const size_t end = (size_t)(strings[i - 1].at + strings[i - 1].size - start);
+        const size_t gap = (size_t)(strings[i].at - start) - end;
+        if (gap == MR_ADJACENT_GAP)
+            memset(joined + end, 0, MR_ADJACENT_GAP);
+        else if (gap)
+            memset(joined + end, 0, gap);
+        else if ((joined[end] & 0xC0) == 0x80)
+            return 0;
+    }
+    return size;
+}
+
+/* Returns 0 if a string may be invalid. */
+static int are_all_utf8(const mr_vector *vector, const mr_string *strings, size_t count)
+{
+    _Alignas(32) uint8_t buffer[PADDING + JOINED_BYTES + 1 + PADDING];
+    uint8_t *joined = (uint8_t *)memset(buffer, 0, PADDING) + PADDING;
+    size_t used = 0;
+    for (size_t first = 0, stop; first < count; first = stop) {
+        stop = first + 1;
+        if (!strings[first].size)
+            continue;
+        if (strings[first].size > JOINED_BYTES) {
+            if (!is_ascii(strings[first].at, strings[first].size) && !is_utf8(strings[first].at, strings[first].size))
+                return 0;
+            continue;
+        }
+        if (used + strings[first].size > JOINED_BYTES) {
+            if (!is_joined_utf8(vector, joined, used))
+                return 0;
+            used = 0;
+        }
+        stop = mr_adjacent_end(strings, first, count, JOINED_BYTES - used);
+        const size_t size = join_adjacent(strings + first, stop - first, joined + used);
+        if (!size)
+            return 0;
+        joined[used + size] = 0;
+        used += size + 1;
+    }
+    return is_joined_utf8(vector, joined, used);
+}
+
+size_t mr_utf8_count_valid(const mr_vector *vector, const mr_string *strings, size_t count)
+{
+    if (are_all_utf8(vector, strings, count))
+        return count;
+    size_t valid = 0;
+    while (valid < count && is_utf8(strings[valid].at, strings[valid].size))
+        valid++;
+    return valid;
+}
