@@ -341,6 +341,29 @@ static void add_extremes(const targets *to, size_t at, const uint64_t *values)
     }
 }
 
+/* Adds ints without nulls to the min or max of the only group. Returns 0 as extremes_of() does. */
+static int add_extreme_of_ints(const mr_state *state, const row_range *rows, uint64_t *word)
+{
+    const uint64_t *numbers = rows->columns[state->column].numbers + rows->from, flips = flips_of(state);
+    uint64_t most[4] = {0}; /* four chains of comparisons run side by side */
+    size_t i = 0;
+    for (; i + 4 <= rows->count; i += 4)
+        for (size_t lane = 0; lane < 4; lane++)
+            most[lane] = (numbers[i + lane] ^ flips) > most[lane] ? numbers[i + lane] ^ flips : most[lane];
+    for (; i < rows->count; i++)
+        most[0] = (numbers[i] ^ flips) > most[0] ? numbers[i] ^ flips : most[0];
+    for (size_t lane = 0; lane < 4; lane++)
+        *word = most[lane] > *word ? most[lane] : *word;
+    return *word != 0;
+}
+
+/* Whether all rows have the same code, as they do in long stretches of a column by which a file is sorted. */
+static int have_one_code(const mr_column *column, const row_range *rows)
+{
+    const uint32_t *codes = column->dictionary ? column->codes + rows->from : 0;
+    return codes && !memcmp(codes, codes + 1, (rows->count - 1) * sizeof *codes);
+}
+
 int mr_partials_add(mr_partials *partials, const mr_column *columns, size_t from, size_t count, uint64_t *cells,
                     const uint32_t *numbers, uint64_t groups)
 {
@@ -373,8 +396,18 @@ int mr_partials_add(mr_partials *partials, const mr_column *columns, size_t from
     }
     for (uint32_t s = 0; s < states->count; s++) {
         mr_partial *partial = &partials->partial[s];
-        if (partial->kind == EXTREME && !(partial->is_left = !extremes_of(&states->state[s], &rows, room[0])))
-            add_extremes(&to, partial->at, room[0]);
+        if (partial->kind != EXTREME)
+            continue;
+        const mr_state *state = &states->state[s];
+        const mr_column *column = &columns[state->column];
+        if (to.is_single && count && state->type != MR_TYPE_FLOAT && !column->nulls) {
+            const row_range differing = {columns, from, have_one_code(column, &rows) ? 1 : count};
+            partial->is_left = !add_extreme_of_ints(state, &differing, cells + to.words + partial->at);
+        } else {
+            partial->is_left = !extremes_of(state, &rows, room[0]);
+            if (!partial->is_left)
+                add_extremes(&to, partial->at, room[0]);
+        }
     }
     return mr_partials_is_full(&counts);
 }

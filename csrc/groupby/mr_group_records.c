@@ -130,67 +130,121 @@ static uint8_t *put_other_state(const mr_state *state, const mr_column *column, 
     return mr_double_put(out, state->kind >= MR_STATE_FIRST ? number : mr_float_of_ordered(mr_ordered_of_float(number)));
 }
 
-/* Writes what mr_states_encode() writes for a group of one row. */
-static inline uint8_t *put_states(const mr_states *states, const mr_column *columns, size_t row, uint8_t *out)
+/* Rows whose records are written column by column, each into a place of its own, so that a loop has one kind of value. */
+typedef struct {
+    size_t count;
+    uint32_t row[MR_GROUP_RECORDS];
+    uint8_t *at[MR_GROUP_RECORDS]; /* where each goes on */
+} open_records;
+
+/* Appends what mr_states_encode() writes for one state of a group of one row. */
+static void put_state_of_rows(const mr_state *state, const mr_column *columns, open_records *restrict open)
 {
-    *out++ = 1;
-    for (const mr_state *state = states->state + 1, *end = states->state + states->count; state < end; state++) {
-        const mr_column *column = &columns[state->column], *other = &columns[state->other];
-        const int is_null = mr_is_null(column, row) | mr_is_null(other, row);
-        if (state->kind <= MR_STATE_NULLS) {
-            *out++ = (uint8_t)(state->kind == MR_STATE_ROWS || is_null);
-        } else if (state->kind == MR_STATE_SUM && state->type == MR_TYPE_FLOAT) {
-            out = put_float_sum(is_null ? 0 : column->numbers[row], out);
-        } else if (state->kind == MR_STATE_SUM) {
-            out = mr_varint_put(out, is_null ? 0 : mr_zigzag((int64_t)column->numbers[row]));
-            *out++ = 0;
-        } else if (is_null) {
-            *out++ = 0;
-        } else {
-            out = put_other_state(state, column, other, row, out);
+    const size_t count = open->count;
+    if (state->kind == MR_STATE_ROWS) {
+        for (size_t i = 0; i < count; i++)
+            *open->at[i]++ = 1;
+        return;
+    }
+    const mr_column column = columns[state->column], other = columns[state->other];
+    if (state->kind == MR_STATE_NULLS) {
+        for (size_t i = 0; i < count; i++)
+            *open->at[i]++ = (uint8_t)(mr_is_null(&column, open->row[i]) | mr_is_null(&other, open->row[i]));
+    } else if (state->kind != MR_STATE_SUM) {
+        for (size_t i = 0; i < count; i++) {
+            if (mr_is_null(&column, open->row[i]) | mr_is_null(&other, open->row[i]))
+                *open->at[i]++ = 0;
+            else
+                open->at[i] = put_other_state(state, &column, &other, open->row[i], open->at[i]);
+        }
+    } else {
+        const int is_float = state->type == MR_TYPE_FLOAT;
+        for (size_t i = 0; i < count; i++) {
+            const uint64_t number = mr_is_null(&other, open->row[i]) ? 0 : column.numbers[open->row[i]]; /* a null is 0 */
+            uint8_t *out = open->at[i];
+            if (is_float) {
+                out = put_float_sum(number, out);
+            } else {
+                out = mr_varint_put(out, mr_zigzag((int64_t)number));
+                *out++ = 0;
+            }
+            open->at[i] = out;
         }
     }
-    return out;
+}
+
+static void put_key_of_rows(const mr_column column, int is_last, open_records *restrict open)
+{
+    const size_t count = open->count;
+    if (!column.nulls && column.type != MR_TYPE_FLOAT && !mr_type_is_text(column.type)) {
+        for (size_t i = 0; i < count; i++)
+            open->at[i] = mr_ordered_put_int(open->at[i], (int64_t)column.numbers[open->row[i]]);
+        return;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (mr_type_is_text(column.type))
+            __builtin_prefetch(column.strings[open->row[i + AHEAD < count ? i + AHEAD : i]].at);
+        open->at[i] = mr_ordered_put(&column, open->row[i], is_last, open->at[i]);
+    }
+}
+
+/* Gives the next rows that make a record a place of the most bytes that it can have, and advances *next. */
+static void place_rows(mr_group_records *records, const mr_grouping_table *table, const mr_column *columns, size_t rows,
+                       size_t *next, open_records *open)
+{
+    const mr_series *series = table->series;
+    const uint32_t by_count = table->by_count, read = by_count + (series ? 1 : table->states->count);
+    const mr_string *texts[read];
+    size_t text_count = 0, fixed = SLACK / 2, row = *next;
+    for (uint32_t i = 0; i < read; i++) {
+        const mr_state *state = i < by_count || series ? 0 : &table->states->state[i - by_count];
+        fixed += i < by_count                    ? MR_ORDERED_NUMBER_MAX
+                 : series                        ? MR_SERIES_KEY_MAX + COUNT_BYTES
+                 : state->kind <= MR_STATE_NULLS ? 1
+                 : state->kind == MR_STATE_SUM   ? COUNT_BYTES
+                                                 : STATE_BYTES;
+        if (state && state->kind < MR_STATE_MIN)
+            continue;
+        const mr_column *column = &columns[state ? state->column : i < by_count ? table->by[i] : series->column];
+        if (mr_type_is_text(column->type))
+            texts[text_count++] = column->strings;
+    }
+    for (uint8_t *out = begin(records); row < rows; row++) {
+        size_t most = fixed;
+        for (size_t i = 0; i < text_count; i++)
+            most += 2 * texts[i][row].size;
+        if (!has_room(records, out, most))
+            break;
+        if (series && mr_is_null(&columns[series->column], row))
+            continue;
+        open->row[records->count] = (uint32_t)row;
+        records->key[records->count] = open->at[records->count] = out;
+        records->count++;
+        out += most;
+    }
+    open->count = records->count;
+    *next = row;
 }
 
 void mr_group_records_of_rows(mr_group_records *records, const mr_grouping_table *table, const mr_column *columns,
                               size_t rows, size_t *next)
 {
     const mr_series *series = table->series;
-    const mr_states states = *table->states;
-    const uint32_t *by = table->by, by_count = table->by_count, last = table->apart ? by_count : by_count - 1;
-    const uint32_t read = by_count + (series ? 1 : states.count);
-    const mr_string *texts[read];
-    size_t text_count = 0, row = *next;
-    for (uint32_t i = 0; i < read; i++) {
-        const mr_state *state = i < by_count || series ? 0 : &states.state[i - by_count];
-        if (state && state->kind < MR_STATE_MIN)
-            continue;
-        const mr_column *column = &columns[state ? state->column : i < by_count ? by[i] : series->column];
-        if (mr_type_is_text(column->type))
-            texts[text_count++] = column->strings;
+    open_records open;
+    place_rows(records, table, columns, rows, next, &open);
+    for (uint32_t b = 0; b < table->by_count; b++)
+        put_key_of_rows(columns[table->by[b]], b + 1 == table->by_count && !table->apart, &open);
+    for (size_t i = 0; i < open.count; i++)
+        records->key_size[i] = records->group_size[i] = (size_t)(open.at[i] - records->key[i]);
+    for (size_t i = 0; series && i < open.count; i++) {
+        uint8_t *value = mr_series_put(series, &columns[series->column], open.row[i], open.at[i]);
+        records->key_size[i] = (size_t)(value - records->key[i]);
+        open.at[i] = put_count(value, 1);
     }
-    mr_column keys[by_count + 1]; /* copies, which the bytes that are written cannot alias */
-    for (uint32_t b = 0; b < by_count; b++)
-        keys[b] = columns[by[b]];
-    for (uint8_t *out = begin(records); row < rows; row++) {
-        size_t most = (size_t)(read + 1) * STATE_BYTES;
-        for (size_t i = 0; i < text_count; i++) {
-            most += 2 * texts[i][row].size;
-            __builtin_prefetch(texts[i][row + AHEAD < rows ? row + AHEAD : row].at);
-        }
-        if (!has_room(records, out, most))
-            break;
-        if (series && mr_is_null(&columns[series->column], row))
-            continue;
-        uint8_t *key = out;
-        for (uint32_t b = 0; b < by_count; b++)
-            out = mr_ordered_put(&keys[b], row, b == last, out);
-        uint8_t *value = series ? mr_series_put(series, &columns[series->column], row, out) : out;
-        out = add(records, key, (size_t)(out - key), value,
-                  series ? put_count(value, 1) : put_states(&states, columns, row, value));
-    }
-    *next = row;
+    for (uint32_t s = 0; !series && s < table->states->count; s++)
+        put_state_of_rows(&table->states->state[s], columns, &open);
+    for (size_t i = 0; i < open.count; i++)
+        records->value_size[i] = (size_t)(open.at[i] - records->key[i]) - records->key_size[i];
 }
 
 /* ---- logs ------------------------------------------------------------------------------ */
