@@ -84,7 +84,7 @@ def note_lost_sorts(plan: Node) -> None:
         if isinstance(node, PartitionsBegin):
             before_markers[node.label] = state
         elif isinstance(node, PartitionsEnd) and state.loss and not before_markers[node.label].loss:
-            # Of the methods that expand to steps between markers, only this one may leave its rows in another order.
+            # Only this method expands to steps between markers.
             state = state._replace(loss=state.loss._replace(step="unique()", remedy=_MAINTAIN.format(True)))
         states[node.digest] = state
     for text in notes.values():
@@ -118,6 +118,13 @@ def _dependent_steps(node: Node, inputs: list[_State]) -> Iterator[tuple[str, _S
             yield "a list in agg()" if function == "collect" else f"{function}()", inputs[0], node.by
         case nodes.Best() if _takes_rows_by_position(node, inputs[0]):
             yield "the choice of rows for each key", inputs[0], node.by
+        case nodes.Over() if _has_window_in_input_order(node):
+            yield "a window function without order_by", inputs[0], node.step.partition_by
+
+
+def _has_window_in_input_order(over: nodes.Over) -> bool:
+    functions = getattr(over.step, "functions", ())  # a join has none, and its groups are a node of their own
+    return any(not function.order and function.function != "len" for function in functions)
 
 
 def _order_sensitive_function(groups: nodes.GroupBy) -> str | None:
@@ -154,6 +161,8 @@ def _state_after(node: Node, inputs: list[_State]) -> _State:
             return state._replace(positions=(*state.positions, (node.name, state)))
         case nodes.Limit() | nodes.RowIndex():
             return state._replace(is_used=True)
+        case nodes.Over():
+            return state._replace(is_used=True) if state.is_sorted and _has_window_in_input_order(node) else state
         case nodes.Slice():
             return state._replace(is_used=True, by=() if node.is_reversed else state.by)
         case nodes.Join():

@@ -86,14 +86,17 @@ def _required_of_each_input(node: Node, of_output: Required) -> Required:
 
 
 def _required_of_sides(join: nodes.Join, of_output: Required) -> tuple[Required, Required]:
-    if join.maintain_order and of_output is not Required.NOTHING:
-        of_left = Required.LOGICAL
-    elif join.how == "cross":
-        of_left = of_output
+    if of_output is Required.NOTHING:
+        return of_output, of_output
+    if join.maintain_order:
+        of_left = of_right = Required.LOGICAL
+    elif join.how == "cross":  # the program's sorts show in part files, too
+        of_left = max(of_output, Required.ARRIVAL)
+        of_right = Required.LOGICAL
     else:
-        of_left = min(of_output, Required.ARRIVAL)  # the rows of one key stay in the order in which they arrive
+        of_left = of_right = min(of_output, Required.ARRIVAL)  # the rows of one key stay in their order of arrival
     hides_right = join.how in ("semi", "anti") or (has_unique_right_keys(join) and join.maintain_order != "right")
-    return of_left, Required.NOTHING if hides_right else of_left
+    return of_left, Required.NOTHING if hides_right else of_right
 
 
 def shows_arrival_order(node: Node) -> bool:

@@ -8,9 +8,10 @@ from each import each
 from plan_reference import interpret
 
 import mrcore as mr
-from mrcore import col
+from mrcore import col, config
 from mrcore.engine.rows import cross_sides
 from mrcore.plan.physical import partitions
+from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.rewrite import broadcast_joins
 
 HERE = mr.Inline()
@@ -78,6 +79,20 @@ def test_later_steps_and_part_files_have_the_order(tables, sides, strategy, tmp_
     sinks = [joined.write_jsonl(tmp_path / "out", run=False), joined.collect(run=False)]
     parts, collected = mr.run(sinks, executor=HERE)
     assert list(parts.read()) == collected.elements == expected
+
+
+def test_part_files_that_would_be_several_cost_no_order_and_no_merge_in_python(tables, sides, tmp_path, monkeypatch):
+    monkeypatch.setattr(config, "reducers", lambda size: 3)
+    left, right = sides
+    ordered = left.sort("t")
+    joined = ordered.join(right, "k", "outer", maintain_order="left")
+    crossed = left.join(right.sort("u"), how="cross")
+    for number, rows in enumerate((joined, crossed, ordered.reverse(), ordered.with_row_index())):
+        result = rows.write_jsonl(tmp_path / str(number), executor=HERE)
+        assert list(result.read()) == interpret(rows.plan, tables)
+        graph = graph_of(rows.write_jsonl(tmp_path / "other", run=False).end)
+        shuffles = [index for index, stage in enumerate(graph.stages) if stage.ordered and stage.exchange]
+        assert {partitions.python_partitions(graph, index, 1 << 30, known=True) for index in shuffles} == {1}
 
 
 def test_an_order_that_nothing_shows_costs_nothing(sides):

@@ -55,7 +55,10 @@ DEPENDENT = [
     "group_by('user').agg(col('t').last())", "group_by('user').agg(col('t'))", "select(col('t').first())",
     "unique('user', keep='first')", "group_by('user').head(2)", "head(3)", "tail(3)", "slice(2, 2)", "reverse()",
     "with_row_index()", "gather_every(2)", "group_by('user', maintain_order=True).len()",
-    "sort('user').unique('user')", "map(dict).limit(1)",
+    "sort('user').unique('user')", "map(dict).limit(1)", "with_columns(x=col('t').shift().over('user'))",
+    "filter(col('t').cum_sum() > 9)", "select(col('t').diff())", "with_columns(x=col('t').first().over('user'))",
+    "with_columns(x=col('t').rolling_mean(2))", "with_columns(x=col('t').forward_fill())",
+    "with_columns(x=col('t').rank()).head(3)", "join_asof(visits.select('t'), on='t').head(3)",
 ]  # fmt: skip
 
 
@@ -79,6 +82,14 @@ def test_the_note_names_a_remedy_that_ends_it(notes_of, chain, step):
     "visits.sort('t').join(pages, 'page').unique()",
     "visits.sort('t').join(pages, 'page').rename({'page': 'p'}).unique(['p', 'user'])",
     "visits.sort('t').with_row_index().join(pages, 'page').sort('index').head(3)",
+    "visits.sort('t').join(pages, 'page').with_columns(col('t').sum().over('user'), n=mr.len().over('user'))",
+    "visits.sort('t').join(pages, 'page').with_columns(col('t').rank().over('user'))",
+    "visits.sort('t').join(pages, 'page').with_columns(col('t').shift().over('page'))",
+    "visits.sort('t').join(pages, 'page').with_columns(col('title').shift().over('user', order_by='t'))",
+    "visits.sort('t').join(pages, 'page').with_columns(col('title').implode().over('user', order_by='t'))",
+    "visits.sort('t').join(pages, 'page').join_asof(visits.select('t'), on='t')",
+    "visits.sort('t').with_columns(x=col('t').shift().over('user'), y=col('t').max().over('page')).head(3)",
+    "visits.join(pages.sort('title').with_columns(x=col('title').cum_sum()), 'page').head(3)",
     "visits.sort('page', 't').join(pages, 'page').head(3)",
     "visits.sort('t').join(pages, how='cross').head(3)",
     "visits.join(pages.top_k(3, by='title'), 'page').head(3)",

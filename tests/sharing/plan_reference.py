@@ -206,8 +206,12 @@ def _row_aggregate(aggregate: row_spec.RowAggregate, rows: list[Row]) -> Any:
     values = [row[aggregate.column] for row in rows if row[aggregate.column] is not None] if aggregate.column else rows
     if aggregate.function == "count":
         return len(values)
+    if aggregate.function == "distinct":
+        return len(set(values))
     if not values:
         return None
+    if aggregate.function == "last":
+        return values[-1]
     total = math.fsum if isinstance(values[0], float) else sum
     return {"sum": total, "min": min, "max": max, "first": _first}[aggregate.function](values)
 

@@ -134,9 +134,14 @@ class RowMerge(Operator):
 
 
 class RowSort(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag="sort"):
-    """A stable sort by ``key.by``. With ``key.limit``, map tasks drop rows that cannot be among the first ones."""
+    """A stable sort by ``key.by``. With ``key.limit``, map tasks drop rows that cannot be among the first ones.
+
+    Attributes:
+        is_by_position: the keys are the positions that the rows had in the inputs of an earlier step.
+    """
 
     key: ShuffleKey
+    is_by_position: bool = False
 
     @property
     def method(self) -> str:

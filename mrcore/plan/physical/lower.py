@@ -50,7 +50,7 @@ Columns = tuple[Column, ...]
 
 FLAT_MAPS_MAX = 5000  # in one task: each takes some hundred bytes of the stack
 BROADCAST_JOINS_MAX = 32  # in one stage; each also takes a batch of all columns
-ONE_TASK_ROWS_MAX = 250_000  # of a limit for which one reduce task stops early; for more, all slots write all rows
+ONE_TASK_ROWS_MAX = 250_000  # of a limit for which few tasks run and stop early; a larger one is a slice
 FEW_ROWS = 1000  # that Python merges in less time than another stage takes
 NESTED_UNIONS_MAX = 32  # with steps between them in one stage, whose size is the square of that
 _REREAD = (nodes.Scan, nodes.Table, nodes.Items, nodes.Tokens, nodes.Cached, nodes.Limit, nodes.RowIndex)
@@ -351,15 +351,14 @@ class _Lowering:
     def _limit(self, node: nodes.Limit, stage: Stage) -> Stage:
         """Rows stay rows, unless Python merges them behind a shuffle."""
         columns = node.columns or _sorted_columns(stage)
-        if stage.exchange is None or stage.grouping is not None:
-            stage = self._close_fused(stage, ordered=True) if columns else stage
-        elif not _is_reduced_natively(_then(stage, selection_of(columns)), columns):
-            columns = ()
-        elif node.limit > ONE_TASK_ROWS_MAX:
-            return self._slice(nodes.Slice(node.input, 0, min(node.limit, 1 << 62), columns=columns), stage)
+        if columns and stage.exchange is not None and stage.grouping is None:
+            columns = columns if _is_reduced_natively(_then(stage, selection_of(columns)), columns) else ()
         if not columns:
             return self._close(stage, Elements(node.limit), ordered=True)
-        return self._close_as_rows(_then(stage, selection_of(columns)), columns, ordered=True, limit=node.limit)
+        if node.limit > ONE_TASK_ROWS_MAX:
+            return self._slice(nodes.Slice(node.input, 0, min(node.limit, 1 << 62), columns=columns), stage)
+        stage = _then(self._close_fused(stage, ordered=True), selection_of(columns))
+        return self._close_as_rows(stage, columns, ordered=True, limit=node.limit)
 
     def _slice(self, node: nodes.Slice, stage: Stage) -> Stage:
         """The rows are left in order, and the driver cuts their files."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore import config
-from mrcore.plan.physical.outputs import Number, RowSlice, Runs, Top
+from mrcore.plan.physical.outputs import Number, Runs, Top
 from mrcore.plan.physical.reducers import Index
 
 TYPE_CHECKING = False
@@ -34,7 +34,7 @@ def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: 
     assert stage.exchange is not None
     if stage.exchange.partitions is not None:
         return stage.exchange.partitions
-    if _cuts_merged_rows(stage):
+    if _leaves_merged_rows(stage):
         return 1
     if files := graph.files_of(index):
         return parts_of(files) or config.reducers(read_bytes * density)
@@ -63,13 +63,12 @@ def decides_parts(graph: StageGraph, index: int) -> bool:
 def _chooses_partitions(stage: Stage) -> bool:
     """Whether a stage chooses the number of its partitions by the bytes that it finds."""
     is_open = stage.exchange is not None and stage.exchange.partitions is None and not stage.is_fused
-    return is_open and not _cuts_merged_rows(stage)
+    return is_open and not _leaves_merged_rows(stage)
 
 
-def _cuts_merged_rows(stage: Stage) -> bool:
-    """Whether native code writes some first or last rows of a shuffle, which are known only in a single partition."""
-    is_cut = stage.limit is not None or (isinstance(stage.emit, RowSlice) and stage.emit.cuts)
-    return is_cut and stage.ordered and stage.left_columns is not None and _merges_rows(stage)
+def _leaves_merged_rows(stage: Stage) -> bool:
+    """Whether native code leaves the rows of a shuffle in order. Only Python could merge several partitions."""
+    return stage.ordered and stage.left_columns is not None and _merges_rows(stage)
 
 
 def _merges_rows(stage: Stage) -> bool:

@@ -9,7 +9,7 @@ import msgspec
 from mrcore.engine.operators.builtins import Builtin
 from mrcore.engine.operators.row_shuffles import GroupTopN, KeyColumn, RowSort, ShuffleKey, SortMergeJoin, cells_among
 from mrcore.plan.joins import renamed
-from mrcore.plan.nodes import Best, FirstOfOrder, Group, Join, Operate, Order, Union, walk
+from mrcore.plan.nodes import Best, FirstOfOrder, Group, Join, Operate, Order, PositionOrder, Union, walk
 from mrcore.plan.properties import columns_of, schema_of
 
 TYPE_CHECKING = False
@@ -45,7 +45,7 @@ def plan_row_shuffle(node: Join | Order | Best, mixed: Collection[str]) -> Node:
         return Operate(groups, GroupTopN(key))
     by = tuple([key_of(*column) for column in node.by])
     key = ShuffleKey("sorted", by, node.names, node.columns, limit=limit, cells=cells)
-    return Operate(Group(Operate(node.input, key)), RowSort(key))
+    return Operate(Group(Operate(node.input, key)), RowSort(key, isinstance(node, PositionOrder)))
 
 
 def join_operator_of(node: Join) -> SortMergeJoin:

@@ -13,8 +13,7 @@ from typing import Any
 
 from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.user_functions import MapRowBatches, PythonFunction
-from mrcore.formats.row_form import ColumnFiles, Parquet
-from mrcore.plan.physical.outputs import Lines, RowSlice
+from mrcore.plan.physical.outputs import Lines
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -37,7 +36,7 @@ def has_visible_splits(graph: StageGraph, index: int) -> bool:
         if functions_see_tasks(stage):
             return True
         if stage.exchange is None:  # each task leaves a part, and each part is the split of a reader
-            if stage.cell is not None or stage.limit is not None or _shows_parts(stage) or _may_skip_rows(stage):
+            if stage.cell is not None or stage.limit is not None or _shows_parts(stage):
                 return True
             pending += [reader for reader in graph.readers[index] if reader not in seen]
             seen.update(graph.readers[index])
@@ -77,18 +76,11 @@ def reducers_see_tasks(stage: Stage) -> bool:
 
 
 def _shows_parts(stage: Stage) -> bool:
-    """Whether the parts of a result are files, or may begin the row groups or compressed blocks of one."""
+    """Whether the parts of a result are files, or may begin the compressed blocks of one."""
     emit = stage.emit
     if not isinstance(emit, Lines) or emit.format == "rows":
         return False
-    return not stage.ordered or emit.table is not None or emit.text is not None
-
-
-def _may_skip_rows(stage: Stage) -> bool:
-    """Whether the driver may look up the rows of each split, which must then be whole row groups or column files."""
-    if not isinstance(stage.emit, RowSlice) or not stage.emit.cuts:
-        return False
-    return isinstance(getattr(stage.sources[0].read, "form", None), Parquet | ColumnFiles)
+    return not stage.ordered or emit.text is not None
 
 
 def _sees_task(operator: Operator) -> bool:

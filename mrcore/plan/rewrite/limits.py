@@ -20,6 +20,7 @@ from mrcore.plan.nodes import (
     Select,
     Slice,
     Sort,
+    SortedRows,
     Table,
     Verify,
     on_top_of,
@@ -127,4 +128,4 @@ def _first_of_slice(node: Slice, limit: int) -> Slice:
 def _is_one_by_one(node: Node) -> bool:
     if isinstance(node, Apply):
         return node.kind in ("map", "key_by") and node.hooks == Hooks()
-    return isinstance(node, Select | Verify)
+    return isinstance(node, Select | SortedRows | Verify)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Join, Node
-from mrcore.plan.ordering import Required, has_unique_right_keys, required_orders
+from mrcore.plan.ordering import has_unique_right_keys
 from mrcore.plan.properties import can_be_left, columns_of, has_all_columns, schema_of
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.schemas import unused_name
@@ -34,24 +34,19 @@ def expand_ordered_joins(plan: Node, *, may_broadcast: bool = True) -> Node:
     def needs_expansion(node: Node) -> bool:
         return isinstance(node, Join) and node.keeps_an_order and not (may_broadcast and node.held)
 
-    plan_nodes = nodes.walk(plan)
-    if not any(map(needs_expansion, plan_nodes)):
+    if not any(map(needs_expansion, nodes.walk(plan))):
         return plan
-    required = required_orders(plan_nodes)
-    has_one_end = not any(isinstance(node, nodes.Ends) for node in plan_nodes)
-    rebuilt: dict[bytes, Node] = {}
-    for node in plan_nodes:
-        new = node.reading(tuple([rebuilt[source.digest] for source in node.inputs]))
-        if isinstance(new, Join) and needs_expansion(new):
-            if new.how == "cross" and new.maintain_order != "right":
-                new = _on_constant_key(new)
-            else:
-                new = _sorted_by_position(new, may_broadcast=may_broadcast)
-            # Only a reader that requires the logical order gets it from a shuffle, and another end may not be one.
-            if node.maintain_order and not (has_one_end and required[node.digest] is Required.LOGICAL):
-                new = nodes.SortedRows(new)
-        rebuilt[node.digest] = new
-    return state_columns(rebuilt[plan.digest])
+
+    def expanded(node: Node) -> Node:
+        if not isinstance(node, Join) or not needs_expansion(node):
+            return node
+        if node.how == "cross" and node.maintain_order != "right":
+            rows = _on_constant_key(node)
+        else:
+            rows = _sorted_by_position(node, may_broadcast=may_broadcast)
+        return nodes.SortedRows(rows) if node.maintain_order else rows  # so that part files are in order, too
+
+    return state_columns(nodes.rebuild(plan, expanded))
 
 
 def can_broadcast_cross(join: Join) -> bool:

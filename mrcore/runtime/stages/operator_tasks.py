@@ -246,7 +246,7 @@ class OperatorTasks(StageTasks):
     # ---- other ways to run
 
     def run_instead(self) -> int | None:
-        """Passes on the files of a cache, or tries a broadcast join. Returns the number of parts, else None."""
+        """Passes on a cache, skips to a slice, or tries a broadcast join. Returns the number of parts, else None."""
         self.steps.execution.control.slow_advice = ""
         read = self.stage.sources[0].read
         if isinstance(read, Stored) and read.columns:  # the only source of the stage
@@ -257,6 +257,11 @@ class OperatorTasks(StageTasks):
             return 0
         if isinstance(self.stage.emit, RowSlice) and self.stage.exchange is None:
             return self._run_slice_alone(self.stage.emit)
+        joined = self.steps.left.deferred(read.stage) if isinstance(read, LeftRows) else None
+        if joined is not None and self.stage.merge is not None and self.stage.join is None:
+            from mrcore.runtime.stages.presorted_joins import write_presorted
+
+            return write_presorted(self.steps, self.index, joined)
         if not any(source.key is not None and source.key.is_of_join for source in self.stage.sources):
             return None
         from mrcore.runtime.stages.join_strategy import JoinStrategy

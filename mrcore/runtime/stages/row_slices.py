@@ -6,6 +6,7 @@ files, and has at most two copied in part. If footers give the positions, tasks 
 
 from __future__ import annotations
 
+import bisect
 import itertools
 
 from msgspec.structs import replace
@@ -17,6 +18,7 @@ from mrcore.errors import InputError
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles, Parquet
 from mrcore.plan.physical.scans import LeftRows, Rows
+from mrcore.plan.physical.task_bounds import has_visible_parts
 from mrcore.runtime.stages.left_parts import LeftPart, left_part, span_of
 from mrcore.storage.intermediate.column_slices import rows_within
 
@@ -29,6 +31,8 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.plan.physical.outputs import RowSlice
     from mrcore.runtime.stages.stage_steps import StageSteps
+
+TASK_ROWS_MIN = 100_000  # two tasks that share a row group both decode its dictionaries
 
 
 # ---- after the tasks
@@ -86,33 +90,58 @@ def skip_to_slice(steps: StageSteps, index: int, specs: Sequence[TaskSpec], want
     if not wanted.cuts or not specs or len(stage.sources) > 1 or not all(map(_only_copies, operators)):
         return None
     read = stage.sources[0].read
-    spans = [span for spec in specs for span in spec.spans]
-    if isinstance(read, LeftRows) and all(span.stop - span.start == span.size for span in spans):
+    # A task's file is a part of the result if readers show where it ends. Otherwise any tasks may read the rows.
+    keeps_splits = has_visible_parts(steps.graph, index)
+    splits = [spec.spans for spec in specs] if keeps_splits else [_whole_files(specs)]
+    spans = [span for split in splits for span in split]
+    if isinstance(read, LeftRows):
         counts = {span_of(part).path: part.rows for part in steps.left.read_by(index, read.stage)}
         rows_of_spans: list[range] | None = [range(counts[span.path]) for span in spans]
-    elif isinstance(read, Rows) and isinstance(read.form, Parquet) and read.sample is None and not steps.grant.skips:
+    elif isinstance(read, Rows) and isinstance(read.form, Parquet) and read.sample is None:
         rows_of_spans = _rows_in_parquet(spans, read.form)
     else:
         return None
     if rows_of_spans is None:
         return None
 
-    positions = wanted.positions(sum(map(len, rows_of_spans)))
-    remaining = iter(rows_of_spans)
-    first_row = 0
+    first_rows = [0, *itertools.accumulate(map(len, rows_of_spans))]  # the position of each span's first row
+    positions = wanted.positions(first_rows[-1])
+    if keeps_splits:
+        borders = [first_rows[at] for at in itertools.accumulate(map(len, splits), initial=0)]
+    else:
+        tasks = max(1, min(steps.sizing.slots, len(positions) // TASK_ROWS_MIN))
+        borders = [positions.start + len(positions) * task // tasks for task in range(tasks + 1)]
+    first = specs[0]
+    assert isinstance(first.source, RowSource) and isinstance(first.target, PartWrite)
+    target = replace(first.target, limit=None, last_rows=0)
     narrowed: list[TaskSpec] = []
-    for spec in specs:
-        assert isinstance(spec.source, RowSource) and isinstance(spec.target, PartWrite)
-        needed: list[Span] = []
-        for span, in_file in zip(spec.spans, remaining, strict=False):
-            if rows := rows_within(positions, first_row, len(in_file)):
-                needed.append(replace(span, row_range=(in_file.start + rows.start, in_file.start + rows.stop)))
-            first_row += len(in_file)
-        if needed:
-            source = replace(spec.source, spans=tuple(needed))
-            target = replace(spec.target, limit=None, last_rows=0)
-            narrowed.append(replace(spec, task=len(narrowed), source=source, target=target))
+    for start, stop in itertools.pairwise(borders):
+        of_task = range(max(start, positions.start), min(stop, positions.stop))
+        if needed := _spans_with(of_task, spans, rows_of_spans, first_rows):
+            source = replace(first.source, spans=needed)
+            narrowed.append(replace(first, task=len(narrowed), source=source, target=target))
     return narrowed
+
+
+def _spans_with(
+    positions: range, spans: Sequence[Span], rows_of_spans: Sequence[range], first_rows: Sequence[int]
+) -> tuple[Span, ...]:
+    """Returns the spans that have rows at some positions, each narrowed to these rows."""
+    if not positions:
+        return ()
+    narrowed = []
+    first_span = bisect.bisect_right(first_rows, positions.start) - 1
+    for at in range(first_span, bisect.bisect_left(first_rows, positions.stop)):
+        in_span = rows_within(positions, first_rows[at], len(rows_of_spans[at]))
+        if in_file := rows_of_spans[at][in_span.start : in_span.stop]:
+            narrowed.append(replace(spans[at], row_range=(in_file.start, in_file.stop)))
+    return tuple(narrowed)
+
+
+def _whole_files(specs: Sequence[TaskSpec]) -> tuple[Span, ...]:
+    """Returns a span for each file that some tasks read, which may be the same file several times."""
+    firsts = [span for spec in specs for span in spec.spans if not span.start]
+    return tuple([replace(span, stop=span.size, balanced_bytes=0) for span in firsts])
 
 
 def _only_copies(operator: object) -> bool:

@@ -1,0 +1,92 @@
+"""Skips the sort that restores the order of a join's input, if the join has kept that order after all.
+
+Whether a large input of ``join(maintain_order=)`` fits a table is known only at run time, so the plan numbers the rows
+and sorts by these numbers. A broadcast join that probes with the numbered rows gives them in order. It then leaves its
+work to the stage of the sort, which only has to write the rows.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from mrcore.engine.expr.expressions import Col
+from mrcore.engine.operators.row_shuffles import RowSort
+from mrcore.engine.row_spec import Lookup, Select, Where, selection_of
+from mrcore.engine.spec import PartWrite, TaskSpec, WriteRows
+from mrcore.executors.base import Step
+from mrcore.formats.row_form import ROW_NUMBER
+from mrcore.plan.physical.fusion import native_map, native_reduce, scanned
+from mrcore.plan.physical.outputs import Lines
+from mrcore.plan.physical.scans import LeftRows
+from mrcore.plan.physical.task_bounds import has_visible_parts
+from mrcore.runtime.stages.left_parts import left_part
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.plan.physical.stages import StageGraph
+    from mrcore.runtime.stages.pipelines import Pipeline
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+
+def is_presorted(graph: StageGraph, index: int, joined: Pipeline) -> bool:
+    """Whether the only reader of a join stage sorts by positions, and a broadcast has left the rows in that order."""
+    if len(graph.readers[index]) != 1 or index in graph.ends:
+        return False
+    return _behind_sort(graph, graph.readers[index][0], joined) is not None
+
+
+def write_presorted(steps: StageSteps, index: int, joined: Pipeline) -> int:
+    """Does the work of a sort stage for which :func:`is_presorted` was true; returns the number of its parts."""
+    rows = _behind_sort(steps.graph, index, joined)
+    assert rows is not None
+    sources = rows.sources(steps.sizing.slots)
+    if has_visible_parts(steps.graph, index):  # the sort would have left one file
+        sources = [replace(sources[0], spans=tuple([span for source in sources for span in source.spans]))]
+    target = PartWrite(columns=steps.graph.stages[index].left_columns)
+    grant = steps.grant
+    specs = [
+        TaskSpec(task, source, (WriteRows(),), target, grant.memory, grant.survives)
+        for task, source in enumerate(sources)
+    ]
+    maps, _ = steps.run(index, Step("map", specs, stays=True))
+    steps.counters.add_maps(maps, native=False, reads_input=False)
+    steps.left.put(index, [left_part(result) for result in maps])
+    return len(maps)
+
+
+def _behind_sort(graph: StageGraph, index: int, joined: Pipeline) -> Pipeline | None:
+    """Returns the output of a sort stage as steps on the joined rows; None if these have to be sorted."""
+    stage = graph.stages[index]
+    sort = stage.merge
+    if not isinstance(sort, RowSort) or not sort.is_by_position or len(stage.sources) > 1:
+        return None
+    (source,) = stage.sources
+    is_plain_output = type(stage.emit) is Lines and stage.left_columns is not None and stage.limit is None
+    if not is_plain_output or not stage.ordered or not isinstance(source.read, LeftRows) or source.sides:
+        return None
+    before = native_map(stage, source)
+    after = native_reduce(stage)
+    if before is None or after is None:
+        return None
+    keyed = joined.then((selection_of(scanned(source).columns), *before.steps))
+    # The second key is the position in the table, which gives the partners of each row in that order.
+    if not _is_scanned_position(keyed, sort.key.by[0].name) or not all(map(_only_selects, after[1].steps)):
+        return None
+    return keyed.then(after[1].steps)
+
+
+def _is_scanned_position(rows: Pipeline, name: str) -> bool:
+    """Whether a column has the numbers that the scan gives its rows, and no step changes their order."""
+    for step in reversed(rows.scan.steps):
+        if isinstance(step, Select):
+            value = dict(step.columns).get(name, Col(name))
+            if not isinstance(value, Col):
+                return False
+            name = value.name
+        elif not isinstance(step, Where | Lookup) or (isinstance(step, Lookup) and name in dict(step.taken)):
+            return False
+    return name == ROW_NUMBER.name and rows.reads_columns
+
+
+def _only_selects(step: object) -> bool:
+    return isinstance(step, Select) and all(isinstance(value, Col) for _, value in step.columns)
