@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
 CONCAT = "str.concat"  # what a sum of strings becomes
+_WHOLE = frozenset(("int", "bool"))
 _ALIKE = ("same", "number")
 _PLAIN: dict[type, str] = {bool: "bool", int: "int", float: "float", str: "string"}
 _SMALL_BYTES = 2048  # of an encoded expression; of larger ones only a few are cached
@@ -88,7 +89,7 @@ def _typed_by_key(
     return _typed_anew(expression, dict(column_types))
 
 
-_typed_small = functools.lru_cache(maxsize=256)(_typed_by_key)
+_typed_small = functools.lru_cache(maxsize=1024)(_typed_by_key)
 _typed_large = functools.lru_cache(maxsize=8)(_typed_by_key)
 
 
@@ -111,13 +112,32 @@ def typed_call(expression: Call, made: Sequence[tuple[Expression, str]]) -> tupl
 
     Arguments may have cells, but the type of a call is a logical one (:mod:`mrcore.kernels.values.cell_types`).
     """
-    if any(is_cell(kind) for _, kind in made):
+    kinds = tuple([kind for _, kind in made])
+    if _WHOLE.issuperset(kinds) and (gives := _type_without_conversion(expression.operation, kinds)):
+        return Call(expression.operation, tuple([argument for argument, _ in made])), gives
+    if any(map(is_cell, kinds)):
         made = [(argument, logical_type(kind)) for argument, kind in made]
     if "." in expression.operation and (own := OPERATIONS[expression.operation].typed) is not None:
         return own(expression, made)
     if expression.operation == "add" and "string" in (made[0][1], made[1][1]):
         return _typed_concat(expression, made)
     return typed_by_table(expression, made)
+
+
+@functools.lru_cache(maxsize=256)
+def _type_without_conversion(operation: str, kinds: tuple[str, ...]) -> str:
+    """Returns the type of a call on ints and truth values if typing leaves it as it is, as for most calls; else ``""``.
+
+    The rules for these types do not look at literals, so columns can stand for any arguments.
+    """
+    if "." in operation or operation == IS_IN:
+        return ""
+    call = Call(operation, tuple([Col(str(position)) for position in range(len(kinds))]))
+    try:
+        result, gives = typed_by_table(call, list(zip(call.arguments, kinds, strict=True)))
+    except UsageError:  # the caller reports it, with its own arguments
+        return ""
+    return gives if result == call else ""
 
 
 def _typed_concat(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
