@@ -141,11 +141,10 @@ static inline int calculate(mr_cell_operation operation, mr_wide *x, mr_wide y, 
     return !overflows && -all->limit < *x && *x < all->limit;
 }
 
-static inline __attribute__((always_inline)) mr_status compute_wide(const mr_cell_call *call, mr_cell_operation operation,
-                                                                    const factors *all, mr_column *out,
-                                                                    const mr_column *a, const mr_column *b,
-                                                                    const mr_column *c, size_t row, mr_room_left *room)
+static inline mr_status compute_wide(const mr_cell_call *call, const factors *all, mr_column *out, const mr_column *a,
+                                     const mr_column *b, const mr_column *c, size_t row, mr_room_left *room)
 {
+    const mr_cell_operation operation = call->operation;
     mr_wide x, y = 0;
     if (!load(a, row, &x) || (operation >= MR_WIDE_EQUAL && !load(b, row, &y)))
         return MR_CORRUPT;
@@ -158,10 +157,6 @@ static inline __attribute__((always_inline)) mr_status compute_wide(const mr_cel
         return MR_OK;
     case MR_WIDE_KEY:
     case MR_WIDE_OF_KEY: return put_wide(out, row, (mr_wide)((mr_wide_magnitude)x ^ KEY_SIGN), room);
-    case MR_WIDE_LIMB:
-        x >>= MR_LIMB_BITS * call->number;
-        out->numbers[row] = (uint64_t)(call->number == TOP_LIMB ? x : x & (LIMB_UNIT - 1));
-        return MR_OK;
     case MR_WIDE_OF_LIMBS:
         y = (int64_t)b->numbers[row] * LIMB_UNIT + (int64_t)c->numbers[row];
         if (!rescale(&x, LIMB_UNIT * LIMB_UNIT) || __builtin_add_overflow(x, y, &x))
@@ -179,10 +174,26 @@ static inline __attribute__((always_inline)) mr_status compute_wide(const mr_cel
     }
 }
 
-static inline __attribute__((always_inline)) mr_status compute_rows(const mr_cell_call *call, mr_cell_operation operation,
-                                                                    mr_column *out, const mr_column *a,
-                                                                    const mr_column *b, const mr_column *c, size_t *next,
-                                                                    size_t rows, mr_room_left *room)
+/* A sum takes five limbs of each value, so they get a loop of their own, in which the shift is a constant. */
+static inline mr_status take_limbs(unsigned number, mr_column *out, const mr_column *a, size_t *next, size_t rows)
+{
+    const mr_string *cells = a->strings;
+    uint64_t *limbs = out->numbers;
+    size_t row = *next;
+    for (mr_wide x; row < rows; row++) {
+        if (mr_wide_load(cells[row], &x)) {
+            x >>= MR_LIMB_BITS * number;
+            limbs[row] = (uint64_t)(number == TOP_LIMB ? x : x & (LIMB_UNIT - 1));
+        } else if (!mr_is_null(out, row)) {
+            break;
+        }
+    }
+    *next = row;
+    return row < rows ? MR_CORRUPT : MR_OK;
+}
+
+static mr_status compute_rows(const mr_cell_call *call, mr_column *out, const mr_column *a, const mr_column *b,
+                              const mr_column *c, size_t *next, size_t rows, mr_room_left *room)
 {
     const factors all = factors_of(call);
     mr_room_left left = *room;
@@ -191,8 +202,8 @@ static inline __attribute__((always_inline)) mr_status compute_rows(const mr_cel
     for (; row < rows; row++) {
         if (mr_is_null(out, row))
             continue;
-        status = operation < MR_WIDE_TEXT ? text_of(call, a->strings[row], &out->strings[row], &left)
-                                          : compute_wide(call, operation, &all, out, a, b, c, row, &left);
+        status = call->operation < MR_WIDE_TEXT ? text_of(call, a->strings[row], &out->strings[row], &left)
+                                                : compute_wide(call, &all, out, a, b, c, row, &left);
         if (status)
             break;
     }
@@ -209,8 +220,14 @@ mr_status mr_cell_compute(const mr_cell_call *call, mr_column *out, const mr_col
         while (*row < rows && mr_is_null(out, *row))
             ++*row;
         return *row < rows ? MR_CORRUPT : MR_OK;
-    /* A sum takes five limbs of each value, so they get a loop of their own. */
-    case MR_WIDE_LIMB: return compute_rows(call, MR_WIDE_LIMB, out, a, b, c, row, rows, room);
-    default: return compute_rows(call, call->operation, out, a, b, c, row, rows, room);
+    case MR_WIDE_LIMB:
+        switch (call->number) {
+        case 0: return take_limbs(0, out, a, row, rows);
+        case 1: return take_limbs(1, out, a, row, rows);
+        case 2: return take_limbs(2, out, a, row, rows);
+        case 3: return take_limbs(3, out, a, row, rows);
+        default: return take_limbs(TOP_LIMB, out, a, row, rows);
+        }
+    default: return compute_rows(call, out, a, b, c, row, rows, room);
     }
 }

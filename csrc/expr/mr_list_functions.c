@@ -469,6 +469,35 @@ static mr_item compute(walk *w, const mr_column *b, const mr_column *c, size_t r
     }
 }
 
+/* Computes the rows of cells that need no walk over the elements, up to the first that does. Returns that row. */
+static size_t compute_at_once(const mr_list_call *call, mr_column *out, const mr_column *a, size_t row, size_t rows)
+{
+    const mr_layout *layout = call->layout;
+    const mr_string *cells = a->strings;
+    uint64_t *numbers = out->numbers;
+    mr_members members;
+    if (call->operation == MR_LEN) {
+        for (; row < rows && mr_members_open(&members, layout, cells[row]); row++)
+            numbers[row] = members.count;
+        return row;
+    }
+    for (; row < rows && mr_members_open(&members, layout, cells[row]) && members.width; row++) {
+        int64_t sum = 0;
+        for (; members.at < members.end; members.at += sizeof sum)
+            if (__builtin_add_overflow(sum, mr_cell_int((mr_string){members.at, sizeof sum}), &sum))
+                return row;
+        numbers[row] = (uint64_t)sum;
+    }
+    return row;
+}
+
+static int can_compute_at_once(const mr_list_call *call)
+{
+    if (!call->layout || call->operation != MR_SUM)
+        return call->layout && call->operation == MR_LEN;
+    return call->type == MR_TYPE_INT && call->layout[1].kind == MR_LAYOUT_INT && call->layout[1].width == sizeof(int64_t);
+}
+
 mr_status mr_list_compute(mr_list_call *call, mr_column *out, const mr_column *a, const mr_column *b,
                           const mr_column *c, size_t rows, mr_arena *arena)
 {
@@ -476,7 +505,12 @@ mr_status mr_list_compute(mr_list_call *call, mr_column *out, const mr_column *a
         return mr_split_compute(call, out, a, b, c, rows, arena);
     const int is_object = call->operation == MR_FIELD, is_text = mr_type_is_text(out->type);
     mr_nulls_join(out, a, call->operation == MR_HAS && call->first ? a : b, rows);
+    const int tries_at_once = can_compute_at_once(call);
     for (size_t row = 0; row < rows; row++) {
+        if (tries_at_once)
+            row = compute_at_once(call, out, a, row, rows);
+        if (row == rows)
+            break;
         walk w = {.call = call, .list = a->strings[row], .arena = arena};
         mr_item made = NO_ITEM;
         if (!mr_is_null(out, row) && !mr_is_null(c, row)) {

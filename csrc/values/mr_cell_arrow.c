@@ -2,6 +2,8 @@
 
 #include "base/mr_utf8.h"
 
+#define INLINE static inline __attribute__((always_inline)) /* so that only nested values cost a call */
+
 static inline int bit_at(const uint8_t *bits, uint64_t index) { return bits[index >> 3] >> (index & 7) & 1; }
 
 /* ---- from Arrow */
@@ -11,7 +13,7 @@ static inline int is_null(const mr_layout *layout, const mr_arrow_source *source
     return layout->kind == MR_LAYOUT_NULL || (source->valid && !bit_at(source->valid, source->offset + index));
 }
 
-static int has_nulls(const mr_arrow_source *source, uint64_t first, uint64_t stop)
+INLINE int has_nulls(const mr_arrow_source *source, uint64_t first, uint64_t stop)
 {
     for (uint64_t i = first; source->valid && i < stop; i++)
         if (!bit_at(source->valid, source->offset + i))
@@ -20,14 +22,18 @@ static int has_nulls(const mr_arrow_source *source, uint64_t first, uint64_t sto
 }
 
 /* Finds the elements or the bytes of a value. Returns 0 unless they lie within the first `most`. */
-static inline int find_range(const mr_arrow_source *source, uint64_t index, uint64_t most, uint64_t *first,
-                             uint64_t *stop)
+INLINE int find_range(const mr_arrow_source *source, uint64_t index, uint64_t most, uint64_t *first, uint64_t *stop)
 {
     const uint64_t place = source->offset + index;
     const size_t width = source->offset_width;
-    if (width) {
-        *first = (uint64_t)mr_cell_int((mr_string){source->values + place * width, width});
-        *stop = (uint64_t)mr_cell_int((mr_string){source->values + (place + 1) * width, width});
+    if (width == sizeof(uint32_t)) {
+        uint32_t offsets[2];
+        memcpy(offsets, source->values + place * width, sizeof offsets);
+        *first = offsets[0];
+        *stop = offsets[1];
+    } else if (width) {
+        memcpy(first, source->values + place * width, sizeof *first);
+        memcpy(stop, source->values + (place + 1) * width, sizeof *stop);
     } else {
         *first = place * source->list_size;
         *stop = *first + source->list_size;
@@ -40,8 +46,13 @@ static inline int is_time(const mr_layout *layout)
     return layout->kind == MR_LAYOUT_DATE || layout->kind == MR_LAYOUT_TIMESTAMP;
 }
 
-static inline mr_status put_leaf(const mr_layout *layout, const mr_arrow_source *source, int checks, uint64_t index,
-                                 mr_room_left *room)
+INLINE int is_utf8(mr_string text)
+{
+    return mr_bytes_are_plain(text.at, text.size) || mr_utf8_valid(text.at, text.size) == text.size;
+}
+
+INLINE mr_status put_leaf(const mr_layout *layout, const mr_arrow_source *source, int checks, uint64_t index,
+                          mr_room_left *room)
 {
     mr_string leaf = {NULL, 0};
     if (layout->kind == MR_LAYOUT_BOOL)
@@ -58,7 +69,7 @@ static inline mr_status put_leaf(const mr_layout *layout, const mr_arrow_source 
         if (first == stop)
             return MR_OK;
         leaf = (mr_string){source->text + first, stop - first};
-        if (checks && layout->kind == MR_LAYOUT_STRING && mr_utf8_valid(leaf.at, leaf.size) < leaf.size)
+        if (checks && layout->kind == MR_LAYOUT_STRING && !is_utf8(leaf))
             return MR_OVERFLOW;
     }
     return mr_room_put(room, leaf.at, leaf.size) ? MR_OK : MR_NEED_ROOM;
@@ -67,14 +78,19 @@ static inline mr_status put_leaf(const mr_layout *layout, const mr_arrow_source 
 static mr_status put_nested(const mr_layout *layout, const mr_arrow_source *source, int checks, uint64_t index,
                             mr_room_left *room);
 
-static inline mr_status put_cell(const mr_layout *layout, const mr_arrow_source *source, int checks, uint64_t index,
-                                 mr_room_left *room)
+INLINE mr_status put_cell(const mr_layout *layout, const mr_arrow_source *source, int checks, uint64_t index,
+                          mr_room_left *room)
 {
-    return (mr_layout_is_leaf(layout) ? put_leaf : put_nested)(layout, source, checks, index, room);
+    if (mr_layout_is_leaf(layout))
+        return put_leaf(layout, source, checks, index, room);
+    mr_room_left left = *room; /* the caller's room can stay in registers */
+    const mr_status status = put_nested(layout, source, checks, index, &left);
+    room->at = left.at;
+    return status;
 }
 
-static inline mr_status put_member(const mr_layout *layout, const mr_arrow_source *source, int checks, uint64_t index,
-                                   mr_room_left *room)
+INLINE mr_status put_member(const mr_layout *layout, const mr_arrow_source *source, int checks, uint64_t index,
+                            mr_room_left *room)
 {
     uint8_t *start = room->at;
     if (!mr_room_put_byte(room, 0))
@@ -85,7 +101,7 @@ static inline mr_status put_member(const mr_layout *layout, const mr_arrow_sourc
     return status ? status : mr_member_end(room, start) ? MR_OK : MR_NEED_ROOM;
 }
 
-static mr_status put_list(const mr_layout *layout, const mr_arrow_source *source, int checks, uint64_t index,
+INLINE mr_status put_list(const mr_layout *layout, const mr_arrow_source *source, int checks, uint64_t index,
                           mr_room_left *room)
 {
     const mr_layout *element = layout + 1;
@@ -105,18 +121,24 @@ static mr_status put_list(const mr_layout *layout, const mr_arrow_source *source
     }
     mr_status status = MR_OK;
     for (uint64_t i = first; !status && i < stop; i++)
-        status = (is_packed ? put_leaf : put_member)(element, elements, checks, i, room);
+        status = is_packed ? put_leaf(element, elements, checks, i, room) : put_member(element, elements, checks, i, room);
     return status;
 }
 
 static mr_status put_nested(const mr_layout *layout, const mr_arrow_source *source, int checks, uint64_t index,
                             mr_room_left *room)
 {
-    if (layout->kind == MR_LAYOUT_LIST)
-        return put_list(layout, source, checks, index, room);
+    mr_room_left left = *room;
     mr_status status = MR_OK;
-    for (uint32_t node = 1; !status && node < layout->nodes; node += layout[node].nodes)
-        status = index < source[node].length ? put_member(layout + node, source + node, checks, index, room) : MR_CORRUPT;
+    if (layout->kind == MR_LAYOUT_LIST) {
+        status = put_list(layout, source, checks, index, &left);
+    } else {
+        for (uint32_t node = 1; !status && node < layout->nodes; node += layout[node].nodes) {
+            const int has_value = index < source[node].length;
+            status = has_value ? put_member(layout + node, source + node, checks, index, &left) : MR_CORRUPT;
+        }
+    }
+    room->at = left.at;
     return status;
 }
 
@@ -145,7 +167,7 @@ mr_status mr_cells_from_arrow(const mr_layout *layout, const mr_arrow_source *so
 static inline void set_bit(uint8_t *bits, uint64_t index) { bits[index >> 3] |= (uint8_t)(1 << (index & 7)); }
 
 /* Counts a value of an array, whose elements or bytes end at an offset. */
-static inline void end_value(const mr_layout *layout, mr_arrow_target *target, int is_valid, int fills)
+INLINE void end_value(const mr_layout *layout, mr_arrow_target *target, int is_valid, int fills)
 {
     if (fills && is_valid && target->valid)
         set_bit(target->valid, target->length);
@@ -173,7 +195,7 @@ static void add_empty(const mr_layout *layout, mr_arrow_target *target, int is_v
     end_value(layout, target, is_valid && layout->kind != MR_LAYOUT_NULL, fills);
 }
 
-static inline void add_leaf(const mr_layout *layout, mr_arrow_target *target, mr_string leaf, int fills)
+INLINE void add_leaf(const mr_layout *layout, mr_arrow_target *target, mr_string leaf, int fills)
 {
     if (fills && layout->kind == MR_LAYOUT_BOOL) {
         if (*leaf.at)
@@ -187,29 +209,30 @@ static inline void add_leaf(const mr_layout *layout, mr_arrow_target *target, mr
     end_value(layout, target, 1, fills);
 }
 
-static mr_status add_nested(const mr_layout *layout, mr_arrow_target *target, mr_string cell, int fills);
+static mr_status count_nested(const mr_layout *layout, mr_arrow_target *target, mr_string cell);
+static mr_status fill_nested(const mr_layout *layout, mr_arrow_target *target, mr_string cell);
 
-static inline mr_status add_cell(const mr_layout *layout, mr_arrow_target *target, mr_string cell, int fills)
+INLINE mr_status add_cell(const mr_layout *layout, mr_arrow_target *target, mr_string cell, int fills)
 {
     if (!cell.at)
         add_empty(layout, target, 0, fills);
     else if (mr_layout_is_leaf(layout))
         add_leaf(layout, target, cell, fills);
     else
-        return add_nested(layout, target, cell, fills);
+        return fills ? fill_nested(layout, target, cell) : count_nested(layout, target, cell);
     return MR_OK;
 }
 
-static void add_packed(const mr_members *members, mr_arrow_target *elements, int fills)
+INLINE void add_packed(const mr_members *members, mr_arrow_target *elements, int fills)
 {
     if (fills && members->count)
-        memcpy(elements->values + elements->length * members->width, members->at, (size_t)(members->end - members->at));
+        mr_bytes_copy(elements->values + elements->length * members->width, members->at, members->count * members->width);
     for (uint32_t i = 0; fills && elements->valid && i < members->count; i++)
         set_bit(elements->valid, elements->length + i);
     elements->length += members->count;
 }
 
-static mr_status add_nested(const mr_layout *layout, mr_arrow_target *target, mr_string cell, int fills)
+INLINE mr_status add_nested(const mr_layout *layout, mr_arrow_target *target, mr_string cell, int fills)
 {
     const int is_list = layout->kind == MR_LAYOUT_LIST;
     mr_members members;
@@ -228,6 +251,16 @@ static mr_status add_nested(const mr_layout *layout, mr_arrow_target *target, mr
     }
     end_value(layout, target, 1, fills);
     return MR_OK;
+}
+
+static mr_status count_nested(const mr_layout *layout, mr_arrow_target *target, mr_string cell)
+{
+    return add_nested(layout, target, cell, 0);
+}
+
+static mr_status fill_nested(const mr_layout *layout, mr_arrow_target *target, mr_string cell)
+{
+    return add_nested(layout, target, cell, 1);
 }
 
 mr_status mr_cell_to_arrow(const mr_layout *layout, mr_arrow_target *target, mr_string cell, int fills)
