@@ -61,6 +61,7 @@ UNNAMED = {
     "dataflow.namespaces.strings": ("StringMethods",),
     "dataflow.namespaces.times": ("TimeMethods",),
     "dataflow.namespaces.lists": ("ListMethods",),
+    "dataflow.namespaces.structs": ("StructMethods",),
     "dataflow.running": ("RunOptions",),
     "engine.context": ("Counter", "RecordInput"),
     "dataflow.methods.windowed": ("Windowed", "WindowGroups"),

@@ -75,7 +75,8 @@ def cases() -> dict[str, tuple[str, str, Query]]:
     """Returns the format of the input, the sink and the query of each case."""
     found = {name: ("parquet", "frame", query) for name, query in QUERIES.items()}
     for column in CARRIED:
-        found |= {f"carry-{name}-{column}": ("parquet", "frame", carrying(step, column)) for name, step in STEPS.items()}
+        for name, step in STEPS.items():
+            found[f"carry-{name}-{column}"] = ("parquet", "frame", carrying(step, column))
         for source, sink in (("parquet", "parquet"), ("parquet", "jsonl"), ("jsonl", "jsonl"), ("jsonl", "parquet")):
             if "jsonl" not in (source, sink) or column not in ("attributes", "amount"):  # Polars spells these otherwise
                 found[f"carry-{source}-to-{sink}-{column}"] = (source, sink, carrying(STEPS["sort"], column))
@@ -91,11 +92,12 @@ def table_of(count: int) -> pa.Table:
     words = vocabulary.take(random.integers(0, len(vocabulary), len(numbers)))
     names = vocabulary.take(random.integers(0, len(vocabulary), count))
     cents = pl.Series(random.integers(0, 1_000_000, count)).cast(pl.Decimal(38, 18)) / 100
+    ints = pa.ListArray.from_arrays(offsets, numbers)
     return pa.table({
         "id": np.arange(count),
         "key": random.integers(0, KEYS, count),
-        "text": pl.Series(pa.ListArray.from_arrays(offsets, numbers)).cast(pl.List(pl.String)).list.join(", ").to_arrow(),
-        "ints": pa.ListArray.from_arrays(offsets, numbers),
+        "text": pl.Series(ints).cast(pl.List(pl.String)).list.join(", ").to_arrow(),
+        "ints": ints,
         "words": pa.ListArray.from_arrays(offsets, words),
         "user": pa.StructArray.from_arrays([names, pa.array(random.integers(0, 100, count))], ["name", "age"]),
         "items": pa.ListArray.from_arrays(offsets, pa.StructArray.from_arrays([words, numbers], ["sku", "count"])),
@@ -118,7 +120,9 @@ def measure(folder: Path, source: str, sink: str, query: Query, runs: int) -> tu
     def run_polars() -> Any:
         scan = pl.scan_parquet if source == "parquet" else pl.scan_ndjson
         rows = query(pl, scan(path), pl.scan_parquet(folder / "small.parquet"))
-        return rows.collect() if sink == "frame" else (rows.sink_parquet if sink == "parquet" else rows.sink_ndjson)(outputs[1])
+        if sink == "frame":
+            return rows.collect()
+        return (rows.sink_parquet if sink == "parquet" else rows.sink_ndjson)(outputs[1])
 
     seconds = [math.inf, math.inf]
     results = [None, None]

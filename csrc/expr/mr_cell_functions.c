@@ -67,6 +67,40 @@ static inline mr_status text_of(const mr_cell_call *call, mr_string cell, mr_str
     return status;
 }
 
+/* ---- lists with nulls, which an aggregation collects as bytes */
+
+static inline mr_status member_of(const mr_column *values, int is_null, size_t row, mr_string *result, mr_room_left *room)
+{
+    uint8_t *start = room->at;
+    int fits;
+    if (is_null)
+        fits = mr_room_put_byte(room, 0);
+    else if (!mr_type_is_text(values->type))
+        fits = mr_member_put_number(room, values->type, values->numbers[row]);
+    else /* an empty string may have no address */
+        fits = values->strings[row].size ? mr_member_put(room, values->strings[row]) : mr_room_put_byte(room, 1);
+    *result = (mr_string){start, (size_t)(room->at - start)};
+    return fits ? MR_OK : MR_NEED_ROOM;
+}
+
+static mr_status of_members(const mr_layout *layout, mr_string cell, mr_string *result, mr_room_left *room)
+{
+    static const mr_layout BYTES[] = {{.kind = MR_LAYOUT_LIST, .children = 1}, {.kind = MR_LAYOUT_BINARY}};
+    uint8_t *start = room->at;
+    mr_members members;
+    if (!mr_members_open(&members, BYTES, cell))
+        return MR_CORRUPT;
+    const size_t count = members.count;
+    if (!mr_room_has(room, cell.size) || !mr_list_cell_begin(room))
+        return MR_NEED_ROOM;
+    for (mr_string member; members.count; mr_room_put(room, member.at, member.size))
+        if (!mr_members_take(&members, BYTES + 1, &member))
+            return MR_CORRUPT;
+    mr_list_cell_end(room, start, count, layout[1].width);
+    *result = (mr_string){start, (size_t)(room->at - start)};
+    return MR_OK;
+}
+
 /* ---- wide numbers */
 
 /* What stays the same for all rows. */
@@ -98,7 +132,10 @@ static inline int load(const mr_column *column, size_t row, mr_wide *value)
     return 1;
 }
 
-static inline int rescale(mr_wide *value, mr_wide unit) { return unit == 1 || !__builtin_mul_overflow(*value, unit, value); }
+static inline int rescale(mr_wide *value, mr_wide unit)
+{
+    return unit == 1 || !__builtin_mul_overflow(*value, unit, value);
+}
 
 static inline mr_status put_wide(mr_column *out, size_t row, mr_wide value, mr_room_left *room)
 {
@@ -202,8 +239,14 @@ static mr_status compute_rows(const mr_cell_call *call, mr_column *out, const mr
     for (; row < rows; row++) {
         if (mr_is_null(out, row))
             continue;
-        status = call->operation < MR_WIDE_TEXT ? text_of(call, a->strings[row], &out->strings[row], &left)
-                                                : compute_wide(call, &all, out, a, b, c, row, &left);
+        if (call->operation >= MR_WIDE_TEXT)
+            status = compute_wide(call, &all, out, a, b, c, row, &left);
+        else if (call->operation == MR_CELL_MEMBER)
+            status = member_of(a, b->numbers[row] != 0, row, &out->strings[row], &left);
+        else if (call->operation == MR_CELL_OF_MEMBERS)
+            status = of_members(call->layout, a->strings[row], &out->strings[row], &left);
+        else
+            status = text_of(call, a->strings[row], &out->strings[row], &left);
         if (status)
             break;
     }

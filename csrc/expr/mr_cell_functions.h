@@ -17,6 +17,8 @@ typedef enum {
     MR_CELL_FINITE_JSON,  /* the same of canonical JSON                                               */
     MR_CELL_JSON_FIELD,   /* canonical JSON as CSV has it: the same, but a string has no quotes       */
     MR_UUID_TEXT,         /* number: whether it has quotes                                            */
+    MR_CELL_MEMBER,       /* the plain value a as a member of a list; a null if b is not 0            */
+    MR_CELL_OF_MEMBERS,   /* the list whose members are the elements of the list a                    */
     MR_WIDE_TEXT,
     MR_WIDE_KEY,          /* 16 bytes that sort as the numbers do                                     */
     MR_WIDE_OF_KEY,
@@ -35,7 +37,7 @@ typedef enum {
 
 typedef struct {
     mr_cell_operation operation;
-    const mr_layout *layout; /* for MR_CELL_JSON */
+    const mr_layout *layout; /* of a for MR_CELL_JSON, and of the result for MR_CELL_OF_MEMBERS */
     unsigned number;
     unsigned scale_a, scale_b, scale_out; /* places of numbers, whose columns have cells, ints or decimals */
 } mr_cell_call;

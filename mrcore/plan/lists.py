@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 
 from mrcore.engine import row_spec
-from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in, compact, fold
+from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in, compact, fold, show
 from mrcore.engine.row_spec import TypesOf, columns_used
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import Column, JsonLines
@@ -85,7 +85,7 @@ def fit_lists(rows: Node, expression: Expression) -> Expression:
     fields = _read_fields(rows, used)
     if schema is None or not (fields or has_lists(expression)):
         return expression
-    from mrcore.plan.logical_types import apply, value_of
+    from mrcore.plan.logical_types import apply, literal_in, value_of
     from mrcore.plan.nested_types import shape_of, shape_of_elements, type_of_shape
 
     def of_leaf(leaf: Col | Lit) -> Value:
@@ -94,16 +94,71 @@ def fit_lists(rows: Node, expression: Expression) -> Expression:
 
     def of_call(call: Call, arguments: list[Value]) -> Value:
         lists, *options = arguments
-        if not call.operation.startswith("list.") or call.operation == "list.decoded":
+        if not call.operation.startswith("list.") or call.operation in ("list.decoded", "list.if_present"):
             return apply(call.operation, *arguments)
+        is_new_field = call.operation == "list.struct_field" and options[-1].expression == Lit("")
+        key = str(literal_in(options[0])) if is_new_field else ""
+        if is_new_field and (name := _dotted_name(rows, lists.expression, key)):
+            return value_of(schema, Col(name))
         if isinstance(lists.expression, Col) and lists.type == "json":
             lists = lists._replace(expression=_lists_in(rows, lists.expression.name))
+        if is_new_field:
+            return apply(call.operation, lists, *options[:-1], _type_of_field(lists, key))
         if options[-1].expression == Lit(""):
             element_type = type_of_shape(shape_of_elements(shape_of(lists.lineage)))
             return apply(call.operation, lists, *options[:-1], element_type)
         return apply(call.operation, lists, *options)
 
     return compact(fold(expression, of_leaf, of_call).expression)
+
+
+def _dotted_name(rows: Node, objects: Expression, key: str) -> str:
+    """Returns the name by which a field of a column is read from the input; empty if it is taken out of the values."""
+    schema = schema_of(rows)
+    if schema is None or not isinstance(objects, Col) or objects.name not in schema:
+        return ""
+    path = (*(schema[objects.name].path if "." in objects.name else ()), key)
+    path = path if len(path) > 1 else (objects.name, key)
+    field = next((column for column in schema.inner if column.path == path), None)
+    if field is None or path[0] in _exploded(rows):
+        return ""
+    # Behind other steps, only Python finds a field of JSON by its name. It alone converts one of a stated type, though.
+    return field.name if not field.guessed or _is_scan(rows) else ""
+
+
+def _is_scan(rows: Node) -> bool:
+    while isinstance(rows, Where | Select):
+        rows = rows.input
+    return isinstance(rows, Table)
+
+
+def _type_of_field(objects: Value, key: str) -> str:
+    """Returns the type of a field of some values.
+
+    Raises:
+        UsageError: they are known to lack it.
+    """
+    from mrcore.plan.nested_types import FIELDS_MAX, shape_of, type_of_shape
+
+    shape = shape_of(objects.lineage) if objects.type == "json" else "json"
+    call = f"{show(objects.expression)}.struct.field({key!r})"
+    if isinstance(shape, list):
+        raise UsageError(f"{call}: the values are lists: take an element with list.get(), or all with explode()")
+    if not isinstance(shape, dict) or (key not in shape and len(shape) >= FIELDS_MAX):
+        return "json"
+    if key not in shape:
+        known = f"the fields are {', '.join(shape)}; declare one that the first rows of JSON lack with types="
+        raise UsageError(f"{call}: no such field{did_you_mean(key, shape, known)}")
+    return type_of_shape(shape[key])
+
+
+def field_names(rows: Node, name: str) -> list[str]:
+    """Returns the keys of the objects in a column, as far as the input shows them."""
+    from mrcore.plan.nested_types import shape_of
+
+    schema = schema_of(rows)
+    shape = shape_of(schema.field(name).lineage) if schema and schema[name].type == "json" else None
+    return list(shape) if isinstance(shape, dict) else []
 
 
 def _lists_in(rows: Node, name: str) -> Expression:

@@ -162,16 +162,19 @@ def _of_literal(literal: Lit) -> Value:
 
 def _of_lists(call: Call, kind: str, arguments: Sequence[Value]) -> Value | None:
     """Returns a call that makes lists or takes values out of them; None for other operations on lists."""
-    from mrcore.engine.expr.list_operations import GIVE_ELEMENT, KEEP_ELEMENTS, type_of_elements
+    from mrcore.engine.expr.list_operations import GIVE_ELEMENT, GIVE_FIELD, KEEP_ELEMENTS, type_of_elements
 
     lists = arguments[0]
-    if call.operation in KEEP_ELEMENTS:
+    if call.operation in (*KEEP_ELEMENTS, "list.if_present"):
         return Value(call, kind, lists.logical, lists.lineage)
     if call.operation in GIVE_ELEMENT:
         logical, lineage = part_of(lists.logical, lists.lineage, kind, [ELEMENTS])
         return Value(call, kind, logical, lineage if kind == "json" else lineage.as_computed())
-    if call.operation == "list.field":
-        return Value(call, kind, *part_of(lists.logical, lists.lineage, kind, [str(literal_in(arguments[1]))]))
+    if call.operation in GIVE_FIELD:
+        key = str(literal_in(arguments[1]))
+        logical, lineage = part_of(lists.logical, lists.lineage, kind, [key])
+        keeps_type = call.operation == "list.struct_field" and kind == "json"
+        return Value(call, kind, logical, lists.lineage.part(key) if keeps_type else lineage)
     if elements := type_of_elements(call):
         return Value(call, kind, lists.logical, computed_lineage(elements).collected())
     return None

@@ -29,6 +29,7 @@ NEWER_UNNAMED = {
     "dataflow.expressions": ("NameMethods",), "dataflow.series": ("Series",),
     "dataflow.namespaces.strings": ("StringMethods",), "dataflow.namespaces.times": ("TimeMethods",),
     "dataflow.namespaces.lists": ("ListMethods",),
+    "dataflow.namespaces.structs": ("StructMethods",),
 }  # fmt: skip
 """The same since 0.10.0."""
 INTERNAL = {

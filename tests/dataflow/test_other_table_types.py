@@ -68,7 +68,7 @@ def test_they_are_no_keys(rows, name):
     with pytest.raises(mr.UsageError, match=f"column '{name}' is not scalar"):
         rows.group_by(name)
     with pytest.raises(mr.UsageError, match="convert it with a function"):
-        rows.agg(first=mr.first(name))
+        rows.agg(values=mr.distinct(name))
 
     def key(row) -> str:
         return str(row[name])

@@ -32,6 +32,7 @@ int main(void)
         {"windows", check_windows},
         {"lookup", check_lookup},
         {"chunks", check_chunks},
+        {"cells", check_cells},
         {"analytic", check_analytic},
         {"seen", check_seen},
         {"sessions", check_sessions},

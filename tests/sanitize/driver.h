@@ -113,6 +113,7 @@ void check_convert(void);
 void check_windows(void);
 void check_lookup(void);
 void check_chunks(void);
+void check_cells(void);
 void check_analytic(void);
 void check_seen(void);
 void check_sessions(void);

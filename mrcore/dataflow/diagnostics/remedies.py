@@ -99,7 +99,7 @@ _EXPRESSION = {
     "replace_strict map_dict": "write replace({old: new}), or mr.when(...).then(...).otherwise(...)",
     "cut qcut": "write (mr.col('column') // 10 * 10), or mr.when(...).then(...).otherwise(...)",
     "when otherwise then": "a condition begins with mr.when(condition).then(value)",
-    "struct get_field get_item": "a dot names a field, as in mr.col('user.name'); list.get(0) is an element",
+    "get_field get_item": "write struct.field('name') for a field, and list.get(0) for an element",
     "arr": "write .list",
     "cat": "categories are strings: use .str",
     "rlike": "write str.contains(pattern)",

@@ -61,6 +61,7 @@ if TYPE_CHECKING:
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.namespaces.lists import ListMethods
     from mrcore.dataflow.namespaces.strings import StringMethods
+    from mrcore.dataflow.namespaces.structs import StructMethods
     from mrcore.dataflow.namespaces.times import TimeMethods
 
     _Cases = tuple["_Cases", "Expr", Any] | None  # the cases before the last one, its condition, and its value
@@ -732,6 +733,13 @@ class Expr(NumberMethods, Operand):
         from mrcore.dataflow.namespaces.lists import ListMethods
 
         return ListMethods(self)
+
+    @property
+    def struct(self) -> StructMethods:
+        """The methods of structs, such as ``col("user").struct.field("name")``."""
+        from mrcore.dataflow.namespaces.structs import StructMethods
+
+        return StructMethods(self)
 
     @property
     def str(self) -> StringMethods:

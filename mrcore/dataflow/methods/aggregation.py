@@ -225,10 +225,13 @@ class _Parts:
             case "max" if kind == "float":  # NaN exceeds all numbers, but is the result only if there are no others
                 return -self._of("min", -values)
             case "first" | "last":
-                if kind == "json" and not self._is_valid(when(is_null).then(values)):
-                    remedy = f"in a batch job, write unique(KEYS, keep={method!r}); mr.{method}(COLUMN) skips nulls"
-                    raise UsageError(f"{found.name} is not defined for lists and objects: {remedy}")
-                return when(self._of(method, is_null.cast(int)) == 0).then(self._of(method, values))
+                has_value = when(self._of(method, is_null.cast(int)) == 0)
+                if kind != "json" or self._is_valid(when(is_null).then(values)):
+                    return has_value.then(self._of(method, values))
+                if not self._plan.is_bounded:
+                    remedy = f"mr.{method}(COLUMN) takes values of JSON, and skips nulls"
+                    raise UsageError(f"{found.name} is not defined for lists and objects in a stream: {remedy}")
+                return call("list.if_present", self._of(method, values), has_value.then(0))
             case "implode":
                 flags, filled = apart_from_nulls(unfiltered, kind or "")
                 for condition in map(Expr, found.arguments[1:]):

@@ -238,12 +238,13 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
     types = _key_types(plan)
     for made, given in zip(aggregates, results.values(), strict=True):
         for column in [name for name in made.columns if not name.startswith(PARSED)]:
-            is_counted, is_key = made.function == "count", made.definition.takes == "any"
-            if not is_counted:
+            is_key = made.definition.takes == "any"
+            is_carried = made.function == "count" or (made.function in ("first", "last") and plan.is_bounded)
+            if not is_carried:
                 _refuse_arrow_value(plan, column)
             if made.function in ("var", "corr") and _is_timedelta(plan, column):
                 raise UsageError(f"{made.name}={given!r} does not take timedeltas: apply dt.total_seconds() first")
-            check_column(column, types, is_counted=is_counted, is_key=is_key)
+            check_column(column, types, is_counted=is_carried, is_key=is_key)
             if types is not None and types[column] == UNSEEN and not is_key:
                 raise UsageError(f"no value of {column!r} in the first MiB: declare its type {_as_floats(column)}")
             if types is not None and made.definition.takes == "numbers" and types[column] not in _NUMERIC:
@@ -292,7 +293,7 @@ def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = 
     """Checks that a column exists and has values of one type, as far as columns are known.
 
     Args:
-        is_counted: the values of the column are only counted.
+        is_counted: the values of the column are only counted, or passed on.
         is_key: they are only compared for equality, so they may have several types.
 
     Raises:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.dataflow.expr.expressions import all_of, lit
+from mrcore.dataflow.expr.expressions import Expr, all_of, lit
 from mrcore.dataflow.expr.selection import column_names, existing_names
 from mrcore.dataflow.methods.row_methods import NUMBERS, column, new_name, with_only
 from mrcore.errors import UsageError
+from mrcore.plan.lists import field_names
 from mrcore.plan.properties import fields_of
 
 TYPE_CHECKING = False
@@ -69,14 +70,20 @@ def unpivoted(rows: Rows, on: Any, index: Any, names: tuple[str, str]) -> Rows:
 def unnested(rows: Rows, columns: Any) -> Rows:
     """Implements :meth:`mrcore.Dataset.unnest`."""
     objects, made = existing_names("unnest", rows.plan, columns), dict[str, str]()
+    computed: dict[str, Expr] = {}  # fields without a dotted name, as behind a projection
     for name in column_names("unnest", rows.plan):
         inner = [one.name for one in fields_of(rows.plan) or () if one.name.startswith(f"{name}.")]
         fields = [one for one in inner if not one.startswith(tuple([f"{above}." for above in inner]))]
+        if name in objects and not fields:
+            of_values = {f"{name}.{key}": column(name).struct.field(key) for key in field_names(rows.plan, name)}
+            computed |= of_values
+            fields = list(of_values)
         if name in objects and not fields:
             raise UsageError(f"unnest(): column {name!r} has no known fields: it must hold objects, as they were read")
         for old in fields if name in objects else [name]:
             if made.setdefault(new := old.removeprefix(f"{name}."), old) != old:
                 raise UsageError(f"unnest() would make column {new!r} twice: write select({old!r}, ...) instead")
     copies = {old: new_name(rows, f"field {at}") for at, old in enumerate(made.values()) if old not in rows.columns}
-    rows = rows.with_columns([column(old).alias(name) for old, name in copies.items()]) if copies else rows
+    values = [(computed[old] if old in computed else column(old)).alias(name) for old, name in copies.items()]
+    rows = rows.with_columns(values) if copies else rows
     return with_only("unnest", rows, {new: copies.get(old, old) for new, old in made.items()})

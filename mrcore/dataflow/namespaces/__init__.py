@@ -1,4 +1,4 @@
-"""The methods behind ``.str``, ``.dt`` and ``.list`` of an expression. They have the names and results of Polars."""
+"""The methods behind ``.str``, ``.dt``, ``.list`` and ``.struct``. They have the names and results of Polars."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.dataflow.expr.expressions import Expr
 
-_SPELLED = {"StringMethods": ".str", "TimeMethods": ".dt", "ListMethods": ".list"}
+_SPELLED = {"StringMethods": ".str", "TimeMethods": ".dt", "ListMethods": ".list", "StructMethods": ".struct"}
 
 
 class _Method(functools.partial[Any]):

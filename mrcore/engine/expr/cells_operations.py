@@ -8,17 +8,19 @@ operation that only changes the representation leaves them as they are.
 from __future__ import annotations
 
 import operator
+import pickle
 from decimal import Decimal
 from typing import Any
 
 from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import ON_CELLS, Call, Lit, Operation, function_of_call, show
+from mrcore.engine.expr.list_operations import GIVE_FIELD
 from mrcore.engine.expr.wide_values import WIDEN
 from mrcore.formats.json.json_text import exact_text, field_text, row_text
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.kernels.expr import list_functions
 from mrcore.kernels.expr.cells_functions import LIMB_BITS, CellFunction
-from mrcore.kernels.values.cell_objects import WIDE_BYTES, encoder_of, number_of_units, units_of
+from mrcore.kernels.values.cell_objects import WIDE_BYTES, encoder_of, member_of, number_of_units, units_of
 from mrcore.kernels.values.cell_types import (
     JSON_TEXT,
     Layout,
@@ -74,10 +76,12 @@ def result_type(call: Call, given: Sequence[str], logical: str) -> str:
         return nested_type(Layout("list", children=(_DURATION,)) if logical_type(given[0]) == "json" else _DURATION)
     if call.operation == "json_of_key":
         return JSON_TEXT
+    if call.operation == "list.if_present":
+        return given[0]
     if not is_nested(given[0]):
         return "json"
     layout = layout_in(given[0])
-    if call.operation == "list.field":
+    if call.operation in GIVE_FIELD:
         key = _option(call, 1)
         return nested_type(layout.children[layout.names.index(key)]) if key in layout.names else ""
     if layout.kind == "list" and call.operation == "list.get":
@@ -114,6 +118,8 @@ def kernel_of(call: Call, types: Sequence[str]) -> Function | str:
         return f"{name} binary"
     if name in expressions.PARSES and given[0] == JSON_TEXT:
         return f"{name} json"
+    if name == "list.if_present":
+        return CellFunction("same", types, _in_python(call))
     if name.startswith("list.") and (function := _list_kernel(call, types)) is not None:
         return function
     takes_nulls = name not in expressions.PARSES and expressions.OPERATIONS[name].takes_nulls
@@ -145,7 +151,7 @@ def _in_python(call: Call) -> Callable[..., Any]:
 
 
 def _list_kernel(call: Call, types: Sequence[str]) -> Function | None:
-    name = call.operation.partition(".")[2]
+    name = "field" if call.operation in GIVE_FIELD else call.operation.partition(".")[2]
     options = [_option(call, index) for index in range(len(types) - 1, len(call.arguments))]
     if not is_nested(types[0]):
         return list_functions.bind(name, types, options)
@@ -187,6 +193,8 @@ def _own_kernel(call: Call, types: Sequence[str]) -> Function:
         return CellFunction(kernel, types, _in_python(call), number=_option(call, 1) != "field")
     if name == "limb":
         return CellFunction("limb", types, _in_python(call), number=_option(call, 1))
+    if name in ("member", "of_members"):
+        return CellFunction(name, types, _in_python(call))
     kernels = {"to_bytes": "key" if is_number else "same", "from_bytes": "of_key" if is_number else "same"}
     return CellFunction("same" if call.operation == ON_CELLS else kernels.get(name, name), types, _in_python(call))
 
@@ -234,6 +242,14 @@ def _mean(total: int | Decimal, count: int, _: str) -> float:
     return numerator / (denominator * count)
 
 
+def _member(value: Any, is_null: int, kind: str, _: str) -> bytes:
+    return member_of(None if is_null else encoder_of(nested_type(list_layout(kind).children[0]))(value))
+
+
+def _of_members(members: list[bytes], kind: str) -> Any:
+    return decoder_of(kind)(len(members).to_bytes(4, "little") + b"".join(members))
+
+
 def _operation(compute: Callable[..., Any], columns: int = 1, options: int = 1, *, native: bool = True) -> Operation:
     return Operation(("any",) * (columns + options), "any", compute, native=native, options=options, typed=_typed)
 
@@ -246,5 +262,9 @@ OPERATIONS = {
     "limb": _operation(_limb, options=3),
     "of_limbs": _operation(_of_limbs, columns=3),
     "mean": _operation(_mean, columns=2),
+    "member": _operation(_member, columns=2, options=2),  # an element of a list, which is bytes even if it is null
+    "of_members": _operation(_of_members),
+    "pickled": _operation(lambda value, _: pickle.dumps(value), native=False),  # for objects that groups only carry
+    "unpickled": _operation(lambda value, _: pickle.loads(value), native=False),
     "text": _operation(lambda value, style, _: _TEXTS[style](value), options=2),  # only native writers use it
 }

@@ -30,10 +30,14 @@ if TYPE_CHECKING:
 KEEP_ELEMENTS = tuple([f"list.{name}" for name in ("slice", "reverse", "sort", "unique", "decoded", "with_nulls")])
 """The operations that make a list of elements of their argument."""
 
+GIVE_FIELD = ("list.field", "list.struct_field")
+"""Those that give a field of an object: that a dotted name stands for, and ``struct.field()``."""
+
 GIVE_ELEMENT = ("list.get", "list.min", "list.max")
 """Those that give one of them."""
 
 _NUMBERS = ("int", "float", "bool", *DECIMALS)
+_SPELLED = {"list.split": "str.split", "list.struct_field": "struct.field"}
 _STATE_IT = "state it, as with cast(list[str]) or cast(list[float])"
 
 _EXACT = Context(prec=60)  # that of the thread is the user's, and may have too few digits
@@ -58,11 +62,13 @@ def _typed(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Ex
         return Lit(None), "null"
     for at, (wanted, found) in enumerate(zip(known.takes, given, strict=False)):
         if wanted not in (found, "any"):
-            remedy = ": split text with str.split() first" * (wanted == "json" and found == "string")
+            is_text = wanted == "json" and found == "string" and expression.operation not in GIVE_FIELD
+            remedy = ": split text with str.split() first" * is_text
             what = f"not defined for {found}" if not at else f"got {found} for an argument of type {wanted}"
             raise UsageError(f"{_shown(expression)}: {what}{remedy}")
     assert isinstance(arguments[-1], Lit)
-    kind = str(arguments[-1].value or type_of_elements(arguments[0]) or "json")
+    known_elements = "" if expression.operation in GIVE_FIELD else type_of_elements(arguments[0])
+    kind = str(arguments[-1].value or known_elements or "json")
     if name in ("join", "sum", "mean"):
         fitting = ("string",) if name == "join" else _NUMBERS
         if kind not in (*fitting, "json"):
@@ -98,7 +104,7 @@ def _is_long(item: Expression) -> bool:
 
 
 def _shown(call: Call) -> str:
-    return f"{show(call.arguments[0])}.{call.operation.replace('list.split', 'str.split')}()"
+    return f"{show(call.arguments[0])}.{_SPELLED.get(call.operation, call.operation)}()"
 
 
 def _split(text: str, by: str, inclusive: bool, _: str = "") -> list[str]:
@@ -210,6 +216,7 @@ OPERATIONS = {
     "split_get": _operation("string string int", "string", _split_get, 2, may_fail=True),
     "split_any": _operation("string string int", "string", _split_get, 2),  # with null_on_oob, so it cannot fail
     "field": _operation("json string", "any", _field, 1),
+    "struct_field": _operation("json string", "any", _field, 1),  # a nested result keeps its type in Parquet output
     "len": _operation("json", "int", lambda values, _: len(checked(values))),
     "get": _operation("json int", "any", _get, 1),
     "contains": _operation("json any", "bool", _contains, 1, takes_nulls=True),
@@ -225,6 +232,7 @@ OPERATIONS = {
     "unique": _operation("json", "json", _unique),
     "n_unique": _operation("json", "int", lambda values, kind: len(_unique(values, kind))),
     "with_nulls": Operation(("json", "json"), "json", _with_nulls, native=False),
+    "if_present": Operation(("json", "int"), "json", lambda values, _: values, native=False),  # a null makes a null
     # Only Python replaces what nulls= of a reader names inside of lists, so native code must not get such a list.
     "decoded": _operation("json", "json", lambda values, _: values, native=False, may_fail=False),
 }

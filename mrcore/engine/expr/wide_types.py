@@ -1,8 +1,8 @@
-"""The types of expressions of wide values (``row_form.WIDE_TYPES``), which only Python computes.
+"""The types of expressions of wide values (``row_form.WIDE_TYPES``).
 
 Each wide argument is wrapped in ``widen``, which makes it a value of the type that the operation needs. Native code
-does not have that operation, so it leaves the step to functions. Arithmetic has operations of its own, without the
-check of the range of int64.
+has that operation only on cells (:mod:`mrcore.engine.expr.cells_operations`), and otherwise leaves the step to Python.
+Arithmetic has operations of its own, without the check of the range of int64.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Keys, conversions and arithmetic of the values that only Python has: numbers of more than 64 bits, and UUIDs."""
+"""Keys, conversions and arithmetic of wide values as Python objects: numbers of more than 64 bits, and UUIDs."""
 
 from __future__ import annotations
 

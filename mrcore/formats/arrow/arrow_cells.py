@@ -8,8 +8,9 @@ from __future__ import annotations
 import functools
 from typing import Any
 
+from mrcore.errors import CorruptionError
 from mrcore.formats.arrow.arrow_library import import_pyarrow
-from mrcore.formats.arrow.arrow_types import changed, without_views
+from mrcore.formats.arrow.arrow_types import without_views
 from mrcore.kernels.values import cells
 from mrcore.kernels.values.cell_types import Layout, is_nested, layout_in, logical_type, scale_of
 
@@ -120,21 +121,10 @@ def _widest(layout: Layout) -> Layout:
     return layout._replace(width=width, children=tuple(map(_widest, layout.children)))
 
 
-@functools.lru_cache(256)
-def _storage_type(kind: Any) -> Any:
-    """Returns the type with the same buffers that has neither extension types nor maps."""
-    arrow = import_pyarrow()
-
-    def change(leaf: Any) -> Any:
-        return _storage_type(leaf.storage_type) if isinstance(leaf, arrow.BaseExtensionType) else leaf
-
-    return changed(kind, change, as_stored=True)
-
-
 def _shape_of(kind: Any) -> tuple[int, int]:
     """Returns the bytes of each offset in an array, and the size of its lists if that is fixed."""
     types = import_pyarrow().types
-    if types.is_list(kind) or types.is_string(kind) or types.is_binary(kind):
+    if types.is_list(kind) or types.is_map(kind) or types.is_string(kind) or types.is_binary(kind):
         return 4, 0
     if types.is_large_list(kind) or types.is_large_string(kind) or types.is_large_binary(kind):
         return 8, 0
@@ -163,7 +153,7 @@ def cells_of(array: Any, layout: Layout, *, checks_values: bool) -> Any:
     plain_type = _without_codes(array.type)
     if plain_type != array.type:
         array = array.cast(without_views(array.type, is_coded=True)).cast(plain_type)
-    sources = list(_sources(array.view(_storage_type(plain_type))))
+    sources = list(_sources(array))
     size = array.nbytes + 4 * len(array)
     try:
         buffers = cells.codec_of(layout).from_arrow(sources, size, checks_values)
@@ -179,7 +169,8 @@ def _without_codes(kind: Any) -> Any:
 
 
 def _sources(array: Any) -> Iterator[tuple[int, ...]]:
-    """Yields the fields of ``mr_arrow_source`` for an array of a storage type, and for all arrays inside it."""
+    """Yields the fields of ``mr_arrow_source`` for an array, and for all arrays inside it."""
+    array = getattr(array, "storage", array)  # view() would do that at any depth, but gives nulls a wrong length
     kind = array.type
     valid, values, text = [*array.buffers()[: kind.num_buffers], None, None, None][:3]
     text_size = 0 if text is None else text.size
@@ -227,14 +218,14 @@ def array_of_cells(binary: Any, wanted: Any) -> Any:
     layout = layout_of(wanted)
     assert layout is not None
     plain_type = _without_codes(wanted)
-    storage_type = _storage_type(plain_type)
-    shapes = list(map(_shape_of, _types_in(storage_type)))
+    shapes = list(map(_shape_of, _types_in(plain_type)))
     parts = cells.codec_of(layout).to_arrow(shapes, *_addresses(binary))
-    array = _assembled(storage_type, iter(parts)).view(plain_type)
+    array = _assembled(plain_type, iter(parts))
     return array if plain_type == wanted else array.cast(wanted)
 
 
 def _types_in(kind: Any) -> Iterator[Any]:
+    kind = getattr(kind, "storage_type", kind)
     yield kind
     for index in range(kind.num_fields):
         yield from _types_in(kind.field(index).type)
@@ -247,10 +238,14 @@ def _addresses(binary: Any) -> tuple[int, int, int, int, int]:
 
 def _assembled(kind: Any, parts: Iterator[tuple[Any, ...]]) -> Any:
     arrow = import_pyarrow()
+    if isinstance(kind, arrow.BaseExtensionType):
+        return kind.wrap_array(_assembled(kind.storage_type, parts))
     length, nulls, *buffers = next(parts)
     if arrow.types.is_null(kind):
         return arrow.nulls(length)
     children = [_assembled(kind.field(index).type, parts) for index in range(kind.num_fields)]
+    if arrow.types.is_map(kind) and (children[0].null_count or children[0].field(0).null_count):  # Arrow would abort
+        raise CorruptionError("a map of an intermediate file is damaged: run the job again")
     own = [None if data is None else arrow.py_buffer(data) for data in buffers[: kind.num_buffers]]
     return arrow.Array.from_buffers(kind, length, own, nulls, children=children or None)
 

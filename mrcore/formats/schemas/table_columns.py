@@ -199,7 +199,7 @@ def _common_field(found: list[FieldType]) -> FieldType | None:
 
 def _layouts_differ(fields: list[FieldType]) -> bool:
     """Whether the values of some types differ in more than how Arrow holds them."""
-    arrow_types = {field.arrow for field in fields if not field.is_null}
+    arrow_types = dict.fromkeys([field.arrow for field in fields if not field.is_null])
     if len(arrow_types) < 2:
         return False
     from mrcore.formats.arrow.arrow_cells import layout_of

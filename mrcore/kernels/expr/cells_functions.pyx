@@ -44,8 +44,8 @@ cdef extern from "expr/mr_nulls.h" nogil:
 
 
 KERNELS = (  # by their number in mr_cell_functions.h
-    "python", "same", "json", "finite_json", "json_field", "uuid_text", "text", "key", "of_key", "limb", "of_limbs",
-    "float", "mean", "int", "rescale", "equal", "less", "add", "subtract", "multiply",
+    "python", "same", "json", "finite_json", "json_field", "uuid_text", "member", "of_members", "text", "key",
+    "of_key", "limb", "of_limbs", "float", "mean", "int", "rescale", "equal", "less", "add", "subtract", "multiply",
 )
 LIMB_BITS = MR_LIMB_BITS
 INT_MIN = -9_223_372_036_854_775_808
@@ -109,8 +109,8 @@ cdef class CellFunction(Function):
         self.call.scale_out = scale_of(result)
         if (kernel == "rescale" and self.call.scale_out < self.call.scale_a) or (takes_nulls and kernel != "python"):
             raise ValueError(f"the kernel {kernel} cannot compute this call")
-        if kernel == "json":
-            self.codec = codec_of(layout_in(arguments[0]))
+        if kernel in ("json", "of_members"):
+            self.codec = codec_of(layout_in(arguments[0] if kernel == "json" else result))
             self.call.layout = self.codec.nodes
         self.decoders = [_decoder(kind) for kind in arguments]
         self.compute = compute

@@ -106,7 +106,7 @@ def bind(str name not None, types, options, layout=None, uint32_t field=0):
     """
     cdef _ListFunction made = _ListFunction()
     *flags, kind = options
-    name = "split_get" if name == "split_any" else name
+    name = {"split_any": "split_get", "struct_field": "field"}.get(name, name)
     if name == "get":
         flags = [False, *flags]
     elif name == "contains" and kind == "json":  # elements of other types than the item's are not equal to it

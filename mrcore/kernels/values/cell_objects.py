@@ -125,7 +125,8 @@ def units_of(value: int | Decimal, scale: int) -> int:
     return int(numerator * 10**scale // denominator)
 
 
-def _member(cell: bytes | None) -> bytes:
+def member_of(cell: bytes | None) -> bytes:
+    """Returns a cell, or a null, as lists and structs hold it."""
     if cell is None:
         return b"\0"
     length = len(cell) + 1
@@ -143,11 +144,11 @@ def _layout_encoder(layout: Layout) -> Encoder:
         cells = [None if value is None else encoders[0](value) for value in values]
         if layout.children[0].width and None not in cells:
             return (len(cells) | _PACKED).to_bytes(4, "little") + b"".join(filter(None, cells))
-        return len(cells).to_bytes(4, "little") + b"".join(map(_member, cells))
+        return len(cells).to_bytes(4, "little") + b"".join(map(member_of, cells))
 
     def encode_fields(values: Any) -> bytes:
         fields = zip(encoders, values, strict=True)
-        return b"".join([_member(None if value is None else encode(value)) for encode, value in fields])
+        return b"".join([member_of(None if value is None else encode(value)) for encode, value in fields])
 
     if layout.kind == "struct":
         return lambda fields: encode_fields([fields[name] for name in layout.names])

@@ -2,24 +2,35 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 from msgspec.structs import replace
 
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.cells_operations import LIMBS
-from mrcore.engine.expr.expressions import Call, Col, Lit
+from mrcore.engine.expr.expressions import Call, Col, Lit, compact, fold
 from mrcore.engine.row_spec import RowAggregate
-from mrcore.kernels.values.cell_types import is_cell, is_wide_cell, logical_type, wide_cell_type
+from mrcore.formats.row_form import PLAIN_TYPES
+from mrcore.kernels.values.cell_types import (
+    is_cell,
+    is_wide_cell,
+    list_layout,
+    logical_type,
+    nested_type,
+    wide_cell_type,
+)
 from mrcore.plan.nodes import GroupBy, Select
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.nodes import Node
 
 _OF_ANY_CELLS = ("count", "first", "last")
 _OF_WIDE_KEYS = ("min", "max", "quantile", "distinct")
+_WITH_NULLS = "list.with_nulls"
 _OF_LIMBS = ("sum", "mean")
 
 
@@ -47,8 +58,52 @@ def can_aggregate(groups: GroupBy, types: Mapping[str, str]) -> bool:
     return True
 
 
-def aggregate_cells(groups: GroupBy, types: Mapping[str, str]) -> Node:
-    """Returns the same groups, made by an aggregation without cells between two projections."""
+def null_flags(groups: GroupBy, readers: Sequence[Node], types: Mapping[str, str]) -> dict[str, str]:
+    """Returns the aggregates that only get nulls put into their lists, each with the one that says where.
+
+    Lists leave nulls out, so the API collects flags beside the values. One list of members is half the work.
+    """
+    if len(readers) != 1 or not isinstance(readers[0], Select) or readers[0].keeps:
+        return {}
+    pairs: dict[tuple[str, ...], None] = {}
+    others: set[str] = set()  # names that are used in another way
+
+    def of_call(call: Call, names: list[str]) -> str:
+        if call.operation == _WITH_NULLS and all(names):
+            pairs[tuple(names)] = None
+        else:
+            others.update(names)
+        return ""
+
+    for _, value in readers[0].columns:
+        others.add(fold(value, lambda leaf: leaf.name if isinstance(leaf, Col) else "", of_call))
+    collected = {one.name: types[one.column] for one in groups.aggregates if one.function == "collect"}
+    uses = Counter([name for pair in pairs for name in pair])
+    free = {name for name, kind in collected.items() if kind in PLAIN_TYPES and uses[name] == 1} - others
+    return {values: flags for values, flags in pairs if values in free and flags in free}
+
+
+def without_flags(expression: Expression, flags: Mapping[str, str]) -> Expression:
+    """Returns an expression for groups whose lists have their nulls already; see :func:`null_flags`."""
+
+    def of_call(call: Call, arguments: list[Expression]) -> Expression:
+        values = arguments[0]
+        has_nulls = call.operation == _WITH_NULLS and isinstance(values, Col) and values.name in flags
+        return values if has_nulls else Call(call.operation, tuple(arguments))
+
+    def of_leaf(leaf: Col | Lit) -> Expression:
+        return leaf
+
+    return compact(fold(expression, of_leaf, of_call))
+
+
+def aggregate_cells(groups: GroupBy, types: Mapping[str, str], flags: Mapping[str, str]) -> Node:
+    """Returns the same groups, made by an aggregation without cells between two projections.
+
+    Args:
+        flags: see :func:`null_flags`. These lists get their nulls, and those of the flags are left out.
+    """
+    columns = {aggregate.name: aggregate.column for aggregate in groups.aggregates}
     before = {name: to_bytes(name, types[name]) for name in groups.by if is_cell(types[name])}
     after = {name: from_bytes(name, types[name]) if name in before else Col(name) for name in groups.shown or groups.by}
     aggregates: dict[str, RowAggregate] = {}
@@ -67,7 +122,13 @@ def aggregate_cells(groups: GroupBy, types: Mapping[str, str]) -> Node:
     for aggregate in groups.aggregates:
         column = aggregate.column
         kind = types[column] if column else ""
-        if not is_cell(kind):
+        if aggregate.name in flags.values():
+            continue
+        if aggregate.name in flags:
+            member = Call("cells.member", (Col(column), Col(columns[flags[aggregate.name]]), Lit(kind), Lit("binary")))
+            aggregates[aggregate.name] = replace(aggregate, column=hidden("member", aggregate.name, member))
+            after[aggregate.name] = Call("cells.of_members", (Col(aggregate.name), Lit(nested_type(list_layout(kind)))))
+        elif not is_cell(kind):
             aggregates[aggregate.name] = aggregate
             after[aggregate.name] = Col(aggregate.name)
         elif aggregate.function in _OF_LIMBS:

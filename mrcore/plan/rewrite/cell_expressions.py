@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.row_form import Column
 
-_CONVERSIONS = ("json_", "dt.seconds", "dt.to_microseconds", "dt.from_microseconds")
+_CONVERSIONS = ("json_", "dt.seconds", "dt.to_microseconds", "dt.from_microseconds", "list.if_present")
 """Prefixes of operations without a kernel whose Python function the kernels can call for each value."""
 _ARGUMENTS_MAX = 3  # that are columns
 

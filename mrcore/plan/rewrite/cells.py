@@ -17,6 +17,7 @@ from collections import defaultdict
 
 from msgspec.structs import replace
 
+from mrcore.engine.analytic.steps import SingleJoin
 from mrcore.engine.expr.expressions import ON_CELLS, Call, Col, Lit, columns_in
 from mrcore.engine.functions.known_columns import KnownColumns, WithoutColumns
 from mrcore.engine.functions.other_keys import KeysAsText
@@ -36,11 +37,18 @@ from mrcore.kernels.values.cell_types import (
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
 from mrcore.plan.properties import columns_of, has_all_columns, schema_of
-from mrcore.plan.rewrite.cell_aggregates import aggregate_cells, can_aggregate, from_bytes, to_bytes
+from mrcore.plan.rewrite.cell_aggregates import (
+    aggregate_cells,
+    can_aggregate,
+    from_bytes,
+    null_flags,
+    to_bytes,
+    without_flags,
+)
 from mrcore.plan.rewrite.cell_expressions import as_objects, field_of, on_cells, with_columns_replaced
 from mrcore.plan.rewrite.json_columns import key_first_and_last
 from mrcore.plan.rewrite.row_columns import state_columns
-from mrcore.plan.schemas import NO_COLUMNS
+from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -51,7 +59,7 @@ if TYPE_CHECKING:
 _ROW_STEPS = nodes.Where | nodes.Select | nodes.Explode
 _STORES = nodes.Limit | nodes.Slice | nodes.RowIndex | nodes.Checkpoint | nodes.Cache
 """These keep rows in column files, and read no value."""
-_CARRIERS = _STORES | nodes.Order | nodes.Best | nodes.Join | nodes.Union | nodes.Write
+_CARRIERS = _STORES | nodes.Order | nodes.Best | nodes.Join | nodes.Over | nodes.Union | nodes.Write
 _PASSING_FUNCTIONS = KnownColumns | WithoutColumns | KeysAsText
 
 
@@ -73,6 +81,7 @@ class _Rewriter:
         self._carried: set[Node] = set()  # a shuffle, a file or a sink gets nested or wide values
         self._opaque: set[Node] = set()  # a node needs objects, so cells would be made for nothing
         self._projected: set[Node] = set()  # only named columns are left, so a scan can read fields by themselves
+        self._null_flags: dict[Node, dict[str, str]] = {}  # of groups whose lists have their nulls already
         for node in reversed(self._nodes):
             self._note_uses(node)
 
@@ -117,6 +126,8 @@ class _Rewriter:
                 return _keyed(node, inputs, [[*node.by, *dict(node.order)]])
             case nodes.Join():
                 return _keyed(node, inputs, [node.left_on, node.right_on])
+            case nodes.Over():
+                return _windows(node, inputs)
             case nodes.Union():
                 return _union(node, inputs)
             case nodes.Cache() if node.cell.stored is not None:
@@ -168,6 +179,8 @@ class _Rewriter:
 
     def _step(self, node: nodes.Where | nodes.Select, rows: Node) -> Node:
         named = node.columns if isinstance(node, nodes.Select) else (("", node.condition),)
+        if self._null_flags.get(node.input):
+            named = tuple([(name, without_flags(value, self._null_flags[node.input])) for name, value in named])
         used = [name for _, value in named for name in columns_in(value)]
         rows, fields = self._fields(node, rows, used)
         types = _types(rows)
@@ -217,10 +230,14 @@ class _Rewriter:
         if self._has_list_cells(node) and all(is_native_type(types[name]) for name in used):
             aggregates = [replace(one, as_cells=one.definition.returns == "list") for one in node.aggregates]
             groups = replace(groups, aggregates=tuple(aggregates))
-        if not any(is_cell(types[name]) for name in used):
-            return key_first_and_last(groups)
-        projection = aggregate_cells(groups, types)
-        return projection.reading((key_first_and_last(projection.inputs[0]),))
+            if not isinstance(rows, nodes.InWindows | nodes.InSessions):  # no projection may follow these
+                self._null_flags[node] = null_flags(node, self._readers[node], types)
+        flags = self._null_flags.get(node, {})
+        pickled = [name for name in used if name not in node.by and _is_of_arrow(node.input, name)]
+        if not flags and not any(is_cell(types[name]) for name in used):
+            return key_first_and_last(groups, pickled)
+        projection = aggregate_cells(groups, types, flags)
+        return projection.reading((key_first_and_last(projection.inputs[0], pickled),))
 
     def _has_list_cells(self, groups: nodes.GroupBy) -> bool:
         """Whether the lists of groups are to be cells. The aggregation itself writes text, and lines for Python."""
@@ -329,6 +346,19 @@ def _keyed(node: Node, inputs: Sequence[Node], keys: Sequence[Sequence[str]]) ->
     return nodes.Select(rows, tuple([(column.name, Col(column.name)) for column in columns_of(node) or ()]))
 
 
+def _windows(node: nodes.Over, inputs: Sequence[Node]) -> Node:
+    """The columns at whose values a window function or an as-of join looks get objects."""
+    step = node.step
+    operands = [step.operands]
+    if isinstance(step, SingleJoin):
+        operands.append((*step.right_operands, *[name for _, name in step.taken]))
+    branches = [
+        _with_objects(rows, {name: kind for name, kind in _cells(rows).items() if name in names})
+        for rows, names in zip(inputs, operands, strict=True)
+    ]
+    return nodes.Over(tuple(branches), step)
+
+
 def _union(union: nodes.Union, branches: Sequence[Node]) -> Node:
     """Columns whose cells differ between the branches get objects."""
     cells = list(map(_cells, branches))
@@ -392,6 +422,13 @@ def _types(rows: Node) -> Mapping[str, str]:
 def _cells(rows: Node) -> dict[str, str]:
     """Returns the types of the columns that have cells."""
     return {column.name: column.type for column in columns_of(rows) or () if is_cell(column.type)}
+
+
+def _is_of_arrow(rows: Node, name: str) -> bool:
+    """Whether a column has nested values, or times of day, from Parquet or Arrow."""
+    field = (schema_of(rows) or NO_COLUMNS).field(name)
+    is_object = field.column.type == "json" and field.logical.unit != TIMEDELTA
+    return is_object and any(origin.column.arrow for origin in field.lineage.origins)
 
 
 def _inner_columns(rows: Node, names: Iterable[str]) -> list[Column]:

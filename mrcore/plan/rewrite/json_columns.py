@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.column_names import BOUNDS, TIMES
-from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, PARSES, Call, Col, fold, literals_of, set_of
+from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, PARSES, Call, Col, Lit, fold, literals_of, set_of
 from mrcore.engine.expr.json_values import key_of
 from mrcore.engine.row_spec import columns_used
 from mrcore.formats.row_form import JsonLines
@@ -32,7 +32,7 @@ from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.row_form import Column
@@ -122,13 +122,17 @@ def _parsed_by_reader(groups: GroupBy) -> GroupBy:
     return msgspec.structs.replace(groups, input=made)
 
 
-def key_first_and_last(groups: Node) -> Node:
-    """Gives keys to ``first`` and ``last`` of a bounded plan, which :func:`key_json_values` leaves for cells."""
+def key_first_and_last(groups: Node, pickled: Collection[str]) -> Node:
+    """Gives keys to ``first`` and ``last`` of a bounded plan, which :func:`key_json_values` leaves for cells.
+
+    Args:
+        pickled: columns that may have values which JSON lacks.
+    """
     assert isinstance(groups, GroupBy)
-    return _groups(groups, spares_first_and_last=False)
+    return _groups(groups, pickled, spares_first_and_last=False)
 
 
-def _groups(node: GroupBy, *, spares_first_and_last: bool) -> Node:
+def _groups(node: GroupBy, pickled: Collection[str] = (), *, spares_first_and_last: bool) -> Node:
     spared = ("first", "last") if spares_first_and_last else ()
     keyed = [
         one for one in node.aggregates
@@ -155,15 +159,21 @@ def _groups(node: GroupBy, *, spares_first_and_last: bool) -> Node:
     kept = [name for name in columns_used(renamed(node.by), aggregates) if name not in keys.values()]
     if windows is not None:
         kept = [*[name for name in kept if name not in BOUNDS], *TIMES]
-    columns = [(name, Col(name)) for name in kept], [(key, _key(node.input, name)) for name, key in keys.items()]
-    rows: Node = Select((windows or node).input, (*columns[0], *columns[1]))
+    columns: list[tuple[str, Expression]] = [(name, Col(name)) for name in kept]
+    for name, key in keys.items():
+        value = Call("cells.pickled", (Col(name), Lit("binary"))) if name in pickled else _key(node.input, name)
+        columns.append((key, value))
+    rows: Node = Select((windows or node).input, tuple(columns))
     if isinstance(windows, InSessions):
         windows = msgspec.structs.replace(windows, by=renamed(windows.by))
     rows = rows if windows is None else windows.reading((rows,))
     results = [(name, _value(node, name, keys[name]) if name in keys else Col(name)) for name in node.shown or node.by]
     for one in node.aggregates:
         is_key = one in keyed and one.definition.returns != "int" and one.column in keys
-        results.append((one.name, _value(node.input, one.column, one.name) if is_key else Col(one.name)))
+        if is_key and one.column in pickled:
+            results.append((one.name, Call("cells.unpickled", (Col(one.name), Lit("json")))))
+        else:
+            results.append((one.name, _value(node.input, one.column, one.name) if is_key else Col(one.name)))
     return Select(GroupBy(rows, renamed(node.by), aggregates, shown=renamed(node.shown)), tuple(results))
 
 

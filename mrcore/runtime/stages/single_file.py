@@ -198,7 +198,7 @@ class _TableFile:
         self._table = table
         self._batches = FixedBatches()
         self._writer: TableWriter | None = None
-        self._is_writing = False
+        self._gate = _Gate()
 
     def take(self, part: TaskResult) -> None:
         with self._writing() as writer, open_input(part.output) as fd:
@@ -219,16 +219,23 @@ class _TableFile:
 
     @contextlib.contextmanager
     def _writing(self) -> Iterator[TableWriter]:
-        self._is_writing = True
+        self._gate.output = self._output
         try:
-            self._writer = self._writer or FORMATS[self._table.form].create(self._pass_on, self._table.columns)
+            self._writer = self._writer or FORMATS[self._table.form].create(self._gate.pass_on, self._table.columns)
             yield self._writer
         finally:
-            self._is_writing = False
+            self._gate.output = None
 
-    def _pass_on(self, data: memoryview) -> None:
-        if self._is_writing:  # else the job has failed, and pyarrow ends the file as its writer is collected
-            self._output.write((bytes(data),))
+
+class _Gate:
+    """Passes the bytes of a writer on. It has an output only while in use: a cycle through pyarrow is never freed."""
+
+    def __init__(self) -> None:
+        self.output: SingleFile | None = None
+
+    def pass_on(self, data: memoryview) -> None:
+        if self.output is not None:  # else the job has failed, and pyarrow ends the file as its writer is collected
+            self.output.write((bytes(data),))
 
 
 def _write_piece(steps: StageSteps, name: str, target: PartWrite, blocks: Iterable[bytes]) -> TaskResult:

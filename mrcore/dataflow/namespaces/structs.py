@@ -1,0 +1,30 @@
+"""The methods of ``.struct``."""
+
+from __future__ import annotations
+
+from typing import NoReturn
+
+from mrcore.dataflow.namespaces import Namespace
+from mrcore.errors import UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.dataflow.expr.expressions import Expr
+
+
+class StructMethods(Namespace):
+    """``col("user").struct``: the methods of structs, and of the objects in JSON."""
+
+    __slots__ = ()
+
+    def field(self, name: str) -> Expr:
+        """The field with this name, which is also the name of the result. Of a null it is null."""
+        if not isinstance(name, str):
+            raise UsageError(f"struct.field({name!r}): pass the name of one field; unnest() makes columns of all")
+        return self._call("list.struct_field", name, False, "").alias(name)  # the plan fills in the type
+
+    def __getitem__(self, name: str) -> Expr:
+        return self.field(name)
+
+    def __iter__(self) -> NoReturn:
+        raise UsageError("an expression has no fields until a job runs: unnest() gives a column for each")
