@@ -11,17 +11,15 @@ from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.plan import nodes
 from mrcore.plan.joins import renamed
 from mrcore.plan.properties import can_be_left, columns_of
-from mrcore.plan.rewrite.semi_join_reduction import is_pure_step
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections import Counter
-    from collections.abc import Container, Sequence
+    from collections.abc import Sequence
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.nodes import Node
-    from mrcore.plan.rewrite.purity import PurityProver
+    from mrcore.plan.rewrite.join_context import JoinContext
 
 RELATIONS_MAX = 16  # of one tree. Ordering takes cubic time, so a longer chain is ordered piece by piece.
 
@@ -65,33 +63,26 @@ class JoinGraph(NamedTuple):
     written: list[tuple[int, int]]
 
 
-def find_join_graphs(
-    plan_nodes: Sequence[Node], hidden: Container[bytes], readers: Counter[bytes], prover: PurityProver
-) -> dict[bytes, JoinGraph]:
-    """Returns the graphs by the digests of their last joins.
-
-    Args:
-        plan_nodes: as :func:`mrcore.plan.nodes.walk` returns them.
-        hidden: the nodes whose order no result shows.
-    """
+def find_join_graphs(context: JoinContext) -> dict[bytes, JoinGraph]:
+    """Returns the graphs by the digests of their last joins."""
     graphs: dict[bytes, JoinGraph] = {}
 
     def graph_of_input(rows: Node, number: int, relations_max: int) -> JoinGraph:
         """Takes the graph of a subtree out of ``graphs``, or else returns that of a single relation."""
         steps = []
         below = rows
-        while readers[below.digest] == 1 and (isinstance(below, nodes.Where) or _only_copies(below)):
+        while not context.is_shared(below) and (isinstance(below, nodes.Where) or _only_copies(below)):
             steps.append(below)
             below = below.inputs[0]
-        is_subtree = readers[below.digest] == 1 and below.digest in graphs
+        is_subtree = not context.is_shared(below) and below.digest in graphs
         is_subtree = is_subtree and len(graphs[below.digest].relations) <= relations_max
-        if is_subtree and all(is_pure_step(step, prover) for step in steps):
+        if is_subtree and all(map(context.is_pure, steps)):
             return _after_steps(graphs.pop(below.digest), steps[::-1])
         output = {column.name: (number, column.name) for column in columns_of(rows) or ()}
         return JoinGraph({number: Relation(rows)}, [], [], output, [])
 
-    for position, join in enumerate(plan_nodes):
-        if not isinstance(join, nodes.Join) or join.digest not in hidden or not _is_movable(join):
+    for position, join in enumerate(context.nodes):
+        if not isinstance(join, nodes.Join) or join.digest not in context.hidden or not _is_movable(join):
             continue
         left = graph_of_input(join.left, 2 * position, RELATIONS_MAX - 1)
         left_keys = [left.output[name] for name in join.left_on]

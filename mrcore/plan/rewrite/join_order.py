@@ -4,7 +4,7 @@ Attributes that joins equate form a class, and any two subplans that share a cla
 products. A small graph is searched by dynamic programming over its subsets, if that takes little of the time that the
 joins will. Otherwise the two subplans with the smallest result are joined until one is left (Fegaras, "A New Heuristic
 for Optimizing Large Queries", DEXA 1998). Estimates are rough, and the program's author may know better, so the written
-order stays unless the cost halves.
+order stays unless the cost falls by a third.
 
 Each table is still scanned as often, so the counters stay, and with them the number of partitions of aggregations that
 follows from all input. The strategy of each new join is chosen at run time.
@@ -14,15 +14,14 @@ from __future__ import annotations
 
 import itertools
 import math
-from collections import Counter
 
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.expr.pruning import renamed
 from mrcore.plan import nodes
 from mrcore.plan.cardinality import Estimator, distinct_left, share_kept
-from mrcore.plan.ordering import nodes_with_hidden_order
 from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite import semi_join_reduction
+from mrcore.plan.rewrite.join_context import JoinContext
 from mrcore.plan.rewrite.join_graph import find_join_graphs
 from mrcore.plan.rewrite.purity import PurityProver
 from mrcore.plan.rewrite.row_columns import state_columns
@@ -31,14 +30,14 @@ from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
     from mrcore.plan.nodes import Node
     from mrcore.plan.rewrite.join_graph import Attribute, JoinGraph, Predicate
 
 INPUT_BYTES_MIN = 1 << 20  # with less input, no order saves the time that it takes to find it
 EXHAUSTIVE_MAX = 9  # relations whose orders are all searched
-COST_RATIO_MAX = 0.5  # of a new order to the written one
+COST_RATIO_MAX = 2 / 3  # of a new order to the written one
 
 # Costs, in units of probing a table with one row.
 BUILD_COST = 10  # of a value that is written to a column file and then added to a table
@@ -56,36 +55,36 @@ def optimize_joins(plan: Node) -> Node:
         return plan
     estimator = Estimator()
     prover = PurityProver()
-    optimized = semi_join_reduction.reduce_aggregations(reorder_joins(plan, estimator, prover), estimator, prover)
+    context = JoinContext(plan, estimator, prover)
+    reordered = reorder_joins(context)
+    if reordered != plan:
+        context = JoinContext(reordered, estimator, prover)
+    optimized = semi_join_reduction.reduce_aggregations(context)
     return plan if optimized == plan else state_columns(optimized)
 
 
-def reorder_joins(plan: Node, estimator: Estimator, prover: PurityProver) -> Node:
+def reorder_joins(context: JoinContext) -> Node:
     """Returns the plan with the cheaper orders. The new nodes do not state their columns yet."""
-    plan_nodes = nodes.walk(plan)
-    hidden = nodes_with_hidden_order(plan_nodes)
-    readers = Counter(source.digest for node in plan_nodes for source in node.inputs)
-    graphs = find_join_graphs(plan_nodes, hidden, readers, prover)
-    fixed = _sizing_scans(plan_nodes, hidden)
+    graphs = find_join_graphs(context)
+    fixed = _sizing_scans(context)
     rebuilt: dict[bytes, Node] = {}
-    for node in plan_nodes:
+    for node in context.nodes:
         graph = None if node.digest in fixed else graphs.get(node.digest)
         cheaper = None
-        if graph is not None and _may_reorder(graph, estimator, readers):
-            search = _Search(graph, estimator, readers, prover)
-            cheaper = search.cheaper_plan(rebuilt)
+        if graph is not None and _may_reorder(graph, context):
+            cheaper = _Search(graph, context).cheaper_plan(rebuilt)
         rebuilt[node.digest] = cheaper or node.reading(tuple([rebuilt[source.digest] for source in node.inputs]))
-    return rebuilt[plan.digest]
+    return rebuilt[context.nodes[-1].digest]
 
 
-def _sizing_scans(plan_nodes: Sequence[Node], hidden: Container[bytes]) -> set[bytes]:
+def _sizing_scans(context: JoinContext) -> set[bytes]:
     """Returns the broadcast joins between a scan and an aggregation whose partitions can show.
 
     The number of these partitions follows from the size of that scan, and behind any other join from all input.
     """
     fixed: set[bytes] = set()
-    for node in plan_nodes:
-        if not isinstance(node, nodes.GroupBy) or node.digest in hidden or not node.by:
+    for node in context.nodes:
+        if not isinstance(node, nodes.GroupBy) or node.digest in context.hidden or not node.by:
             continue
         chain = [node.input]
         while isinstance(chain[-1], nodes.Where | nodes.Select | nodes.Explode) or _is_broadcast(chain[-1]):
@@ -99,12 +98,11 @@ def _is_broadcast(node: Node) -> bool:
     return isinstance(node, nodes.Join) and (node.held or node.how == "cross")
 
 
-def _may_reorder(graph: JoinGraph, estimator: Estimator, readers: Counter[bytes]) -> bool:
+def _may_reorder(graph: JoinGraph, context: JoinContext) -> bool:
     inputs = [relation.rows for relation in graph.relations.values()]
-    # Whether two joins scan a table once or twice depends on their keys and strategies, and counters show it.
-    if len(inputs) < 3 or any(isinstance(rows, nodes.Table) and readers[rows.digest] > 1 for rows in inputs):
+    if len(inputs) < 3 or not all(map(context.may_join_otherwise, inputs)):
         return False
-    return all(estimator.rows(rows) is not None for rows in inputs)
+    return all(context.estimator.rows(rows) is not None for rows in inputs)
 
 
 class _Subplan(NamedTuple):
@@ -134,7 +132,8 @@ class _Subplan(NamedTuple):
 class _Search:
     """Orders one graph. A class of attributes is known by its first member."""
 
-    def __init__(self, graph: JoinGraph, estimator: Estimator, readers: Counter[bytes], prover: PurityProver) -> None:
+    def __init__(self, graph: JoinGraph, context: JoinContext) -> None:
+        estimator = context.estimator
         self._graph = graph
         self._class_of = _key_classes(graph)
         self._keys: dict[int, list[tuple[Attribute, str]]] = {number: [] for number in graph.relations}
@@ -156,7 +155,7 @@ class _Search:
                 unfiltered = unfiltered.input
             self._table_rows[number] = estimator.known_rows(unfiltered)
             names = [name for _, name in self._keys[number]]
-            if reducible := semi_join_reduction.find_reducible(relation.rows, names, readers, prover):
+            if reducible := semi_join_reduction.find_reducible(relation.rows, names, context):
                 self._grouped_rows[number] = estimator.known_rows(reducible.groups.input)
         self._filters = [(_relations_of(predicate), selectivity(predicate.condition)) for predicate in graph.predicates]
 

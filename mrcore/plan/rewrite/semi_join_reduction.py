@@ -9,8 +9,6 @@ The rule applies only where no result shows the order of the join or of the grou
 
 from __future__ import annotations
 
-from collections import Counter
-
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Col, columns_in
@@ -18,18 +16,18 @@ from mrcore.engine.row_spec import columns_used
 from mrcore.formats.row_form import Columnar
 from mrcore.plan import nodes
 from mrcore.plan.joins import SPARED
-from mrcore.plan.ordering import nodes_with_hidden_order, shows_arrival_order
+from mrcore.plan.ordering import shows_arrival_order
 from mrcore.plan.properties import can_be_left, columns_of, has_all_columns
+from mrcore.plan.rewrite.join_context import expressions_of
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.cardinality import Estimator
     from mrcore.plan.nodes import Node
-    from mrcore.plan.rewrite.purity import PurityProver
+    from mrcore.plan.rewrite.join_context import JoinContext
 
 SHARE_MAX = 0.25  # of the groups that may be left, and of the aggregation's rows that the other side may have
 ROWS_MIN = 100_000  # fewer are aggregated in the time that the further steps take
@@ -59,56 +57,45 @@ class _PrivateSelect(nodes.Select, frozen=True, eq=False, kw_only=True):
     reader: bytes
 
 
-def reduce_aggregations(plan: Node, estimator: Estimator, prover: PurityProver) -> Node:
+def reduce_aggregations(context: JoinContext) -> Node:
     """Returns the plan with the semi joins that pay. The new nodes do not state their columns yet."""
-    plan_nodes = nodes.walk(plan)
-    hidden = nodes_with_hidden_order(plan_nodes)
-    readers = Counter(source.digest for node in plan_nodes for source in node.inputs)
     rebuilt: dict[bytes, Node] = {}
-    for node in plan_nodes:
+    for node in context.nodes:
         rebuilt[node.digest] = node.reading(tuple([rebuilt[source.digest] for source in node.inputs]))
         # A broadcast join's right input is small, and its left one must stay a scan; see join_order._sizing_scans().
-        if not isinstance(node, nodes.Join) or node.held or node.digest not in hidden or any(node.floats):
+        if not isinstance(node, nodes.Join) or node.held or node.digest not in context.hidden or any(node.floats):
             continue
         for side, role in ((1, "right"), (0, "left")):
-            other = node.inputs[1 - side]
-            # The other side is stored, and its further readers would not scan it again as the counters have it.
-            if role not in SPARED.get(node.how, ()) or (isinstance(other, nodes.Table) and readers[other.digest] > 1):
+            if role not in SPARED.get(node.how, ()) or not context.may_join_otherwise(node.inputs[1 - side]):
                 continue
-            reducible = find_reducible(node.inputs[side], _keys_of(node, side), readers, prover)
-            key = reducible and _most_selective_key(node, side, reducible, estimator)
+            reducible = find_reducible(node.inputs[side], _keys_of(node, side), context)
+            key = reducible and _most_selective_key(node, side, reducible, context.estimator)
             if reducible and key:
                 rebuilt[node.digest] = _reduced(node, side, reducible, key, rebuilt)
                 break
-    return rebuilt[plan.digest]
+    return rebuilt[context.nodes[-1].digest]
 
 
-def find_reducible(rows: Node, keys: Iterable[str], readers: Counter[bytes], prover: PurityProver) -> Reducible | None:
+def find_reducible(rows: Node, keys: Iterable[str], context: JoinContext) -> Reducible | None:
     """Returns the aggregation from which an input of a join comes, if nobody can tell that it gets fewer groups."""
     names = {key: key for key in keys}
     steps: list[Node] = []
-    while isinstance(rows, nodes.Where | nodes.Select) and readers[rows.digest] == 1 and len(steps) < STEPS_MAX:
+    while isinstance(rows, nodes.Where | nodes.Select) and not context.is_shared(rows) and len(steps) < STEPS_MAX:
         if isinstance(rows, nodes.Select):
             sources = {key: dict(rows.columns).get(name, Col(name)) for key, name in names.items()}
             names = {key: source.name for key, source in sources.items() if isinstance(source, Col)}
         steps.append(rows)
         rows = rows.input
-    if type(rows) is not nodes.GroupBy or readers[rows.digest] > 1 or shows_arrival_order(rows):
+    if type(rows) is not nodes.GroupBy or context.is_shared(rows) or shows_arrival_order(rows):
         return None
     types = _types_of(rows.input)
     names = {key: name for key, name in names.items() if name in rows.by and types.get(name, "float") != "float"}
-    if not names or not _has_plain_input(rows, prover) or not all(is_pure_step(step, prover) for step in steps):
+    if not names or not _has_plain_input(rows, context) or not all(map(context.is_pure, steps)):
         return None
     return Reducible(tuple(steps), rows, names)
 
 
-def is_pure_step(step: Node, prover: PurityProver) -> bool:
-    """Whether all expressions of a filter or a projection are pure."""
-    assert isinstance(step, nodes.Where | nodes.Select)
-    return all(prover.is_pure(expression, step.input) for expression in _expressions_of(step))
-
-
-def _has_plain_input(groups: nodes.GroupBy, prover: PurityProver) -> bool:
+def _has_plain_input(groups: nodes.GroupBy, context: JoinContext) -> bool:
     """Whether a join would read and check the input of an aggregation as the aggregation itself does.
 
     An aggregation leaves out the columns that it does not use, and skips the rows on which its steps fail.
@@ -125,7 +112,7 @@ def _has_plain_input(groups: nodes.GroupBy, prover: PurityProver) -> bool:
             return is_flat and (isinstance(rows.form, Columnar) or not has_unused)
         if not isinstance(rows, nodes.Where | nodes.Select):
             return isinstance(rows, nodes.Join | nodes.GroupBy)
-        if not is_pure_step(rows, prover):
+        if not context.is_pure(rows):
             return False
         if isinstance(rows, nodes.Where):
             needed.update(columns_in(rows.condition))
@@ -194,17 +181,13 @@ def _with_own_scan(rows: Node, used: Sequence[str], reader: bytes) -> Node:
     named = set(used)
     below = rows
     while isinstance(below, nodes.Where | nodes.Select):
-        named.update(*map(columns_in, _expressions_of(below)))
+        named.update(*map(columns_in, expressions_of(below)))
         steps.append(below)
         below = below.input
     if not isinstance(below, nodes.Table):
         return rows
     columns = [(column.name, Col(column.name)) for column in below.columns if column.name in named]
     return nodes.on_top_of(_PrivateSelect(below, tuple(columns), reader=reader), steps)
-
-
-def _expressions_of(step: nodes.Where | nodes.Select) -> list[Expression]:
-    return [step.condition] if isinstance(step, nodes.Where) else [value for _, value in step.columns]
 
 
 def _projected(rows: Node, names: Sequence[str] | None) -> Node:

@@ -1,0 +1,63 @@
+"""What the rules that move joins know of a plan: whose order shows, what is shared, and which steps are pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from mrcore.plan import nodes
+from mrcore.plan.ordering import nodes_with_hidden_order
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.plan.cardinality import Estimator
+    from mrcore.plan.nodes import Node
+    from mrcore.plan.rewrite.purity import PurityProver
+
+
+class JoinContext:
+    """The facts of one plan. The estimator and the prover may have served an earlier form of it.
+
+    Attributes:
+        nodes: inputs first.
+        hidden: the digests of the nodes whose order no result shows.
+    """
+
+    def __init__(self, plan: Node, estimator: Estimator, prover: PurityProver) -> None:
+        self.nodes = nodes.walk(plan)
+        self.hidden = nodes_with_hidden_order(self.nodes)
+        self.estimator = estimator
+        self._prover = prover
+        self._readers = Counter(source.digest for node in self.nodes for source in node.inputs)
+        shuffled = [node for node in self.nodes if isinstance(node, nodes.Join) and not node.held]
+        ordered = [join for join in shuffled if join.digest not in self.hidden]
+        self._shuffled_in_order = {_unprojected_digest(source) for join in ordered for source in join.inputs}
+
+    def is_shared(self, node: Node) -> bool:
+        """Whether a node has several readers."""
+        return self._readers[node.digest] > 1
+
+    def may_join_otherwise(self, rows: Node) -> bool:
+        """Whether an input of a join may get other keys, another side or another strategy.
+
+        Joins that shuffle the same rows alike share that shuffle. Counters then show one scan of a table instead of
+        two, and an ordered join takes over the number of partitions.
+        """
+        is_shared_table = isinstance(rows, nodes.Table) and self.is_shared(rows)
+        return not is_shared_table and _unprojected_digest(rows) not in self._shuffled_in_order
+
+    def is_pure(self, step: Node) -> bool:
+        """Whether all expressions of a filter or a projection are pure; see :mod:`mrcore.plan.rewrite.purity`."""
+        return all(self._prover.is_pure(expression, step.inputs[0]) for expression in expressions_of(step))
+
+
+def expressions_of(step: Node) -> list[Expression]:
+    """Returns those of a filter or a projection."""
+    assert isinstance(step, nodes.Where | nodes.Select)
+    return [step.condition] if isinstance(step, nodes.Where) else [value for _, value in step.columns]
+
+
+@nodes.cached_in_nodes(lambda node: node.inputs if isinstance(node, nodes.Select) else ())
+def _unprojected_digest(node: Node) -> bytes:
+    """Returns the digest of the rows below some projections. Two of these may become equal when columns are pruned."""
+    return _unprojected_digest(node.input) if isinstance(node, nodes.Select) else node.digest
