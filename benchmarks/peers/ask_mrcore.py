@@ -13,6 +13,7 @@ from typing import Any
 from started import answer_as_asked
 
 import mrcore as mr
+from mrcore.resources import cores
 
 NOT_THERE_YET = 3
 
@@ -26,7 +27,8 @@ def main() -> None:
         return mr.read_parquet(path) if path.endswith(".parquet") else mr.read_csv(path)
 
     asked = import_module(f"questions.{chosen}_mrcore")
-    executor = mr.Local(workers=int(workers), memory=os.environ.get("MEMORY"))
+    # With as many cores as workers, the default is what a user would run. It needs no worker for a small job.
+    executor = mr.Local(workers=None if int(workers) == cores() else int(workers), memory=os.environ.get("MEMORY"))
 
     def write_answer(path: str) -> None:
         try:

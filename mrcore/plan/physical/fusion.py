@@ -12,6 +12,9 @@ keeps the Python steps as a fallback for batches that the kernels reject; see :m
 
 from __future__ import annotations
 
+import functools
+from typing import cast
+
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.operators.row_conversions import (
     ON_OTHER_KEYS,
@@ -31,7 +34,8 @@ from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Callable, Collection, Sequence
+    from typing import TypeVar
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.operators import Operator
@@ -39,6 +43,9 @@ if TYPE_CHECKING:
     from mrcore.engine.row_spec import RowStep
     from mrcore.plan.physical.outputs import Emit
     from mrcore.plan.physical.stages import Source, Stage
+
+    Part = TypeVar("Part", Source, Stage)
+    T = TypeVar("T")
 
 Columns = tuple[Column, ...]
 
@@ -57,9 +64,22 @@ class NativeSteps(NamedTuple):
     columns: Columns
 
 
+def _cached(derive: Callable[[Part], T]) -> Callable[[Part], T]:
+    """Keeps what a function derives in its source or stage. Lowering, sizing, the history and the run ask for it."""
+
+    @functools.wraps(derive)
+    def cached(part: Part) -> T:
+        if derive.__name__ not in part.__dict__:
+            part.__dict__[derive.__name__] = derive(part)
+        return cast("T", part.__dict__[derive.__name__])
+
+    return cached
+
+
 # ---- map tasks
 
 
+@_cached
 def scanned(source: Source) -> Scanned:
     """Returns the columns that a source of rows has to read."""
     read = source.read
@@ -117,6 +137,7 @@ def native_steps(operators: Sequence[Operator], columns: Columns, *, are_written
     return NativeSteps(with_last_named(columns, steps), results)
 
 
+@_cached
 def steps_without_fallback(source: Source) -> tuple[RowStep, ...] | None:
     """Returns the native steps of a source, on its :func:`scanned` columns; None if some row may need Python."""
     if not isinstance(source.read, Rows | LeftRows):
@@ -134,6 +155,14 @@ def native_map(stage: Stage, source: Source) -> RowWriting | RowPairing | None:
 
     If the source has a user function on batches, the kernels run only the operators after it.
     """
+    emit = stage.emit if stage.exchange is None else None  # all that the result depends on besides the source
+    known = source.__dict__.get("native_map")
+    if known is None or known[0] is not emit:
+        known = source.__dict__["native_map"] = emit, _native_map(source, emit)
+    return cast("RowWriting | RowPairing | None", known[1])
+
+
+def _native_map(source: Source, emit: Emit | None) -> RowWriting | RowPairing | None:
     operators = source.operators
     if (batches := source.row_batches) is not None:
         columns = batches.columns
@@ -142,8 +171,8 @@ def native_map(stage: Stage, source: Source) -> RowWriting | RowPairing | None:
         columns = scanned(source).columns
     else:
         return None
-    if stage.exchange is None:
-        return _writing(operators, columns, stage.emit)
+    if emit is not None:
+        return _writing(operators, columns, emit)
     # Before a shuffle, the last operator is the key. It packs the rows that the others produce.
     if (key := source.key) is None or (native := native_steps(operators[:-1], columns)) is None:
         return None
@@ -221,6 +250,7 @@ def _typed_names(columns: Columns) -> list[tuple[str, str]]:
 # ---- reduce tasks
 
 
+@_cached
 def native_reduce(stage: Stage) -> tuple[RowMerging, RowWriting] | None:
     """Returns the kernels' arguments for merging a stage's shuffled rows and for writing them; None if Python must."""
     if (merged := _merged(stage)) is None:

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import Source
 
 COLUMN_BYTES = 64 << 10  # that a cursor and its part of a batch take besides pages
+VALUE_BYTES = 8  # at least, of a decoded value
 DICTIONARY_BYTES = 16  # for each entry of a decoded dictionary
 
 
@@ -40,6 +41,7 @@ class ParquetScan(NamedTuple):
         bytes: the most that the native scan would hold, if each column chunk were a single page.
         footer_bytes: of the largest footer, which a task holds besides.
         rows: of all files, estimated if there are many objects; 0 if they are not counted.
+        value_bytes: about what the columns that are read take when they are decoded, with the footers.
     """
 
     by_pyarrow: int
@@ -47,6 +49,14 @@ class ParquetScan(NamedTuple):
     bytes: int
     footer_bytes: int = 0
     rows: int = 0
+    value_bytes: int = 0
+
+
+class _Bytes(NamedTuple):
+    """What the largest row group of a file takes: in the memory of a scan, and for the values of one row."""
+
+    held: int
+    of_row: float
 
 
 def plan_scan(source: Source, inputs: Sequence[Input], *, is_fused: bool) -> ParquetScan:
@@ -69,37 +79,41 @@ def plan_scan(source: Source, inputs: Sequence[Input], *, is_fused: bool) -> Par
         columns = read.columns
     columns = [column for column in columns if not column.in_path]
     reasons = []
-    most = footer_bytes = rows = 0
+    most = footer_bytes = rows = value_bytes = 0
     with expect_footers(some := sampled(inputs)):
         for file in some:
             with contextlib.suppress(InputError), open_input(file.path) as fd, reading(file.path):  # a task reports it
                 footer = open_footer(fd, file.path, read.form)
                 bytes_or_reason = _bytes_of(footer, columns)
                 footer_bytes = max(footer_bytes, footer.size)
-                rows += sum(group.rows for group in footer.row_groups)
+                file_rows = sum(group.rows for group in footer.row_groups)
+                rows += file_rows
                 if isinstance(bytes_or_reason, str):
                     reasons.append(bytes_or_reason)
                 else:
-                    most = max(most, bytes_or_reason)
+                    most = max(most, bytes_or_reason.held)
+                    value_bytes += footer.size + int(file_rows * bytes_or_reason.of_row)
     if len(some) < len(inputs):
         rows = rows * sum(file.bytes for file in inputs) // max(1, sum(file.bytes for file in some))
     most += COLUMN_BYTES * (len(columns) + 1)
-    return ParquetScan(len(reasons), reasons[0] if reasons else "", most, footer_bytes, rows)
+    return ParquetScan(len(reasons), reasons[0] if reasons else "", most, footer_bytes, rows, value_bytes)
 
 
-def _bytes_of(footer: Footer, columns: Sequence[Column]) -> int | str:
-    """Returns the memory for the largest row group of a file, or why pyarrow must read it."""
+def _bytes_of(footer: Footer, columns: Sequence[Column]) -> _Bytes | str:
+    """Returns the bytes for some columns of a file, or why pyarrow must read it."""
     leaves = leaves_of(footer, columns)
     if isinstance(leaves, str):
         return leaves
     if not footer.row_groups:
-        return 0
+        return _Bytes(0, 0)
     group = max(footer.row_groups, key=lambda row_group: (row_group.size, row_group.rows))
     total = 0
+    of_row = 0.0
     for leaf in filter(None, leaves):
         chunk = footer.chunk(group, leaf)
         if reason := why_unreadable(leaf, chunk):
             return reason
         entries = min(chunk.values, chunk.uncompressed_size // 4) if chunk.has_dictionary else 0
         total += chunk.size + chunk.uncompressed_size * (1 + (leaf.physical == BYTE_ARRAY)) + DICTIONARY_BYTES * entries
-    return total
+        of_row += max(VALUE_BYTES, chunk.decoded_size / max(1, group.rows))
+    return _Bytes(total, of_row)

@@ -297,13 +297,21 @@ def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options:
             read = source.read
             if source.reads_input:
                 size = splits[index, number].size if stage.is_fused else splits[index, number].text_bytes
-                work_bytes += size if is_read_natively(stage, source) else PYTHON_COST * size
+                is_native = is_read_natively(stage, source)
+                work_bytes += _of_read_columns(splits[index, number], size) if is_native else PYTHON_COST * size
             elif isinstance(read, Stored):
                 size = sum(part.raw_bytes or part.payload for part in read.parts)
                 work_bytes += size if read.columns else PYTHON_COST * size
             elif isinstance(read, Objects):
                 work_bytes += PYTHON_COST * ITEM_BYTES * len(read.items)
     return work_bytes <= config.SMALL_INPUT
+
+
+def _of_read_columns(splits: Splits, size: int) -> int:
+    """Returns less than the size of some inputs if the native scan decodes only few columns of local Parquet files."""
+    if splits.scan is None or splits.needs_pyarrow or any(source.copy for source in splits.inputs):
+        return size
+    return min(size, splits.scan.value_bytes)
 
 
 def _is_small_input(splits: dict[tuple[int, int], Splits]) -> bool:

@@ -44,8 +44,8 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.scans import Scan
 
 
-class Source(msgspec.Struct, frozen=True):
-    """The operators of some map tasks: a scan, and those that follow it."""
+class Source(msgspec.Struct, frozen=True, dict=True):
+    """The operators of some map tasks: a scan, and those that follow it. Fusion caches its results in ``__dict__``."""
 
     read: Scan
     operators: tuple[Operator, ...] = ()
@@ -138,7 +138,7 @@ class Cell(Protocol):
         """Takes over the files of a job that is done; see :meth:`mrcore.runtime.cache.CacheCell.fill`."""
 
 
-class Stage(msgspec.Struct, frozen=True):
+class Stage(msgspec.Struct, frozen=True, dict=True):
     """A shuffle with the operators before and behind it, or map tasks alone; see the module.
 
     Attributes:
