@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
+from mrcore.engine.expr.pruning import may_fail
 from mrcore.plan import nodes
 from mrcore.plan.ordering import nodes_with_hidden_order
 
@@ -29,13 +30,18 @@ class JoinContext:
         self.estimator = estimator
         self._prover = prover
         self._readers = Counter(source.digest for node in self.nodes for source in node.inputs)
-        shuffled = [node for node in self.nodes if isinstance(node, nodes.Join) and not node.held]
-        ordered = [join for join in shuffled if join.digest not in self.hidden]
+        joins = [node for node in self.nodes if isinstance(node, nodes.Join)]
+        self._uses = Counter(_unprojected_digest(source) for join in joins for source in join.inputs)
+        ordered = [join for join in joins if not join.held and join.digest not in self.hidden]
         self._shuffled_in_order = {_unprojected_digest(source) for join in ordered for source in join.inputs}
 
     def is_shared(self, node: Node) -> bool:
         """Whether a node has several readers."""
         return self._readers[node.digest] > 1
+
+    def is_joined_twice(self, rows: Node) -> bool:
+        """Whether further joins read the same rows, or other columns of them."""
+        return self._uses[_unprojected_digest(rows)] > 1
 
     def may_join_otherwise(self, rows: Node) -> bool:
         """Whether an input of a join may get other keys, another side or another strategy.
@@ -43,8 +49,17 @@ class JoinContext:
         Joins that shuffle the same rows alike share that shuffle. Counters then show one scan of a table instead of
         two, and an ordered join takes over the number of partitions.
         """
-        is_shared_table = isinstance(rows, nodes.Table) and self.is_shared(rows)
-        return not is_shared_table and _unprojected_digest(rows) not in self._shuffled_in_order
+        if isinstance(rows, nodes.Table) and self.is_shared(rows):
+            return False
+        return not self.is_joined_twice(rows) or _unprojected_digest(rows) not in self._shuffled_in_order
+
+    def may_fail(self, rows: Node) -> bool:
+        """Whether the filters and projections that end with a node may fail."""
+        while isinstance(rows, nodes.Where | nodes.Select):
+            if any(map(may_fail, expressions_of(rows))) and not self.is_pure(rows):
+                return True
+            rows = rows.input
+        return False
 
     def is_pure(self, step: Node) -> bool:
         """Whether all expressions of a filter or a projection are pure; see :mod:`mrcore.plan.rewrite.purity`."""

@@ -54,6 +54,8 @@ class JoinGraph(NamedTuple):
         equalities: the pairs of keys of its inner joins.
         output: the attribute for each column of the result, in order.
         written: the joins of the program, inputs first. Each names a relation of its left input and one of its right.
+        has_broadcast: the plan has chosen that strategy for one of them.
+        has_suffix: one of them renames a column.
     """
 
     relations: dict[int, Relation]
@@ -61,6 +63,8 @@ class JoinGraph(NamedTuple):
     predicates: list[Predicate]
     output: dict[str, Attribute]
     written: list[tuple[int, int]]
+    has_broadcast: bool = False
+    has_suffix: bool = False
 
 
 def find_join_graphs(context: JoinContext) -> dict[bytes, JoinGraph]:
@@ -93,12 +97,15 @@ def find_join_graphs(context: JoinContext) -> dict[bytes, JoinGraph]:
             relation = Relation(join.right, join.how, tuple(zip(left_keys, join.right_on, strict=True)))
             right = JoinGraph({2 * position + 1: relation}, [], [], {}, [])
             equalities = []
+        taken = renamed(join, left.output, right.output)
         graphs[join.digest] = JoinGraph(
             left.relations | right.relations,
             [*left.equalities, *right.equalities, *equalities],
             [*left.predicates, *right.predicates],
-            left.output | {new: right.output[old] for new, old in renamed(join, left.output, right.output)},
+            left.output | {new: right.output[old] for new, old in taken},
             [*left.written, *right.written, (min(left.relations), min(right.relations))],
+            join.held or left.has_broadcast or right.has_broadcast,
+            any(new != old for new, old in taken) or left.has_suffix or right.has_suffix,
         )
     return graphs
 

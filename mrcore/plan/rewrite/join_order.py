@@ -19,7 +19,7 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.expr.pruning import renamed
 from mrcore.plan import nodes
 from mrcore.plan.cardinality import Estimator, distinct_left, share_kept
-from mrcore.plan.properties import columns_of
+from mrcore.plan.properties import columns_of, is_native
 from mrcore.plan.rewrite import semi_join_reduction
 from mrcore.plan.rewrite.join_context import JoinContext
 from mrcore.plan.rewrite.join_graph import find_join_graphs
@@ -66,7 +66,7 @@ def optimize_joins(plan: Node) -> Node:
 def reorder_joins(context: JoinContext) -> Node:
     """Returns the plan with the cheaper orders. The new nodes do not state their columns yet."""
     graphs = find_join_graphs(context)
-    fixed = _sizing_scans(context)
+    fixed = _sizing_broadcasts(context)
     rebuilt: dict[bytes, Node] = {}
     for node in context.nodes:
         graph = None if node.digest in fixed else graphs.get(node.digest)
@@ -77,20 +77,26 @@ def reorder_joins(context: JoinContext) -> Node:
     return rebuilt[context.nodes[-1].digest]
 
 
-def _sizing_scans(context: JoinContext) -> set[bytes]:
-    """Returns the broadcast joins between a scan and an aggregation whose partitions can show.
+def _sizing_broadcasts(context: JoinContext) -> set[bytes]:
+    """Returns the broadcast joins that run in the map tasks of a shuffle whose partitions can show.
 
-    The number of these partitions follows from the size of that scan, and behind any other join from all input.
+    The number of partitions follows from what these tasks read, which would be other rows. Only that of a native
+    aggregation follows from all input, unless its tasks scan files.
     """
     fixed: set[bytes] = set()
     for node in context.nodes:
-        if not isinstance(node, nodes.GroupBy) or node.digest in context.hidden or not node.by:
+        is_scalar = isinstance(node, nodes.GroupBy) and not node.by
+        is_shuffle = isinstance(node, nodes.GroupBy | nodes.Order | nodes.Join) and not _is_broadcast(node)
+        if not is_shuffle or is_scalar or node.digest in context.hidden:
             continue
-        chain = [node.input]
-        while isinstance(chain[-1], nodes.Where | nodes.Select | nodes.Explode) or _is_broadcast(chain[-1]):
-            chain.append(chain[-1].inputs[0])
-        if not isinstance(chain[-1], nodes.Join | nodes.GroupBy):
-            fixed.update(step.digest for step in chain)
+        for rows in node.inputs:
+            broadcasts = []
+            while isinstance(rows, nodes.Where | nodes.Select | nodes.Explode) or _is_broadcast(rows):
+                broadcasts += [rows.digest] if _is_broadcast(rows) else []
+                rows = rows.inputs[0]
+            is_native_aggregation = isinstance(node, nodes.GroupBy) and is_native(node)
+            if not is_native_aggregation or not isinstance(rows, nodes.Join | nodes.GroupBy):
+                fixed.update(broadcasts)
     return fixed
 
 
@@ -101,6 +107,12 @@ def _is_broadcast(node: Node) -> bool:
 def _may_reorder(graph: JoinGraph, context: JoinContext) -> bool:
     inputs = [relation.rows for relation in graph.relations.values()]
     if len(inputs) < 3 or not all(map(context.may_join_otherwise, inputs)):
+        return False
+    # A suffix keeps its namesake from being pruned, which may decide whether two projections of a table share a scan.
+    if graph.has_suffix and any(map(context.is_joined_twice, inputs)):
+        return False
+    # The class of an overflow's error depends on the strategy of the next join, which a broadcast has fixed.
+    if graph.has_broadcast and any(map(context.may_fail, inputs)):
         return False
     return all(context.estimator.rows(rows) is not None for rows in inputs)
 

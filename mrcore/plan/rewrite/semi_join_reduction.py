@@ -3,8 +3,8 @@
 ``few.join(many.group_by("k").agg(...), "k")``, the form that a correlated subquery takes in a data frame, becomes
 ``few.join(many.join(few, "k", "semi").group_by("k").agg(...), "k")``. ``few`` is computed once, and stored.
 
-The rule applies only where no result shows the order of the join or of the groups, and only to pure steps
-(:mod:`mrcore.plan.rewrite.purity`). As with a filter on the keys, a group that is left out is not summed.
+The semi join is a filter on the keys, and has the effects that predicate pushdown has: it passes only pure steps
+(:mod:`mrcore.plan.rewrite.purity`), a dropped group is not summed, and the join's partitions follow what is left.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from mrcore.plan.joins import SPARED
 from mrcore.plan.ordering import shows_arrival_order
 from mrcore.plan.properties import can_be_left, columns_of, has_all_columns
 from mrcore.plan.rewrite.join_context import expressions_of
+from mrcore.plan.schemas import unused_name
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -60,18 +61,22 @@ class _PrivateSelect(nodes.Select, frozen=True, eq=False, kw_only=True):
 def reduce_aggregations(context: JoinContext) -> Node:
     """Returns the plan with the semi joins that pay. The new nodes do not state their columns yet."""
     rebuilt: dict[bytes, Node] = {}
-    for node in context.nodes:
+    for position, node in enumerate(context.nodes):
         rebuilt[node.digest] = node.reading(tuple([rebuilt[source.digest] for source in node.inputs]))
-        # A broadcast join's right input is small, and its left one must stay a scan; see join_order._sizing_scans().
-        if not isinstance(node, nodes.Join) or node.held or node.digest not in context.hidden or any(node.floats):
+        # A broadcast join's right input is small, and its left one must not be stored.
+        if not isinstance(node, nodes.Join) or node.held or node.maintain_order or any(node.floats):
             continue
         for side, role in ((1, "right"), (0, "left")):
             if role not in SPARED.get(node.how, ()) or not context.may_join_otherwise(node.inputs[1 - side]):
                 continue
             reducible = find_reducible(node.inputs[side], _keys_of(node, side), context)
-            key = reducible and _most_selective_key(node, side, reducible, context.estimator)
-            if reducible and key:
-                rebuilt[node.digest] = _reduced(node, side, reducible, key, rebuilt)
+            if reducible is None:
+                continue
+            # The groups come in another order, which an ordered join shows if several have one key.
+            is_hidden = node.digest in context.hidden or set(reducible.keys.values()).issuperset(reducible.groups.by)
+            key = _most_selective_key(node, side, reducible, context.estimator) if is_hidden else None
+            if key is not None:
+                rebuilt[node.digest] = _reduced(node, side, reducible, key, position, rebuilt)
                 break
     return rebuilt[context.nodes[-1].digest]
 
@@ -162,15 +167,19 @@ def _most_selective_key(
 
 
 def _reduced(
-    join: nodes.Join, side: int, reducible: Reducible, key: tuple[str, str], rebuilt: dict[bytes, Node]
-) -> Node:  # fmt: skip
+    join: nodes.Join, side: int, reducible: Reducible, key: tuple[str, str], position: int, rebuilt: dict[bytes, Node]
+) -> Node:
+    """Returns a join whose aggregation is behind a semi join. ``position`` is that of the join in its plan."""
     own_key, other_key = key
     groups = reducible.groups
     # A projection with two readers is stored. A table alone would be scanned twice, and count twice.
     other = _projected(rebuilt[join.inputs[1 - side].digest], None)
     used = list(columns_used(groups.by, groups.aggregates))
     grouped = _projected(_with_own_scan(rebuilt[groups.input.digest], used, groups.digest), used)
-    wanted = nodes.Join(grouped, _projected(other, [other_key]), (own_key,), (other_key,), "semi", is_unordered=True)
+    # With equal keys, two of these joins would share the shuffle of a table, and its scan.
+    copy = unused_name(f"{own_key} {position}", used)
+    keyed = nodes.Select(grouped, ((copy, Col(own_key)),), keeps=True)
+    wanted = nodes.Join(keyed, _projected(other, [other_key]), (copy,), (other_key,), "semi", is_unordered=True)
     fewer = nodes.on_top_of(replace(groups, input=wanted, columns=()), reducible.steps)
     return join.reading((other, fewer) if side else (fewer, other))
 

@@ -15,13 +15,14 @@ import functools
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import Select, selection_of
+from mrcore.engine.row_spec import Select, Where, selection_of
 from mrcore.engine.spec import PartWrite, RowSource, TaskSpec, WriteRows
 from mrcore.executors.base import Step
 from mrcore.plan.physical.adaptive_joins import adaptive_join, join_input, may_defer
 from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.outputs import Runs
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
+from mrcore.plan.table_statistics import statistics_of_files
 from mrcore.runtime.stages.left_parts import left_part
 from mrcore.runtime.stages.pipelines import VALUE_BYTES, Pipeline, stored_rows
 from mrcore.runtime.stages.scan_sources import row_sources
@@ -181,9 +182,13 @@ class JoinStrategy:
         read = source.read
         if isinstance(read, Shuffled):
             return left.deferred(read.stage)
+        statistics = None
         if isinstance(read, Rows):
             reads = row_sources(self._steps, self._index, number)
-            count = _rows_in(self._steps.sizing.splits[self._index, number], read)
+            splits = self._steps.sizing.splits[self._index, number]
+            count = _rows_in(splits, read)
+            if source.reads_input and any(isinstance(step, Where) for step in side.steps):
+                statistics = statistics_of_files(splits.inputs, read.form)
             scan = replace(reads[0], spans=(), sides=()) if reads else RowSource((), read.form, scanned(source).columns)
             rows = Pipeline(scan, tuple([task_source.spans for task_source in reads]), count)
         else:
@@ -196,7 +201,7 @@ class JoinStrategy:
                 return stored_rows(left.read_by(self._index, read.stage), side.columns, read.stage)
             else:
                 rows = stored_rows(left.read_by(self._index, read.stage), columns, read.stage)
-        return rows.then(side.steps, left.tables.get((self._index, number), ()))
+        return rows.then(side.steps, left.tables.get((self._index, number), ()), statistics)
 
     def _written(self, rows: Pipeline, *, is_counted: bool = True) -> Pipeline:
         """Returns the same rows in column files, which last as long as the stage."""

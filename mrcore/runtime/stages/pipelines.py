@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from mrcore.engine.row_spec import Lookup, Where, columns_after
+from mrcore.engine.expr.expressions import Col
+from mrcore.engine.row_spec import Lookup, Select, Where, columns_after
 from mrcore.engine.spec import RowSource
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.plan.selectivity import selectivity
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from mrcore.engine.row_spec import RowStep
     from mrcore.engine.spec import Span
     from mrcore.formats.row_form import Column
+    from mrcore.plan.table_statistics import Bounds, TableStatistics
     from mrcore.runtime.stages.left_parts import LeftPart
     from mrcore.runtime.stages.table_steps import Table
 
@@ -66,14 +68,31 @@ class Pipeline(NamedTuple):
         """Whether its rows are in column files as they are."""
         return self.reads_columns and not self.scan.steps
 
-    def then(self, steps: Sequence[RowStep], tables: Sequence[Table] = ()) -> Pipeline:
-        """Returns the pipeline with further steps, whose lookups have these tables by the numbers of their sides."""
+    def then(
+        self, steps: Sequence[RowStep], tables: Sequence[Table] = (), statistics: TableStatistics | None = None
+    ) -> Pipeline:
+        """Returns the pipeline with further steps, whose lookups have these tables by the numbers of their sides.
+
+        Args:
+            statistics: of the files, if the steps directly follow their scan.
+        """
+        scanned = {column.name: column for column in self.scan.columns}  # those that no step has replaced
+
+        def bounds_of(name: str) -> Bounds | None:
+            return statistics.bounds(scanned[name]) if statistics is not None and name in scanned else None
+
         first = len(self.scan.sides)
         kept = 1.0
         all_steps = [*self.scan.steps]
         for step in steps:
-            if isinstance(step, Where):  # a guess must not outweigh the known sizes of the inputs
-                kept *= selectivity(step.condition) ** 0.5
+            if isinstance(step, Where):
+                guess = selectivity(step.condition)
+                estimate = guess if statistics is None else selectivity(step.condition, bounds_of)
+                kept *= guess**0.5 if estimate == guess else estimate  # a guess must not outweigh known sizes
+            elif isinstance(step, Select):
+                for name, value in step.columns:
+                    if value != Col(name):
+                        scanned.pop(name, None)
             elif isinstance(step, Lookup):
                 kept *= 1.0 if step.how in ("left", "anti") else tables[step.side].fraction
                 step = replace(step, side=first + step.side)

@@ -11,8 +11,9 @@ import pytest
 from plan_reference import interpret
 
 import mrcore as mr
-from mrcore import col
+from mrcore import col, config
 from mrcore.plan.nodes import Collect, GroupBy, Join, Table, first_source, walk
+from mrcore.plan.physical import partitions
 from mrcore.plan.rewrite import broadcast_joins, join_order, prepare, semi_join_reduction
 
 HERE = mr.Inline()
@@ -47,7 +48,7 @@ def tables(tmp_path_factory):
     folder = tmp_path_factory.mktemp("random")
     rng = random.Random(57)
     rows_by_path = {}
-    for number, count in enumerate((3, 5, 8, 12, 20)):
+    for number, count in enumerate((3, 5, 8, 12, 20, 4, 6, 7, 9, 10, 11, 14)):
         choices = {"a": [*range(4), None], "b": range(3), "s": ["x", "y"], "f": [0.0, -0.0, 1.0], "v": range(50)}
         rows = [{name: rng.choice(values) for name, values in choices.items()} for _ in range(count)]
         rows[-1]["a"] = 1
@@ -75,11 +76,16 @@ class RandomJoins:
     def query(self):
         rows = self.tree(self.rng.randint(3, 6))
         key, value = self.column(rows), self.column(rows, "int")
-        ending = self.rng.choice(["groups"] * 6 + ["first", "rows"])
+        ending = self.rng.choice(["groups", "ties"] * 3 + ["first", "rows", "correlated", "correlated"])
         if ending == "rows":
             return rows
+        if ending == "correlated":
+            by = self.rng.choice([["a"], ["a", "b"]])
+            groups = self.step(self.rng.choice(self.sources)).group_by(*by).agg(most=mr.max("v"))
+            return rows.join(groups, "a", self.rng.choice(["inner", "left", "anti"]), suffix="_all")
         aggregate = mr.first(value) if ending == "first" else mr.max(value)
-        return rows.group_by(key=col(key).cast(str)).agg(n=mr.count(), value=aggregate)
+        groups = rows.group_by(key=col(key).cast(str)).agg(n=mr.count(), value=aggregate)
+        return groups.sort(col("n") > 3) if ending == "ties" else groups
 
     def column(self, rows, kind=None):
         return self.rng.choice([name for name, own in rows.schema.items() if kind in (own, None)])
@@ -137,27 +143,30 @@ def test_random_joins_keep_their_rows_and_errors(tables, always, monkeypatch, fi
         assert outcome_of(optimized[seed], tables) == outcome_of(written[seed], tables), seed
 
 
-def files_and_counters(rows, folder):
+def files_and_scanned_bytes(rows, folder, is_single):
+    folder.mkdir()
     try:
-        result = rows.write_csv(folder, executor=HERE)
-    except mr.MrcoreError as error:
-        return "overflow" in str(error)
-    is_pruned = "row_groups_skipped" in result.counters  # by the keys of a join, which depends on its strategy
-    read = None if is_pruned else result.counters["records_in"]
-    parts = [(path.name, path.read_bytes()) for path in sorted(folder.glob("part*"))]
-    return parts, result.counters["bytes_in"], read
+        result = rows.write_csv(folder / "part" if is_single else folder, single=is_single, executor=HERE)
+    except mr.MrcoreError as error:  # its subclass depends on the strategy that a join chooses at run time
+        return "overflow" if "overflow" in str(error) else error
+    return [(path.name, path.read_bytes()) for path in sorted(folder.glob("part*"))], result.plan.input_bytes
 
 
 @pytest.mark.sampled(20)
 @pytest.mark.parametrize("first_seed", range(1000, 1100, 5))
-def test_random_joins_keep_their_files_and_counters(tables, always, monkeypatch, tmp_path, first_seed):
-    queries = [RandomJoins(seed, read_all(tables)).query() for seed in range(first_seed, first_seed + 5)]
-    optimized = [files_and_counters(rows, tmp_path / f"new{index}") for index, rows in enumerate(queries)]
-    never(monkeypatch)
-    for index, rows in enumerate(queries):
-        written = files_and_counters(rows, tmp_path / f"old{index}")
-        count = 2 if isinstance(written, tuple) and None in (written[2], optimized[index][2]) else 3
-        assert written is optimized[index] is True or written[:count] == optimized[index][:count], first_seed + index
+def test_random_joins_keep_their_files_and_scans(tables, always, monkeypatch, tmp_path, first_seed):
+    # Each further kilobyte of input makes another partition, and some joins are broadcast by the plan.
+    monkeypatch.setattr(config, "reducers", lambda size: 1 + size // 4000)
+    monkeypatch.setattr(partitions, "ROWS_PART_BYTES", 1000)
+    monkeypatch.setattr(partitions, "FEW_BYTES", 100)
+    monkeypatch.setattr(broadcast_joins, "BROADCAST_BYTES", first_seed % 4 * 2500)
+    for seed in range(first_seed, first_seed + 5):
+        rows = RandomJoins(seed, read_all(tables)).query()
+        is_single = seed % 2 == 0 or isinstance(rows.plan, Join)  # the parts of a reduced join follow what is left
+        optimized = files_and_scanned_bytes(rows, tmp_path / f"new{seed}", is_single)
+        with monkeypatch.context() as patch:
+            never(patch)
+            assert optimized == files_and_scanned_bytes(rows, tmp_path / f"old{seed}", is_single), seed
 
 
 # ---- what is chosen
@@ -238,6 +247,19 @@ def test_an_aggregation_computes_only_the_groups_that_are_joined(shop, large, si
     assert any(isinstance(node, Join) for node in walk(groups)) == is_reduced
     assert first_source(groups).paths == shop["lines"].plan.paths
     assert rows.collect(HERE) == [{"n": size_max * 2000}]
+
+
+@pytest.mark.parametrize("how", ["inner", "left"])
+def test_a_join_that_is_collected_in_order_reduces_its_aggregation(shop, how):
+    rows = shop["items"].filter(col("size") == 3).join(shop["lines"].group_by("item").agg(n=mr.count()), "item", how)
+    assert shape_of(rows) == ("items", ("lines", "items"))
+    assert rows.collect(HERE) == [{"item": item, "size": 3, "n": 200} for item in range(3, 1000, 100)]
+
+
+def test_the_ranges_in_footers_decide_which_side_is_built(shop, large, tmp_path):
+    early = shop["lines"].filter(col("price") < 100)
+    totals = early.join(shop["orders"], "order").group_by("day").agg(n=mr.count())
+    assert totals.write_csv(tmp_path / "out", executor=HERE).counters["map_bytes"] < 20_000  # not all orders
 
 
 def test_the_search_grows_linearly_with_a_chain(shop, large, monkeypatch):
