@@ -198,7 +198,7 @@ def _after_projection(select: nodes.Select, state: _State) -> _State:
         return name if computed.get(name, Col(name) if select.keeps else None) == Col(name) else copies.get(name)
 
     def renamed(names: frozenset[str]) -> frozenset[str]:
-        return frozenset([new_name(name) or "" for name in names])  # no key has an empty name
+        return frozenset([new_name(name) or "" for name in sorted(names)])  # no key has an empty name
 
     sources = {*state.derived, *dict(state.by[:1])}
     derived = [name for name, value in select.columns if not sources.isdisjoint(columns_in(value))]

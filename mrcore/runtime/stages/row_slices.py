@@ -70,8 +70,9 @@ def copy_rows(
 
     Tasks do it, and not the driver: a resumed run finds their results in the journal when the files are gone.
     """
-    spans = [(replace(span_of(part), row_range=(rows.start, rows.stop)),) for part, rows in pieces]
-    sources = [RowSource(of_task, ColumnFiles(), columns) for of_task in spans or [()]]
+    spans = [replace(span_of(part), row_range=(rows.start, rows.stop)) for part, rows in pieces]
+    empty = RowSource((), ColumnFiles(), columns)
+    sources = [replace(empty, spans=(span,)) for span in spans] or [empty]
     grant = steps.grant
     specs = [
         TaskSpec(task, source, (WriteRows(),), PartWrite(columns=columns), grant.memory, grant.survives)

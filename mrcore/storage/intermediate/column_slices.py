@@ -28,7 +28,8 @@ def read_slice(
         offsets: at which their batches begin.
         backward: the rows come from the last to the first, and both their numbers and offsets count from the end.
     """
-    with _SlicedFile(path, names, columns, first_row) as file:
+    file = _SlicedFile(path, names, columns, first_row)
+    with file:
         yield from file.read_slice(columns, rows, offsets, backward=backward)
 
 
