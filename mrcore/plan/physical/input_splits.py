@@ -9,6 +9,7 @@ from collections import Counter
 from msgspec.structs import replace
 
 from mrcore import config
+from mrcore.engine.row_spec import Select, Where
 from mrcore.engine.scan.splits import FILE_COST, plan_equal_splits, plan_splits
 from mrcore.engine.spec import Span
 from mrcore.errors import InputError, UsageError, shown
@@ -17,6 +18,7 @@ from mrcore.formats.discovery.content import check_rows_are_text, packing_of_row
 from mrcore.formats.discovery.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs, partial_record
 from mrcore.formats.discovery.paths import Operands, options_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet, file_format
+from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import Documents, LeftRows, Rows, Text
 from mrcore.storage.inputs import streams
 from mrcore.storage.inputs.mapped import FileState, shown_name
@@ -37,6 +39,7 @@ if TYPE_CHECKING:
 TASKS_MAX = 1 << 20
 SLOW_BYTES = 64 * config.MIB  # of a compressed file that takes seconds to unpack
 DENSITY = 2  # as many bytes of text take as long as one of a compressed column
+WORK_MARGIN = 4  # the steps behind a scan may take much longer than it does, and should still keep many cores busy
 STREAM_BYTES = 256 * config.MIB  # what a stream of rows is taken for that does not end soon
 
 PYTHON_SPLIT_MIN = config.MIB
@@ -61,6 +64,7 @@ class Splits(NamedTuple):
     scan: ParquetScan | None = None  # if the files are Parquet
     needs_pyarrow: bool = False  # to read some of the files
     places: Mapping[bytes, bytes] | None = None  # of intermediate files: where each is, by its made-up path
+    work_bytes: int | None = None  # of text that would take as long as a native scan of large Parquet files, about
 
     @property
     def text_bytes(self) -> int:
@@ -164,7 +168,26 @@ def with_scan(splits: Splits, stage: Stage, source: Source) -> Splits:
     from mrcore.plan.physical.parquet_scans import plan_scan
 
     scan = plan_scan(source, splits.inputs, is_fused=stage.is_fused)
-    return splits._replace(scan=scan, needs_pyarrow=scan.by_pyarrow > 0)
+    splits = splits._replace(scan=scan, needs_pyarrow=scan.by_pyarrow > 0)
+    return splits._replace(work_bytes=_work_bytes(splits, stage, source))
+
+
+def _work_bytes(splits: Splits, stage: Stage, source: Source) -> int | None:
+    """See :mod:`mrcore.plan.physical.scan_work`. Joins and lists make further rows, so they get no estimate."""
+    read = source.read
+    if splits.size <= config.SMALL_INPUT or splits.needs_pyarrow or any(file.copy for file in splits.inputs):
+        return None
+    steps = source.operators if source.key is None or source.key.is_of_join else source.operators[:-1]
+    if not isinstance(read, Rows) or not all(isinstance(step, Where | Select) for step in steps):
+        return None
+    if not is_read_natively(stage, source):
+        return None
+    from mrcore.plan.physical.fusion import scanned
+    from mrcore.plan.physical.scan_work import scan_work
+
+    assert isinstance(read.form, Parquet)
+    columns = read.columns if stage.is_fused else scanned(source).columns
+    return scan_work(splits.inputs, read.form, columns, conditions_on(stage, source))
 
 
 def with_scan_memory(splits: Splits, most: int) -> Splits:
@@ -224,6 +247,8 @@ def split_inputs(
         )  # fmt: skip
     else:
         work = (total + FILE_COST * len(inputs)) * density
+        if splits.work_bytes is not None:
+            work = min(work, WORK_MARGIN * splits.work_bytes + FILE_COST * len(inputs))
         count = equal_count(work, slots, is_native=is_native, is_grouped=is_grouped)
         equal = max(1, -(-total // count))
         tapered = slots if count >= 2 * slots > 2 else 0

@@ -87,6 +87,7 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, slots: int,
     """
     stage = graph.stages[index]
     total = splits.size
+    work = total if splits.work_bytes is None else min(total, max(FEW_BYTES, splits.work_bytes))
     if stage.is_sketched or (stage.grouping is not None and not stage.grouping.by):
         return 1
     maps = graph.stages[graph.maps_of(index)]
@@ -98,12 +99,13 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, slots: int,
     if maps.exchange.by == "range":
         if not total:
             return STREAM_RANGES if is_stream(splits) and not is_index(stage) and stage.line_order is None else 1
-        if stage.grouping is not None and total < 2 * slots * RANGE_BYTES and _is_plain_result(graph, index):
+        if stage.grouping is not None and work < 2 * slots * RANGE_BYTES and _is_plain_result(graph, index):
             return 1  # the samples of map tasks divide it evenly among the slots, and the driver need not take any
         from mrcore.plan.physical.task_bounds import has_visible_parts
 
-        is_one = in_process and not has_visible_parts(graph, index)
-        return 1 if is_one else min(RANGES_MAX, max(1, total // RANGE_BYTES))
+        if has_visible_parts(graph, index):
+            return min(RANGES_MAX, max(1, total // RANGE_BYTES))
+        return 1 if in_process else min(RANGES_MAX, max(1, work // RANGE_BYTES))
     if stage.exchange.by == "range":
         return 1  # the partitions are by hash, and the result is in order: one task merges them all
     if maps is not stage:
@@ -114,7 +116,11 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, slots: int,
     if all(isinstance(emit, Number | Top) for emit in emits):  # no part files: as many as keep the workers busy
         wished = stage.lines.parts if stage.lines is not None else None
         return min(RANGES_MAX, wished or config.reducers(splits.text_bytes))
-    return _inner_parts(total, ROWS_PART_BYTES)
+    if work < total:
+        from mrcore.plan.physical.task_bounds import has_visible_parts
+
+        work = total if has_visible_parts(graph, index) else work
+    return _inner_parts(work, ROWS_PART_BYTES)
 
 
 def _is_plain_result(graph: StageGraph, index: int) -> bool:

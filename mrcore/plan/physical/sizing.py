@@ -28,6 +28,7 @@ from mrcore.formats.row_form import Columnar
 from mrcore.plan.key_checks import check_keys
 from mrcore.plan.options import WORKERS_MAX, check_number, check_options, check_reducers, most_workers
 from mrcore.plan.physical.input_splits import (
+    WORK_MARGIN,
     Splits,
     find_source,
     is_read_natively,
@@ -298,7 +299,7 @@ def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options:
             if source.reads_input:
                 size = splits[index, number].size if stage.is_fused else splits[index, number].text_bytes
                 is_native = is_read_natively(stage, source)
-                work_bytes += _of_read_columns(splits[index, number], size) if is_native else PYTHON_COST * size
+                work_bytes += _of_read_columns(splits[index, number], size, stage) if is_native else PYTHON_COST * size
             elif isinstance(read, Stored):
                 size = sum(part.raw_bytes or part.payload for part in read.parts)
                 work_bytes += size if read.columns else PYTHON_COST * size
@@ -307,10 +308,12 @@ def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options:
     return work_bytes <= config.SMALL_INPUT
 
 
-def _of_read_columns(splits: Splits, size: int) -> int:
+def _of_read_columns(splits: Splits, size: int, stage: Stage) -> int:
     """Returns less than the size of some inputs if the native scan decodes only few columns of local Parquet files."""
     if splits.scan is None or splits.needs_pyarrow or any(source.copy for source in splits.inputs):
         return size
+    if splits.work_bytes is not None:  # an aggregation does little more than the scan, but other stages write each row
+        size = min(size, splits.work_bytes if stage.grouping is not None else WORK_MARGIN * splits.work_bytes)
     return min(size, splits.scan.value_bytes)
 
 
