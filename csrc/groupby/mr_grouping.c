@@ -360,6 +360,8 @@ static void find_at_home(const mr_grouping_table *table, const probe_rows *rows,
     const size_t count = rows->count;
     const uint32_t *slots = table->slots, number_mask = table->number_mask;
     const uint64_t slot_count = table->slot_count, width = table->width, ahead = table->used > CACHED_GROUPS;
+    for (size_t i = 0; ahead && i < count && i < AHEAD; i++) /* a step may have few runs */
+        __builtin_prefetch(&slots[home_of(hashes[i], slot_count)]);
     for (size_t i = 0; i < count; i++) {
         if (ahead)
             __builtin_prefetch(&slots[home_of(hashes[ahead_of(i, count)], slot_count)]);

@@ -40,6 +40,7 @@ int main(void)
         {"distribute", check_distribute},
         {"buckets", check_buckets},
         {"group_shuffle", check_group_shuffle},
+        {"strings", check_strings},
         {"quality", check_quality},
         {"documents", check_corpus_documents},
     };

@@ -121,6 +121,7 @@ void check_line_key(void);
 void check_distribute(void);
 void check_buckets(void);
 void check_group_shuffle(void);
+void check_strings(void);
 void check_quality(void);
 void check_corpus_documents(void);
 

@@ -4,6 +4,7 @@ If nearly every row has a new key, rows bypass the table, and each becomes a rec
 the table would pay again. Exact quantiles of numbers need no series table: their values are logged, and sent in packs.
 Distinct values are counted in a group table of their own for each column, if the memory allows it.
 While the keys ascend, the table is emptied after each trial: its groups will not come again, and it stays in the cache.
+So it is while they are clustered (:mod:`mrcore.engine.rows.clustered_keys`).
 
 All decisions follow from the rows and the spec, so a repeated attempt writes the same file.
 """
@@ -11,6 +12,7 @@ All decisions follow from the rows and the spec, so a repeated attempt writes th
 from __future__ import annotations
 
 from mrcore.engine.column_names import NUMBER
+from mrcore.engine.rows.clustered_keys import ClusterTrial
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import SERIES_BYTES, TRIAL_ROWS, VALUE_BYTES, SeriesTrial
 from mrcore.errors import BudgetError
@@ -86,6 +88,7 @@ class GroupDistributor:
         self._buckets.begin(run)
         self._task, self._rows = task, 0
         self._trials = {number: SeriesTrial(self._values_max) for number in self._counted}
+        self._clusters = {table: ClusterTrial() for table in (self._groups, *self._value_tables.values())}
         self._bypasses, self._may_ascend = False, self._has_int_key
         self._greatest: int | None = None  # key at the end of the last trial
         self._begin_trial(TRIAL_ROWS)
@@ -136,9 +139,12 @@ class GroupDistributor:
             if logs is not None:
                 logs.add(columns, first, added)
             if added == columns.rows:
-                return
+                break
             self._empty_full()
             first = added
+        # Logs pay only with many values of each group.
+        if logs is None and self._clusters[table].should_empty(columns.rows, table.distinct):
+            self._empty_full()
 
     def _choose(self, number: int) -> SeriesTable:
         assert self._series is not None
@@ -163,7 +169,8 @@ class GroupDistributor:
             if added < columns.rows:
                 full = True
                 self._empty(table, number)
-        if trial.note(columns.rows, columns.rows if full else table.distinct - before, full=full):
+        bypasses = trial.note(columns.rows, columns.rows if full else table.distinct - before, full=full)
+        if bypasses or (table in self._clusters and self._clusters[table].should_empty(columns.rows, table.distinct)):
             self._empty(table, number)
 
     def _empty_full(self) -> None:
@@ -177,10 +184,14 @@ class GroupDistributor:
         self._tables_peak = max(self._tables_peak, held_bytes)
         if self._logs is not None and table is self._groups:
             self._writer.add_logs(table, self._logs)
+        sketch = None
+        if table in self._clusters:
+            sketch = self._clusters[table].sketch
+            self._clusters[table].note_emptied()
         if series in self._value_tables:
-            self._writer.add_values(table, series)
+            self._writer.add_values(table, series, sketch)
         else:
-            self._writer.add_table(table)
+            self._writer.add_table(table, sketch)
         table.clear()
 
     # ---- whether the table pays ----

@@ -3,7 +3,7 @@
 :class:`GroupWriter` makes its records (``csrc/groupby/mr_group_records.h``), and :func:`blocks_of` joins the sorted
 records by key for :class:`mrcore.kernels.groupby.gather.GroupReader` (``csrc/groupby/mr_group_blocks.h``).
 """
-from libc.string cimport memcpy, memmove, memset
+from libc.string cimport memcpy, memmove
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.aggregates._c cimport MR_HYPERLOGLOG_RANKS, mr_hyperloglog_count, mr_hyperloglog_estimate
@@ -16,9 +16,51 @@ from mrcore.kernels.values.columns cimport Columns
 
 from mrcore.kernels.values.value import TYPES
 
+cdef extern from "base/mr_hash.h" nogil:
+    void mr_hash_xxh3_all(const uint8_t **keys, const size_t *sizes, size_t count, uint64_t *hashes)
+
+cdef extern from "aggregates/mr_hyperloglog.h" nogil:
+    void add_hash "mr_hyperloglog_add"(uint8_t *registers, unsigned precision, uint64_t hash)
+
+cdef extern from "groupby/mr_group_records.h" nogil:
+    enum: RECORDS_MAX "MR_GROUP_RECORDS"
+    ctypedef struct keyed_records "mr_group_records":
+        size_t count
+        const uint8_t **key
+        size_t *key_size
+
 cdef enum:
     TEXT_BYTES = 32 << 10    # for a batch of records, unless one needs more
     BLOCK_BYTES = 128 << 10  # with a load of buckets, it stays in the L2 cache
+
+
+cdef class KeySketch:
+    """Counts the keys of records.
+
+    Attributes:
+        keys: how many it has seen.
+    """
+
+    cdef Pages registers
+    cdef readonly uint64_t keys
+
+    def __init__(self):
+        self.registers = Pages(1 << _c.MR_GROUP_SKETCH_PRECISION)
+
+    cdef void add(self, const keyed_records *records) noexcept:
+        cdef uint64_t hashes[RECORDS_MAX]
+        cdef size_t index
+        mr_hash_xxh3_all(records.key, records.key_size, records.count, hashes)
+        for index in range(records.count):
+            add_hash(<uint8_t *>self.registers.address, _c.MR_GROUP_SKETCH_PRECISION, hashes[index])
+        self.keys += records.count
+
+    @property
+    def distinct(self):
+        """About how many of them differ."""
+        cdef uint32_t counts[MR_HYPERLOGLOG_RANKS]
+        mr_hyperloglog_count(<uint8_t *>self.registers.address, _c.MR_GROUP_SKETCH_PRECISION, counts)
+        return mr_hyperloglog_estimate(counts, _c.MR_GROUP_SKETCH_PRECISION)
 
 
 cdef class GroupWriter:
@@ -31,12 +73,13 @@ cdef class GroupWriter:
 
     cdef _c.mr_group_records records
     cdef BucketWriter buckets
-    cdef Pages text, sketch, bounds
+    cdef Pages text, bounds
+    cdef KeySketch sketch  # of the groups of single rows, which their partitions' hashes update
     cdef tuple splitters
 
     def __init__(self, BucketWriter buckets not None, splitters=None):
         cdef bytes key
-        self.buckets, self.sketch = buckets, Pages(1 << _c.MR_GROUP_SKETCH_PRECISION)
+        self.buckets, self.sketch = buckets, KeySketch()
         self.splitters = tuple(splitters or ())
         if splitters is not None and len(splitters) + 1 != buckets.buffer.partitions:
             raise ValueError(f"{len(splitters)} splitters for {buckets.buffer.partitions} partitions")
@@ -61,20 +104,24 @@ cdef class GroupWriter:
             self.set_text(max(records.want, <size_t>TEXT_BYTES))
         return 0
 
-    def add_table(self, GroupTable table not None):
+    def add_table(self, GroupTable table not None, KeySketch sketch=None):
         """Adds the groups of a table, or the values of a table for series."""
         cdef size_t next = 0
         while next < table.table.used:
             _c.mr_group_records_of_table(&self.records, &table.table, &next)
+            if sketch is not None:
+                sketch.add(<keyed_records *>&self.records)
             self.distribute(NULL)
 
-    def add_values(self, GroupTable table not None, uint32_t series):
+    def add_values(self, GroupTable table not None, uint32_t series, KeySketch sketch=None):
         """Adds the values of a sorted series, which a table with partials has counted as the last column of its key."""
         cdef size_t next = 0
         if not table.table.has_partials or not table.table.by_count or table.table.apart:
             raise ValueError("this table does not count the values of a series")
         while next < table.table.used:
             _c.mr_group_records_of_values(&self.records, &table.table, series, &next)
+            if sketch is not None:
+                sketch.add(<keyed_records *>&self.records)
             self.distribute(NULL)
 
     def add_rows(self, GroupTable table not None, Columns columns not None, size_t first=0):
@@ -82,7 +129,7 @@ cdef class GroupWriter:
         cdef size_t next = first
         while next < columns.rows:
             _c.mr_group_records_of_rows(&self.records, &table.table, columns.column, columns.rows, &next)
-            self.distribute(<uint8_t *>self.sketch.address if table.table.series == NULL else NULL)
+            self.distribute(<uint8_t *>self.sketch.registers.address if table.table.series == NULL else NULL)
 
     def add_logs(self, GroupTable table not None, ValueLogs logs not None):
         """Adds the logged values of the table's groups, and empties the logs."""
@@ -105,13 +152,11 @@ cdef class GroupWriter:
     @property
     def distinct(self):
         """About how many groups the rows have that were added since :meth:`reset_distinct`."""
-        cdef uint32_t counts[MR_HYPERLOGLOG_RANKS]
-        mr_hyperloglog_count(<uint8_t *>self.sketch.address, _c.MR_GROUP_SKETCH_PRECISION, counts)
-        return mr_hyperloglog_estimate(counts, _c.MR_GROUP_SKETCH_PRECISION)
+        return self.sketch.distinct
 
     def reset_distinct(self):
         """Sets :attr:`distinct` to 0."""
-        memset(self.sketch.address, 0, self.sketch.size)
+        self.sketch = KeySketch()
 
 
 cdef class ValueLogs:
