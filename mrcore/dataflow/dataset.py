@@ -1022,7 +1022,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
         Raises:
             UsageError: a column does not exist, or has values of several types.
         """
-        from mrcore.dataflow.methods.grouped import order_of
+        from mrcore.dataflow.methods.column_checks import order_of
         from mrcore.plan.text_numbers import fit_order
 
         rows = self._rows()
@@ -1057,7 +1057,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
             UsageError: a column does not exist, the key types differ, or two output columns have the same name.
         """
         from mrcore.dataflow.expr.selection import plain_names
-        from mrcore.dataflow.methods.grouped import check_keys_of
+        from mrcore.dataflow.methods.column_checks import check_keys_of
         from mrcore.plan import joins
         from mrcore.plan.coercion import fit_join_keys
 
@@ -1228,7 +1228,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
             UsageError: the column does not exist or holds no times, a duration is invalid, or the order of day and
                 month is ambiguous. A job fails if no row of its bounded input has a time.
         """
-        from mrcore.dataflow.methods.grouped import check_column
+        from mrcore.dataflow.methods.column_checks import check_column
         from mrcore.formats.schemas.time_formats import checked_format
         from mrcore.plan.text_times import detected_format
         from mrcore.windowing.times import parse_duration
@@ -1936,7 +1936,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
     def _deduplicate(self, columns: tuple[str, ...], within: str | Timedelta | None) -> Dataset[T_co]:
         """Drops duplicate events; see :meth:`distinct`."""
-        from mrcore.dataflow.methods.grouped import check_column
+        from mrcore.dataflow.methods.column_checks import check_column
         from mrcore.windowing.times import parse_duration
 
         plan = self._plan

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from mrcore.engine.analytic.steps import Over
+from mrcore.engine.analytic.steps import Over, WindowFunction
 from mrcore.formats.row_form import Column
+from mrcore.kernels.values.cell_types import logical_type
 from mrcore.plan.schemas import PLAIN, Field, Schema, computed_field
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from mrcore.engine.analytic.steps import AnalyticStep, WindowFunction
+    from mrcore.engine.analytic.steps import AnalyticStep
 
 
 def schema_after(step: AnalyticStep, inputs: Sequence[Schema]) -> Schema:
@@ -35,7 +36,7 @@ def _result_field(function: WindowFunction, rows: Schema) -> Field:
         return computed_field(Column(function.name, function.result_type("")), logical)
     argument = rows.field(function.argument)
     source = argument.column
-    if source.type == "json":  # only the lineage knows what is inside the values
+    if logical_type(source.type) == "json":  # only the lineage knows what is inside the values
         return argument._replace(column=Column(function.name, source.type, arrow=source.arrow))
     non_numbers = source.markers if source.type == "string" and not source.numbers else ()  # which error messages show
     column = Column(function.name, source.type, markers=non_numbers)
@@ -54,7 +55,8 @@ def pruned_step(step: AnalyticStep, names: Collection[str]) -> AnalyticStep:
         functions = [
             function for function in step.functions if function.name in names or function.function.endswith("sum")
         ]
-        return replace(step, kept=kept, functions=tuple(functions) or step.functions[:1])
+        cheapest = WindowFunction(step.functions[0].name, "len")  # the node stays, because it decides the part files
+        return replace(step, kept=kept, functions=tuple(functions) or (cheapest,))
     taken = tuple([(new, old) for new, old in step.taken if new in names])
     return replace(step, kept=kept, taken=taken if taken or kept else step.taken[:1]) if kept or step.taken else step
 

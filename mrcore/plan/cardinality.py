@@ -84,6 +84,8 @@ class Estimator:
                 return min(rows, math.prod(self.values(node.input, name).distinct for name in node.by))
             case nodes.Limit():
                 return min(rows, node.limit)
+            case nodes.Over():
+                return self.known_rows(node.inputs[0])
             case nodes.Join():
                 return self._count_joined(node)
         return rows if isinstance(node, _KEEPS_ROWS | nodes.Union) else None
@@ -146,6 +148,8 @@ def _origin_of(node: Node, name: str) -> tuple[Node, str] | None:
         return (node.input, value.name) if isinstance(value, Col) else None
     if isinstance(node, nodes.GroupBy):
         return (node.input, name) if name in node.by else None
+    if isinstance(node, nodes.Over):
+        return (node.inputs[0], name) if name in node.step.kept else None
     if isinstance(node, nodes.Join):
         left, right = [[column.name for column in columns_of(side) or ()] for side in node.inputs]
         return (node.left, name) if name in left else (node.right, dict(renamed(node, left, right)).get(name, name))

@@ -119,6 +119,12 @@ def first_text(rows: Node, name: str, form: type = object) -> str:
     return first_text_in(table, column) or ""
 
 
+def begins_with_time(rows: Node, name: str) -> bool:
+    """Whether the :func:`first_text` of a column is a date or a timestamp."""
+    first = first_text(rows, name)
+    return bool(first) and _is_time(first)
+
+
 def fit_times(rows: Node, expression: Expression, strings: Container[str]) -> Expression:
     """Returns an expression in which text columns are read by their formats, where it converts or compares times.
 

@@ -116,7 +116,7 @@ def column_of(arguments: argparse.Namespace) -> Scan:
     """Returns the plan node that reads the text in the column ``--field``. Other values count as they are written."""
     import msgspec
 
-    from mrcore.dataflow.methods.grouped import check_column
+    from mrcore.dataflow.methods.column_checks import check_column
     from mrcore.formats.row_form import Columnar
     from mrcore.plan.nodes import Scan
 

@@ -39,7 +39,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.cli.printing.json_output import write_json
     from mrcore.cli.printing.output import write_out
     from mrcore.cli.printing.tables import table
-    from mrcore.dataflow.methods.grouped import types_of
+    from mrcore.dataflow.methods.column_checks import types_of
     from mrcore.errors import shown
     from mrcore.formats.csv.csv_dialect import describe, show_dialect
     from mrcore.formats.csv.csv_separators import options_of, show_separators

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.dataflow.methods.grouped import check_column, check_keys_of, types_of
+from mrcore.dataflow.methods.column_checks import check_column, check_keys_of, types_of
 from mrcore.engine.functions.implied_rows import WORD
 from mrcore.errors import UsageError
 from mrcore.plan.properties import columns_of, element_type, fields_of

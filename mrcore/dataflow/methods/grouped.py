@@ -1,34 +1,39 @@
-"""Grouped rows, and the checks of grouping, sorting and aggregated columns."""
+"""Grouped rows, and the checks of aggregated columns."""
 
 from __future__ import annotations
 
 from typing import Any, Generic, NoReturn, Self, TypeVar
 
 from mrcore.dataflow.arguments import explains_methods, missing_name, whole_number
+from mrcore.dataflow.methods.column_checks import (
+    UNSEEN,
+    check_column,
+    check_keys_of,
+    is_timedelta,
+    key_types,
+    order_of,
+    refuse_arrow_value,
+)
 from mrcore.engine.aggregates import Count, Min
 from mrcore.engine.aggregates.registry import identify
-from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import RowAggregate
-from mrcore.errors import UsageError, did_you_mean
+from mrcore.errors import UsageError
 from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan.nodes import GroupBy
-from mrcore.plan.properties import columns_of, fields_of, schema_of
-from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
+from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.text_numbers import PARSED, fit_aggregates, fit_order, tell_of_keys, why_text_in
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Sequence
 
     from mrcore.dataflow.dataset import Dataset
-    from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
 
 DatasetT = TypeVar("DatasetT")
 
-UNSEEN = "unseen"
 _NUMERIC = (*NUMBERS, *DECIMALS, *WIDE_DECIMALS, "uint64")
 
 
@@ -165,7 +170,7 @@ class Grouped(Generic[DatasetT]):
         from mrcore.dataflow.methods.summary import is_number
 
         others = [one for one in columns_of(self._plan) or () if one.name not in self._by and one.type != "bool"]
-        texts = [one.name for one in others if not is_number(one) and not _is_timedelta(self._plan, one.name)]
+        texts = [one.name for one in others if not is_number(one) and not is_timedelta(self._plan, one.name)]
         if method in ("sum", "mean", "median") and texts:
             remedy = f"write agg(mr.col(mr.Int64, mr.Float64).{method}())"
             if why := why_text_in(self._plan, texts[0]):
@@ -235,14 +240,14 @@ def are_plain(results: dict[str, Any]) -> bool:
 def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowAggregate, ...]]:
     """Returns the input node and the checked aggregates. Errors are those of :meth:`Grouped.agg`."""
     plan, aggregates = fit_aggregates(plan, [_checked(name, aggregate) for name, aggregate in results.items()])
-    types = _key_types(plan)
+    types = key_types(plan)
     for made, given in zip(aggregates, results.values(), strict=True):
         for column in [name for name in made.columns if not name.startswith(PARSED)]:
             is_key = made.definition.takes == "any"
             is_carried = made.function == "count" or (made.function in ("first", "last") and plan.is_bounded)
             if not is_carried:
-                _refuse_arrow_value(plan, column)
-            if made.function in ("var", "corr") and _is_timedelta(plan, column):
+                refuse_arrow_value(plan, column)
+            if made.function in ("var", "corr") and is_timedelta(plan, column):
                 raise UsageError(f"{made.name}={given!r} does not take timedeltas: apply dt.total_seconds() first")
             check_column(column, types, is_counted=is_carried, is_key=is_key)
             if types is not None and types[column] == UNSEEN and not is_key:
@@ -269,92 +274,3 @@ def _checked(name: str, aggregate: Any) -> RowAggregate:
 
 def _as_floats(column: str) -> str:
     return f"with types={{{column!r}: 'float'}}, or --type {column}=float"
-
-
-def types_of(columns: Iterable[Column]) -> dict[str, str]:
-    """Returns the types of columns by name; :data:`UNSEEN` where schema inference saw no value."""
-    return {one.name: UNSEEN if one.unseen else one.type for one in columns if not one.name.startswith(HIDDEN)}
-
-
-def _key_types(plan: Node) -> dict[str, str] | None:
-    """Returns :func:`types_of` the columns as groups, joins and sorts take them: timedeltas count microseconds."""
-    columns = fields_of(plan)
-    if columns is None:
-        return None
-    timedeltas = [one.name for one in columns if one.type == "json" and _is_timedelta(plan, one.name)]
-    return types_of(columns) | dict.fromkeys(timedeltas, "int")
-
-
-def _is_timedelta(plan: Node, name: str) -> bool:
-    return (schema_of(plan) or NO_COLUMNS).logical_type(name).unit == TIMEDELTA
-
-
-def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = False, is_key: bool = False) -> None:
-    """Checks that a column exists and has values of one type, as far as columns are known.
-
-    Args:
-        is_counted: the values of the column are only counted, or passed on.
-        is_key: they are only compared for equality, so they may have several types.
-
-    Raises:
-        UsageError: it does not. The error names the columns that there are.
-    """
-    if not isinstance(name, str):
-        raise UsageError(f"a column name must be a str, got {name!r}")
-    if types is None:
-        return
-    if name not in types:
-        known = f"the columns are {', '.join(types)}" if types else "the input has no rows: declare the column types"
-        raise UsageError(f"no column {name!r}{did_you_mean(name, types, known)}")
-    if types[name] == "json" and not is_counted:
-        inner = next((f"use a field, such as {one!r}, or " for one in types if one.startswith(f"{name}.")), "")
-        if is_key and not inner:
-            return
-        raise UsageError(f"column {name!r} is not scalar: {inner}declare a type, such as string, if it is JSON")
-
-
-def check_keys_of(plan: Node, names: Sequence[str]) -> None:
-    """Checks that rows can be grouped or joined by columns. Values of JSON may have several types.
-
-    Raises:
-        UsageError: they cannot.
-    """
-    types = _key_types(plan)
-    for name in names:
-        _refuse_arrow_value(plan, name)
-        check_column(name, types, is_key=True)
-
-
-_KEYS = ("", "list of string", "list of int", "list of float", "list of bool")  # Column.arrow of values that JSON has
-
-
-def _refuse_arrow_value(plan: Node, name: str) -> None:
-    """Refuses a column of Parquet or Arrow that has lists, maps, times of day or the like."""
-    schema = schema_of(plan) or NO_COLUMNS
-    column = schema.get(name) if isinstance(name, str) else None
-    if column is not None and column.type == "json" and column.arrow not in _KEYS and not _is_timedelta(plan, name):
-        inner = next((f"use a field, such as {one!r}, or " for one in schema if one.startswith(f"{name}.")), "")
-        raise UsageError(
-            f"column {name!r} is not scalar: {inner}convert it with a function, as in "
-            f"with_columns(key=key) after: def key(row) -> str: return str(row[{name!r}])"
-        )
-
-
-def order_of(
-    name: str, plan: Node, columns: Sequence[str], descending: bool | Sequence[bool]
-) -> tuple[tuple[str, bool], ...]:
-    """Returns a sort key: pairs of a column and whether it is descending.
-
-    Raises:
-        UsageError: a column does not exist, or ``descending`` has the wrong length.
-    """
-    descends = [descending] * len(columns) if isinstance(descending, bool) else list(descending)
-    if not columns or len(descends) != len(columns):
-        raise UsageError(f"{name}() needs at least one column, and one descending flag for all or for each")
-    types = _key_types(plan)
-    if types is not None:
-        types |= {one.name: one.numbers for one in fields_of(plan) or () if one.numbers}
-    for column in columns:
-        _refuse_arrow_value(plan, column)
-        check_column(column, types)
-    return tuple(zip(columns, descends, strict=True))

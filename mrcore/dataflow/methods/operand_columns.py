@@ -6,10 +6,9 @@ from typing import Any
 
 from mrcore.dataflow.expr.expressions import Expr
 from mrcore.dataflow.expr.selection import column_names
-from mrcore.dataflow.methods.grouped import order_of
+from mrcore.dataflow.methods.column_checks import order_of
 from mrcore.dataflow.methods.row_methods import column, with_only
 from mrcore.engine.expr.expressions import Col
-from mrcore.formats.row_form import PLAIN_TYPES
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS, unused_name
 from mrcore.plan.text_numbers import sort_key_of
@@ -39,7 +38,7 @@ class OperandColumns:
         self.names = column_names(method, rows.plan)
         self._taken = {*reserved, *(schema_of(rows.plan) or ())}
         self._columns = set(self.names)
-        self._temporary: dict[tuple[str, str], str] = {}
+        self._temporary: dict[str, str] = {}
 
     def new_name(self, name: str) -> str:
         """Reserves a name."""
@@ -51,18 +50,18 @@ class OperandColumns:
         """Returns what is known of a column."""
         return (schema_of(self.rows.plan) or NO_COLUMNS).field(name)
 
-    def of(self, values: Expr, use: str = "") -> str:
-        """Returns the column that has some values.
-
-        Args:
-            use: values that only Python has are encoded for their use, so each use gets a column of its own.
-        """
+    def of(self, values: Expr) -> str:
+        """Returns the column that has some values."""
         expression = values.unresolved
-        if type(expression) is not Col or expression.name not in self._columns:
-            expression = Col(self._computed(values, "value"))
-        if not use or self.field(expression.name).column.type in PLAIN_TYPES:
+        if type(expression) is Col and expression.name in self._columns:
             return expression.name
-        return self._computed(Expr(expression), use)
+        identity = repr(expression)  # in which 1, 1.0 and True differ
+        if identity not in self._temporary:
+            name = self.new_name(f"value {len(self._temporary) + 1}")
+            self.rows = self.rows.with_columns(values.alias(name))
+            self._temporary[identity] = name
+            self._columns.add(name)
+        return self._temporary[identity]
 
     def sort_key(self, values: Expr) -> str:
         """Returns the column by which values are sorted, as :meth:`mrcore.Dataset.sort` would.
@@ -72,20 +71,11 @@ class OperandColumns:
         """
         name = self.of(values)
         order_of(self._method, self.rows.plan, [name], False)
-        return self.of(Expr(sort_key_of(self.rows.plan, name)), "key")
+        return self.of(Expr(sort_key_of(self.rows.plan, name)))
 
     def projected(self) -> Dataset[Any]:
         """Returns the rows with exactly these columns. Keys of JSON that no column has are left out, with a note."""
         return with_only(self._method, self.rows, {name: name for name in (*self.names, *self._temporary.values())})
-
-    def _computed(self, values: Expr, use: str) -> str:
-        key = repr(values.unresolved), use  # in which 1, 1.0 and True differ
-        if key not in self._temporary:
-            name = self.new_name(f"{use} {len(self._temporary) + 1}")
-            self.rows = self.rows.with_columns(values.alias(name))
-            self._temporary[key] = name
-            self._columns.add(name)
-        return self._temporary[key]
 
 
 def as_timestamps(operands: OperandColumns, name: str) -> str:

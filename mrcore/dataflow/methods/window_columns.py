@@ -119,7 +119,7 @@ class _Windows:
     # ---- keys
 
     def _partition_key(self, key: Expression) -> str:
-        return self._operands.of(self._as_number(self._operands.of(Expr(key))), "key")
+        return self._operands.of(self._as_number(self._operands.of(Expr(key))))
 
     def _sort_keys(self, order: Sequence[OrderKey]) -> tuple[SortKey, ...]:
         sort_key = self._operands.sort_key
@@ -162,8 +162,7 @@ class _Windows:
         if method.endswith(("sum", "mean")):
             result = self._sum(keys, function, operands.of(values))
         else:
-            use = "extreme" if method.endswith(("min", "max")) else ""
-            result = self._add(keys, replace(function, argument=operands.of(values, use)))
+            result = self._add(keys, replace(function, argument=operands.of(values)))
         return call("dt.from_microseconds", result) if is_timedelta and method != "cum_count" else result
 
     def _rank(self, function: WindowFunction, argument: str, window: Ordered) -> WindowFunction:
@@ -187,7 +186,7 @@ class _Windows:
         kind = operands.field(argument).column.type
         if kind in TIMES:
             raise UsageError(f"{function.name} needs numbers, got {kind}: subtract a time first, or use dt.epoch()")
-        function = replace(function, argument=operands.of(column(argument), "addend"), is_wide=kind in WIDE_TYPES)
+        function = replace(function, argument=argument, is_wide=kind in WIDE_TYPES)
         if not function.is_wide or function.function != "rolling_mean":
             return self._add(keys, function)
         total = self._add(keys, replace(function, function="rolling_sum"))
@@ -206,15 +205,28 @@ class _Windows:
         if isinstance(period, int):
             return replace(function, size=period)
         length = parse_period(period, "window_size")
-        has_local_days = field.logical.zone and not field.logical.is_zone_ignored and re.search("[dw]", period)
-        if not length.months and not has_local_days:
+        zone = "" if field.logical.is_zone_ignored else field.logical.zone
+        if not length.months and not (zone and re.search("[dw]", period)):
             return replace(function, size=length.microseconds)
-        return replace(function, frame_starts=operands.of(column(times).dt.offset_by(f"-{show_period(length)}")))
+        starts = _earlier_by(column(times), f"-{show_period(length)}", zone)
+        return replace(function, frame_starts=operands.of(starts))
 
     def _add(self, keys: Keys, function: WindowFunction) -> Expr:
         function = replace(function, name=self._operands.new_name(function.name))
         self._functions.setdefault(keys, []).append(function)
         return column(function.name)
+
+
+def _earlier_by(times: Expr, offset: str, zone: str) -> Expr:
+    """Moves times on the clocks of a zone. A result that the clocks skip gets the offset of the day before."""
+    if not zone:
+        return times.dt.offset_by(offset)
+
+    def in_zone(local: Expr) -> Expr:
+        return local.dt.replace_time_zone(zone, ambiguous="latest", non_existent="null").dt.convert_time_zone("UTC")
+
+    moved = times.dt.replace_time_zone(None).dt.offset_by(offset)
+    return in_zone(moved).fill_null(in_zone(moved.dt.offset_by("-1d")).dt.offset_by("1d"))
 
 
 def _names_of(rows: nodes.Node) -> tuple[str, ...]:

@@ -1,13 +1,7 @@
 """Turns the values that only Python has into bytes, with which the kernels of windows can work, and back.
 
-Each column has the encoding that its use needs:
-
-===========  ==========================================================================================
-``pickle``   The value is only moved.
-``key``      Equal values have equal bytes, which sort as the values do. They are never decoded.
-``ordered``  The key and then the pickle, for an extreme.
-``wide``     The cell of a wide number (``csrc/values/mr_wide.h``), for a sum.
-===========  ==========================================================================================
+The encodings are those of :mod:`mrcore.plan.rewrite.over_encodings`, and ``pickle`` for a value that is only moved. An
+``ordered`` value is its key and its pickle, and a ``wide`` one its cell (``csrc/values/mr_wide.h``).
 """
 
 from __future__ import annotations
@@ -24,22 +18,25 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-Encodings = tuple[tuple[str, str, str], ...]
-"""The name, the type and the encoding of some columns."""
+Encoding = tuple[str, str, str, str]
+"""The name of a column that is made, that of its source, and the type and the encoding of their values."""
 
 SIZE_BYTES = 4  # behind an ordered value: the size of its key
 
 
 class _ChangeValues:
-    def __init__(self, encodings: Encodings) -> None:
+    def __init__(self, encodings: tuple[Encoding, ...]) -> None:
         self.encodings = encodings
-        self._changes = [(name, self._change_for(kind, encoding)) for name, kind, encoding in encodings]
+        self._changes = [(name, source, self._change_for(kind, use)) for name, source, kind, use in encodings]
 
-    def __reduce__(self) -> tuple[type[_ChangeValues], tuple[Encodings]]:
+    def __reduce__(self) -> tuple[type[_ChangeValues], tuple[tuple[Encoding, ...]]]:
         return type(self), (self.encodings,)
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
-        return row | {name: change(row[name]) for name, change in self._changes if row[name] is not None}
+        changed = dict(row)
+        for name, source, change in self._changes:
+            changed[name] = None if row[source] is None else change(row[source])
+        return changed
 
     def _change_for(self, kind: str, encoding: str) -> Callable[[Any], Any]:
         raise NotImplementedError

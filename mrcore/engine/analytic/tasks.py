@@ -1,6 +1,6 @@
 """The tasks of a stage of window functions or of a single join; :mod:`mrcore.runtime.stages.analytic_tasks` plans them.
 
-The input is in column files, and is divided into *ranges* of consecutive rows. There are three phases:
+The input is in column files or in Parquet, and is divided into *ranges* of consecutive rows. There are three phases:
 
 ``distribute``
     Reads the operands of a range with the position of each row, and shuffles them by a hash of their key.
@@ -26,11 +26,12 @@ from mrcore.engine.analytic.batch_runs import BlockWriter, read_partition
 from mrcore.engine.analytic.evaluation import Batches, build_join, compute_window
 from mrcore.engine.analytic.steps import AnalyticStep, Over, SingleJoin
 from mrcore.engine.parts import open_part
-from mrcore.engine.scan.column_rows import ColumnReader
+from mrcore.engine.scan.row_reader import held_by_reader, reader_of
+from mrcore.engine.scan.unpacking import plain
 from mrcore.engine.spec import AnalyticTask, PartWrite, RowSource, ShuffleWrite, TaskResult
 from mrcore.errors import CorruptionError
-from mrcore.formats.row_form import ROW_NUMBER
-from mrcore.kernels.analytic.arrays import Array, ArrayReader, Workspace
+from mrcore.formats.row_form import ROW_NUMBER, Parquet
+from mrcore.kernels.analytic.arrays import Array, ArrayReader, RowNumbers, Workspace
 from mrcore.kernels.analytic.partition_order import PartitionKeys
 from mrcore.kernels.formats.chunks import BatchEncoder
 from mrcore.kernels.values.columns import BATCH
@@ -68,8 +69,11 @@ class _Task:
         self._step: AnalyticStep = msgspec.msgpack.decode(self.work.step, type=AnalyticStep)
         self._right_columns = self._source.sides[0].columns if self._source.sides else ()
         self._results = self._step.results(self._source.columns, self._right_columns)
+        memory = spec.memory - BUFFER_BYTES
+        if isinstance(self._source.form, Parquet):
+            memory -= held_by_reader(self._source.form, self._source.spans, spec.memory)
         # Not a method, whose cycle would keep the arrays until the next garbage collection.
-        self._workspace = Workspace(max(0, spec.memory - BUFFER_BYTES), lambda size: _map_file(size, env, cleanup))
+        self._workspace = Workspace(max(0, memory), lambda size: _map_file(size, env, cleanup))
 
     # ---- the phases
 
@@ -80,7 +84,7 @@ class _Task:
             rows = self._right_rows()
             partition_by = step.right_by
         else:
-            rows = self._scan(self._source.spans, (*self._operands(), ROW_NUMBER))
+            rows = _numbered(self._scan(self._source.spans, self._operands()), _first_position(self._source.spans))
             partition_by = step.partition_by
         names = [column.name for column in rows.columns]
         keys = PartitionKeys(self._workspace, _types(rows.columns), [names.index(name) for name in partition_by])
@@ -147,11 +151,11 @@ class _Task:
         elif isinstance(step, Over):
             results = compute_window(step, self._scan(spans, self._operands()), self._workspace)
         else:
-            rows = self._scan(spans, self._columns((*step.kept, *step.operands)))
+            rows = self._scan(spans, self._columns((*step.kept, *step.operands)), is_last=True)
             join = build_join(step, self._right_rows(), rows.columns, step.kept, self._workspace)
             yield from map(join.run, rows.batches)
             return
-        kept = self._scan(spans, self._columns(step.kept))
+        kept = self._scan(spans, self._columns(step.kept), is_last=True)
         reader = ArrayReader(results, _types(kept.columns), range(len(kept.columns)))
         if not kept.columns:
             yield from (reader.read(first, min(BATCH, kept.rows - first)) for first in range(0, kept.rows, BATCH))
@@ -167,7 +171,7 @@ class _Task:
         spans = self._source.spans
         arrays = [Array(self._workspace, column.type, _count_rows(spans)) for column in self._results]
         has_positions = len(work.runs) > 1
-        first_position = spans[0].rows + (spans[0].row_range or (0,))[0] if spans else 0
+        first_position = _first_position(spans)
         for batch in self._read_runs(work.runs, (ROW_NUMBER, *self._results) if has_positions else self._results):
             for column, array in enumerate(arrays):
                 if has_positions:
@@ -199,7 +203,8 @@ class _Task:
         work = self.work
         if work.right_runs:
             return Batches(self._right_columns, work.right_rows, self._read_runs(work.right_runs, self._right_columns))
-        return self._scan(self._source.sides[0].spans, self._right_columns)
+        (side,) = self._source.sides
+        return self._read(side)
 
     def _operands(self) -> tuple[Column, ...]:
         return self._columns(self._step.operands)
@@ -208,17 +213,24 @@ class _Task:
         columns = {column.name: column for column in self._source.columns}
         return tuple([columns[name] for name in dict.fromkeys(names)])
 
-    def _scan(self, spans: Sequence[Span], columns: tuple[Column, ...]) -> Batches:
-        rows = _count_rows(spans)
+    def _scan(self, spans: Sequence[Span], columns: tuple[Column, ...], *, is_last: bool = False) -> Batches:
+        """Returns some left rows. Only the last scan of a range counts as progress."""
+        return self._read(RowSource(tuple(spans), self._source.form, columns), is_last=is_last)
+
+    def _read(self, source: RowSource, *, is_last: bool = False) -> Batches:
+        env = self._env
+        rows = _count_rows(source.spans)
 
         def read() -> Iterator[Columns]:
-            reader = ColumnReader(RowSource((), self._source.form, columns), self._env.progress)
-            for span in spans:
-                yield from reader.batches(self._env.located(span))
+            progress = env.progress if is_last else lambda size: env.progress(0)
+            reader = reader_of(source, self._spec.memory, progress, folder=env.folder)
+            for span in map(env.located, source.spans):
+                with plain(span, source, env) as readable:
+                    yield from reader.batches(readable)
             if reader.rows != rows:
-                raise CorruptionError(f"the column files of a window have {reader.rows:,} rows instead of {rows:,}")
+                raise CorruptionError(f"the input of a window has {reader.rows:,} rows instead of {rows:,}")
 
-        return Batches(columns, rows, read())
+        return Batches(source.columns, rows, read())
 
     def _read_runs(self, names: Sequence[bytes], columns: Sequence[Column]) -> Iterator[Columns]:
         partition = self._spec.task
@@ -254,6 +266,16 @@ def _map_file(size: int, env: TaskEnv, cleanup: contextlib.ExitStack) -> mmap.mm
     with writing(env.output), tempfile.TemporaryFile(dir=os.fsdecode(os.path.dirname(env.output))) as file:
         os.posix_fallocate(file.fileno(), 0, size)
         return mmap.mmap(file.fileno(), size)
+
+
+def _numbered(source: Batches, first: int) -> Batches:
+    """Returns the rows with their positions in one more column."""
+    numbers = RowNumbers(_types(source.columns), first)
+    return Batches((*source.columns, ROW_NUMBER), source.rows, map(numbers.add, source.batches))
+
+
+def _first_position(spans: Sequence[Span]) -> int:
+    return spans[0].rows + (spans[0].row_range or (0,))[0] if spans else 0
 
 
 def _count_rows(spans: Iterable[Span]) -> int:

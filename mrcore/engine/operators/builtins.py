@@ -49,7 +49,7 @@ _ANALYTIC = "mrcore.engine.analytic.python_values"
 _SAMPLES = "mrcore.engine.functions.sampled"
 _WINDOWS = "mrcore.engine.functions.window_functions"
 _SESSIONS = {"gap": int, "grace": int, "close_delay": int, "names": _Names}
-_ENCODINGS = {"encodings": tuple[tuple[str, str, str], ...]}
+_ENCODINGS = {"encodings": tuple[tuple[str, str, str, str], ...]}
 _GROUPS = {"by": _Names, "aggregates": tuple[RowAggregate, ...], "shown": _Names, "wide": _Names}
 
 BUILTINS: dict[str, Definition] = {

@@ -227,3 +227,30 @@ cdef class ArrayReader:
         self.joined.rows = rows
         self.joined.owner = batch
         return self.joined
+
+
+cdef class RowNumbers:
+    """Gives batches of these types one more column, which counts their rows from ``first`` on."""
+
+    cdef Columns own, joined
+    cdef uint64_t next_number
+
+    def __init__(self, types, uint64_t first):
+        self.own = Columns(["int"])
+        self.joined = Columns([*types, "int"])
+        self.next_number = first
+
+    def add(self, Columns batch not None):
+        """Returns the next batch with its numbers. It is valid until the next call."""
+        cdef size_t row, column
+        if batch.types != self.joined.types[:-1]:
+            raise ValueError(f"a batch of {batch.types}, not of {self.joined.types[:-1]}")
+        for column in range(batch.count):
+            self.joined.column[column] = batch.column[column]
+        for row in range(batch.rows):
+            self.own.column[0].numbers[row] = self.next_number + row
+        self.next_number += batch.rows
+        self.joined.column[batch.count] = self.own.column[0]
+        self.joined.rows = batch.rows
+        self.joined.owner = batch
+        return self.joined

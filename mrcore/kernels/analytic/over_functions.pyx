@@ -14,8 +14,7 @@ FUNCTIONS = (
 )  # by their numbers in mr_over.h
 
 
-def result_type(str function not None, str argument_type not None):
-    """Returns the type of a function's results."""
+cdef str result_type(str function, str argument_type):
     if function in ("rank_average", "rolling_mean"):
         return "float"
     return "int" if function == "len" or function.startswith("rank") or function.endswith("count") else argument_type

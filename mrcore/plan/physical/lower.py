@@ -18,7 +18,7 @@ from mrcore.engine.operators.user_functions import PythonFunction, wrap
 from mrcore.engine.row_spec import Grouping, Lookup, Select, columns_after, columns_used, prune, selection_of
 from mrcore.errors import UsageError
 from mrcore.formats.registry import COLUMNAR
-from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles, logical_column
+from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles, Parquet, logical_column
 from mrcore.kernels.values.cell_types import is_cell
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
@@ -338,12 +338,12 @@ class _Lowering:
         return Stage(tuple(sources))
 
     def _over(self, node: nodes.Over, inputs: list[Stage]) -> Stage:
-        """Each input is left in column files, where the tasks can count its rows and read them twice."""
+        """The rows of each input must be counted and read twice, so they are in column files, or in Parquet."""
         of_inputs = required_of_inputs(node, self._required[node.digest])
-        sources = [
-            self._materialize(rows, columns, ordered=required is Required.LOGICAL).sources[0]
-            for rows, columns, required in zip(inputs, node.columns, of_inputs, strict=True)
-        ]
+        sources: list[Source] = []
+        for rows, columns, required in zip(inputs, node.columns, of_inputs, strict=True):
+            source = _plain_scan(rows, columns, takes_parquet=not sources)
+            sources.append(source or self._materialize(rows, columns, ordered=required is Required.LOGICAL).sources[0])
         given = {column.name: column for column in node.columns[0]}
         columns = (*[given[name] for name in node.step.kept], *node.step.results(*node.columns))
         return self._close_as_rows(Stage(tuple(sources), reducer=reducers.Analytic(node.step)), columns)
@@ -582,6 +582,25 @@ def _only_scans_rows(stage: Stage) -> bool:
     """Whether an open stage does nothing but read the column files of an earlier one."""
     read = stage.sources[0].read
     return isinstance(read, LeftRows) and stage == Stage((Source(read),))
+
+
+def _plain_scan(stage: Stage, columns: Columns, *, takes_parquet: bool) -> Source | None:
+    """Returns the scan of some columns, if an open stage only selects these of column files or of Parquet."""
+    source = stage.sources[0]
+    read = source.read
+    is_parquet = isinstance(read, Rows) and isinstance(read.form, Parquet) and read.sample is None
+    if stage != Stage((Source(read, source.operators),)) or not isinstance(read, Rows | LeftRows):
+        return None
+    if isinstance(read, Rows) and not (is_parquet and takes_parquet):
+        return None
+    for step in source.operators:
+        if not isinstance(step, Select) or any(value != Col(name) for name, value in step.columns):
+            return None
+    stored = {(column.name, column.type): column for column in read.columns if column != ROW_NUMBER}
+    if not all((column.name, column.type) in stored for column in columns):
+        return None
+    scanned = tuple([stored[column.name, column.type] for column in columns])
+    return Source(msgspec.structs.replace(read, columns=scanned))
 
 
 def _never_falls_back(source: Source) -> bool:

@@ -260,7 +260,7 @@ class HashAggregate(FusedReducer, frozen=True):
 class Analytic(FusedReducer, frozen=True):
     """Computes window functions, or joins each row with one partner. It shuffles by itself, if it has to.
 
-    Its sources are the column files of earlier stages; see :mod:`mrcore.runtime.stages.analytic_tasks`.
+    Its sources are scans without operators; see :mod:`mrcore.runtime.stages.analytic_tasks`.
     """
 
     step: AnalyticStep

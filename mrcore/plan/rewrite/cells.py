@@ -47,6 +47,7 @@ from mrcore.plan.rewrite.cell_aggregates import (
 )
 from mrcore.plan.rewrite.cell_expressions import as_objects, field_of, on_cells, with_columns_replaced
 from mrcore.plan.rewrite.json_columns import key_first_and_last
+from mrcore.plan.rewrite.over_encodings import result_sources, with_encoded_operands
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
 
@@ -347,16 +348,30 @@ def _keyed(node: Node, inputs: Sequence[Node], keys: Sequence[Sequence[str]]) ->
 
 
 def _windows(node: nodes.Over, inputs: Sequence[Node]) -> Node:
-    """The columns at whose values a window function or an as-of join looks get objects."""
+    """Returns a window or a single join. It moves any cells and adds wide ones, and compares wide ones as bytes."""
     step = node.step
-    operands = [step.operands]
+    names = [list(schema_of(rows) or ()) for rows in inputs]
+    _, operands = with_encoded_operands(step, names, list(map(_cells, inputs)))
+    used = [{operand.source for operand in of_side} for of_side in operands]
+    wide = [{name for name, kind in _cells(rows).items() if is_wide_cell(kind)} for rows in inputs]
     if isinstance(step, SingleJoin):
-        operands.append((*step.right_operands, *[name for _, name in step.taken]))
-    branches = [
-        _with_objects(rows, {name: kind for name, kind in _cells(rows).items() if name in names})
-        for rows, names in zip(inputs, operands, strict=True)
-    ]
-    return nodes.Over(tuple(branches), step)
+        key_pairs = zip(step.partition_by, step.right_by, strict=True)
+        if any((left in wide[0]) != (right in wide[1]) for left, right in key_pairs):
+            wide = [set(), set()]  # Python encodes keys in another way
+    step, operands = with_encoded_operands(step, names, wide)
+    sides = []
+    decoded: dict[str, Expression] = {}
+    for side, sources in enumerate(result_sources(step)):
+        cells = _cells(inputs[side])
+        objects = {name: kind for name, kind in cells.items() if name in used[side] and name not in wide[side]}
+        encoded = {
+            name: Col(source) if use == "wide" else to_bytes(source, cells[source])
+            for name, source, use in operands[side]
+        }
+        sides.append(_with_columns(_with_objects(inputs[side], objects), encoded))
+        extremes = {name: cells[source] for name, source, use in operands[side] if use == "ordered"}
+        decoded |= {new: from_bytes(new, extremes[old]) for new, old in sources.items() if old in extremes}
+    return _with_columns(nodes.Over(tuple(sides), step), decoded)
 
 
 def _union(union: nodes.Union, branches: Sequence[Node]) -> Node:

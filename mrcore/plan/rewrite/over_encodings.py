@@ -1,67 +1,115 @@
-"""Gives an :class:`~mrcore.plan.nodes.Over` node bytes in place of the values that only Python has."""
+"""Gives an :class:`~mrcore.plan.nodes.Over` node bytes in place of the values that its kernels cannot compare or add.
+
+One column may have several uses, each of which needs an encoding of its own:
+
+===========  ===============================================================================================
+``key``      of a partition, a sort or a join. Equal values have equal bytes, which sort as the values do.
+``ordered``  of an extreme. The bytes sort as the values do, and can be decoded.
+``wide``     of a sum of wide numbers.
+===========  ===============================================================================================
+"""
 
 from __future__ import annotations
+
+from msgspec.structs import replace
 
 from mrcore.engine.analytic.steps import Over
 from mrcore.engine.operators.builtins import Builtin
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
 from mrcore.plan.properties import can_be_left
+from mrcore.plan.schemas import unused_name
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Collection, Sequence
 
-    from mrcore.engine.analytic.python_values import Encodings
-    from mrcore.engine.analytic.steps import AnalyticStep
+    from mrcore.engine.analytic.python_values import Encoding
+    from mrcore.engine.analytic.steps import AnalyticStep, WindowFunction
     from mrcore.plan.nodes import Node
+
+    Rename = Callable[[int, str, str], str]  # of an input's number, a column and its use
+
+
+class Operand(NamedTuple):
+    """A new column, which has the values of another in the encoding for a use."""
+
+    name: str
+    source: str
+    use: str
+
+
+def with_encoded_operands(
+    step: AnalyticStep, names: Sequence[Collection[str]], encoded: Sequence[Collection[str]]
+) -> tuple[AnalyticStep, list[list[Operand]]]:
+    """Returns a step that has a new column for each use of some columns, and these for each input.
+
+    Args:
+        names, encoded: for each input all its columns, and those that need an encoding.
+    """
+    operands: list[dict[Operand, None]] = [{} for _ in names]
+
+    def rename(side: int, name: str, use: str) -> str:
+        if name not in encoded[side]:
+            return name
+        operand = Operand(unused_name(f"{name} as {use}", names[side]), name, use)
+        operands[side][operand] = None
+        return operand.name
+
+    return _renamed(step, rename), list(map(list, operands))
+
+
+def _renamed(step: AnalyticStep, rename: Rename) -> AnalyticStep:
+    partition_by = tuple([rename(0, name, "key") for name in step.partition_by])
+    if isinstance(step, Over):
+        functions = tuple([_renamed_function(function, rename) for function in step.functions])
+        return replace(step, partition_by=partition_by, functions=functions)
+    right_by = tuple([rename(1, name, "key") for name in step.right_by])
+    return replace(step, partition_by=partition_by, right_by=right_by)
+
+
+def _renamed_function(function: WindowFunction, rename: Rename) -> WindowFunction:
+    order = tuple([replace(key, column=rename(0, key.column, "key")) for key in function.order])
+    argument = function.argument
+    if function.function.startswith("rank"):
+        argument = rename(0, argument, "key")
+    elif function.function.endswith(("min", "max")):
+        argument = rename(0, argument, "ordered")
+    elif function.is_wide:
+        argument = rename(0, argument, "wide")
+    return replace(function, argument=argument, order=order)
+
+
+def result_sources(step: AnalyticStep) -> list[dict[str, str]]:
+    """Returns for each input the columns of the output that have its values, with their names in the input."""
+    kept = {name: name for name in step.kept}
+    if isinstance(step, Over):
+        return [kept | {function.name: function.argument for function in step.functions if function.keeps_type}]
+    return [kept, dict(step.taken)]
 
 
 def with_native_columns(node: nodes.Over) -> Node:
     """Returns the same rows, of which the kernels get bytes in place of the values that only Python has."""
-    step = node.step
-    of_inputs = [_encodings(columns, uses) for columns, uses in zip(node.columns, _uses(step), strict=True)]
-    if not any(of_inputs):
+    names = [[column.name for column in columns] for columns in node.columns]
+    objects = [
+        {column.name: column.type for column in columns if not can_be_left([Column(column.name, column.type)])}
+        for columns in node.columns
+    ]
+    if not any(objects):
         return node
+    step, operands = with_encoded_operands(node.step, names, objects)
     inputs = []
-    columns = []
-    for rows, given, encodings in zip(node.inputs, node.columns, of_inputs, strict=True):
-        inputs.append(nodes.Operate(rows, Builtin("map", "EncodeValues", (encodings,))) if encodings else rows)
-        encoded = {name for name, _, _ in encodings}
-        columns.append(tuple([Column(column.name, "binary") if column.name in encoded else column for column in given]))
-    decodings = _moved(of_inputs[0], [(name, name) for name in step.kept])
-    if isinstance(step, Over):
-        copies = [(function.name, function.argument) for function in step.functions if function.keeps_type]
-        decodings += _moved(of_inputs[0], copies)
-    else:
-        decodings += _moved(of_inputs[1], step.taken)
-    native = nodes.Over(tuple(inputs), step, tuple(columns))
-    return nodes.Operate(native, Builtin("map", "DecodeValues", (decodings,))) if decodings else native
-
-
-def _uses(step: AnalyticStep) -> list[dict[str, str]]:
-    """Returns for each input the encoding that its operands need. The API gives each use a column of its own."""
-    if not isinstance(step, Over):
-        return [dict.fromkeys(step.operands, "key"), dict.fromkeys(step.right_operands, "key")]
-    uses = dict.fromkeys(step.partition_by, "key")
-    for function in step.functions:
-        if function.is_wide:
-            uses[function.argument] = "wide"
-        elif function.keeps_type and function.function.endswith(("min", "max")):
-            uses[function.argument] = "ordered"
-        uses |= {key.column: "key" for key in function.order}
-    return [uses]
-
-
-def _encodings(columns: Sequence[Column], uses: Mapping[str, str]) -> Encodings:
-    return tuple([
-        (column.name, column.type, uses.get(column.name, "pickle"))
-        for column in columns
-        if not can_be_left([Column(column.name, column.type)])
-    ])  # fmt: skip
-
-
-def _moved(encodings: Encodings, names: Sequence[tuple[str, str]]) -> Encodings:
-    """Returns the encodings of new columns, given pairs of a new name and that of the column whose values it has."""
-    by_name = {name: (kind, encoding) for name, kind, encoding in encodings}
-    return tuple([(new, *by_name[old]) for new, old in names if old in by_name])
+    native_columns = []
+    decodings: list[Encoding] = []
+    for side, sources in enumerate(result_sources(step)):
+        types = objects[side]
+        encodings = {name: (name, source, types[source], use) for name, source, use in operands[side]}
+        encodings |= {name: (name, name, kind, "pickle") for name, kind in types.items()}
+        encode = Builtin("map", "EncodeValues", (tuple(encodings.values()),))
+        inputs.append(nodes.Operate(node.inputs[side], encode) if encodings else node.inputs[side])
+        unchanged = [column for column in node.columns[side] if column.name not in types]
+        native_columns.append((*unchanged, *[Column(name, "binary") for name in encodings]))
+        decodings += [(new, new, *encodings[old][2:]) for new, old in sources.items() if old in encodings]
+    native = nodes.Over(tuple(inputs), step, tuple(native_columns))
+    return nodes.Operate(native, Builtin("map", "DecodeValues", (tuple(decodings),))) if decodings else native

@@ -1,6 +1,6 @@
 """Plans the steps of a stage of window functions or of a single join; see :mod:`mrcore.engine.analytic.tasks`.
 
-The rows are in column files by now, so their number is known. It decides how many phases the stage needs:
+The rows are in column files or in Parquet, so their number is known. It decides how many phases the stage needs:
 
 ==================================================  ======================================
 one range, or a join whose right rows are few       ``attach``
@@ -29,19 +29,15 @@ from mrcore.formats.row_form import ColumnFiles
 from mrcore.kernels.analytic.partition_order import TASKS_MAX
 from mrcore.plan.physical.partitions import fixed_ranges
 from mrcore.plan.physical.reducers import Analytic
-from mrcore.plan.physical.scans import LeftRows
-from mrcore.runtime.stages.left_parts import span_of
+from mrcore.runtime.stages.counted_rows import NO_ROWS, count_rows
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.table_steps import table_limit
-from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Sequence
 
     from mrcore.engine.spec import Span, Target, TaskResult
-    from mrcore.formats.row_form import Column
-    from mrcore.runtime.stages.left_parts import LeftPart
     from mrcore.runtime.stages.runner import StageRunner
 
 WORD_BYTES = 8
@@ -49,46 +45,9 @@ WORK_WORDS = 5  # that a task holds for each row besides operands and results: i
 MEMORY_MIN = 4 * config.MIB  # that a task is assumed to have, which the smallest budget gives it
 TASK_ROWS_MIN = 1 << 20  # fewer take less time than another step does
 PROBE_ROWS_MIN = 1 << 18  # the same for a join that needs no further step
+RANGE_BYTES_MIN = 16 * config.MIB  # the same for the columns that are carried along
 SHUFFLE_SLOTS_MIN = 4  # with fewer, shuffling the operands costs more time than dividing their work saves
 CHUNK_BYTES = 18 << 10  # that a distributing task holds for each column and partition, with its share of a block
-
-
-class _Input(NamedTuple):
-    """The rows of one source, in column files."""
-
-    parts: Sequence[LeftPart]
-    columns: tuple[Column, ...]
-
-    @property
-    def rows(self) -> int:
-        return sum(part.rows for part in self.parts)
-
-    @property
-    def raw_bytes(self) -> int:
-        return sum(part.raw_bytes for part in self.parts)
-
-    def bytes_of(self, names: Collection[str]) -> int:
-        """Returns an upper bound for the values of some columns. Only the text of all columns together is known."""
-        has_text = any(column.type in ("string", "binary") for column in self.columns if column.name in names)
-        text_bytes = self.raw_bytes - WORD_BYTES * self.rows * len(self.columns) if has_text else 0
-        return WORD_BYTES * self.rows * len(names) + max(0, text_bytes)
-
-    def ranges(self, count: int) -> list[tuple[Span, ...]]:
-        """Returns the spans of so many ranges with equally many rows."""
-        bounds = [self.rows * number // count for number in range(count + 1)]
-        ranges: list[list[Span]] = [[] for _ in range(count)]
-        number = 0
-        first = 0
-        for part in self.parts:
-            start = first
-            while start < first + part.rows:
-                while bounds[number + 1] <= start:
-                    number += 1
-                stop = min(bounds[number + 1], first + part.rows)
-                ranges[number].append(replace(span_of(part), rows=first, row_range=(start - first, stop - first)))
-                start = stop
-            first += part.rows
-        return [tuple(spans) for spans in ranges]
 
 
 class AnalyticTasks(StageTasks):
@@ -101,18 +60,17 @@ class AnalyticTasks(StageTasks):
         assert isinstance(self.stage.reducer, Analytic)
         self._step = self.stage.reducer.step
         self._encoded_step = msgspec.msgpack.encode(self._step)
-        inputs = []
-        for source in self.stage.sources:
-            assert isinstance(source.read, LeftRows)
-            inputs.append(_Input(self.steps.left.read_by(index, source.read.stage), source.read.columns))
-        self._left = inputs[0]
-        self._right = inputs[1] if len(inputs) > 1 else _Input((), ())
+        self._left = NO_ROWS
+        self._right = NO_ROWS
 
     @property
     def target(self) -> Target:
         return PartWrite(columns=self.stage.left_columns)
 
     def run_without_shuffle(self) -> list[TaskResult]:
+        self._left = count_rows(self.steps, self.index, 0)
+        if not isinstance(self._step, Over):
+            self._right = count_rows(self.steps, self.index, 1)
         memory = max(MEMORY_MIN, TABLES_SHARE * table_limit(self.steps))
         partitions = self._count_partitions(memory)
         count = self._count_ranges(partitions, memory)
@@ -157,7 +115,8 @@ class AnalyticTasks(StageTasks):
         if count is not None:
             return count or config.reducers(left.raw_bytes)
         is_probed = partitions == 1 and self._is_broadcast()
-        count = min(self.steps.sizing.slots, left.rows // (PROBE_ROWS_MIN if is_probed else TASK_ROWS_MIN))
+        count = max(left.rows // (PROBE_ROWS_MIN if is_probed else TASK_ROWS_MIN), left.raw_bytes // RANGE_BYTES_MIN)
+        count = min(count, self.steps.sizing.slots)
         if partitions > 1:  # a task places the results of its range in any order, so they should fit its memory
             results = self._step.results(left.columns, self._right.columns)
             count = max(count, min(TASKS_MAX, -(-2 * WORD_BYTES * left.rows * len(results) // memory)))
@@ -210,9 +169,10 @@ class AnalyticTasks(StageTasks):
         specs = []
         for number, (work, spans, right_spans) in enumerate(tasks):
             sides = (RowSource(right_spans, ColumnFiles(), self._right.columns),) if self._right.columns else ()
-            source = RowSource(spans, ColumnFiles(), self._left.columns, sides=sides)
+            source = RowSource(spans, self._left.form, self._left.columns, sides=sides)
             specs.append(TaskSpec(number, source, (work,), target, steps.grant.memory, steps.grant.survives))
-        results, _ = steps.run(self.index, Step("map", specs, stays=True))
+        reads_input = isinstance(target, PartWrite) and not isinstance(self._left.form, ColumnFiles)
+        results, _ = steps.run(self.index, Step("map", specs, reads_input=reads_input, stays=True))
         steps.counters.add_maps(results, native=False, reads_input=False)
         return results
 

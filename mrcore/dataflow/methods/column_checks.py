@@ -1,0 +1,107 @@
+"""Checks the columns by which rows are grouped, joined or sorted."""
+
+from __future__ import annotations
+
+from mrcore.engine.column_names import HIDDEN
+from mrcore.errors import UsageError, did_you_mean
+from mrcore.plan.properties import fields_of, schema_of
+from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from mrcore.formats.row_form import Column
+    from mrcore.plan.nodes import Node
+
+UNSEEN = "unseen"
+
+
+def types_of(columns: Iterable[Column]) -> dict[str, str]:
+    """Returns the types of columns by name; :data:`UNSEEN` where schema inference saw no value."""
+    return {one.name: UNSEEN if one.unseen else one.type for one in columns if not one.name.startswith(HIDDEN)}
+
+
+def key_types(plan: Node) -> dict[str, str] | None:
+    """Returns :func:`types_of` the columns as groups, joins and sorts take them: timedeltas count microseconds."""
+    columns = fields_of(plan)
+    if columns is None:
+        return None
+    timedeltas = [one.name for one in columns if one.type == "json" and is_timedelta(plan, one.name)]
+    return types_of(columns) | dict.fromkeys(timedeltas, "int")
+
+
+def is_timedelta(plan: Node, name: str) -> bool:
+    """Whether a column has ``datetime.timedelta`` objects."""
+    return (schema_of(plan) or NO_COLUMNS).logical_type(name).unit == TIMEDELTA
+
+
+def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = False, is_key: bool = False) -> None:
+    """Checks that a column exists and has values of one type, as far as columns are known.
+
+    Args:
+        is_counted: the values of the column are only counted, or passed on.
+        is_key: they are only compared for equality, so they may have several types.
+
+    Raises:
+        UsageError: it does not. The error names the columns that there are.
+    """
+    if not isinstance(name, str):
+        raise UsageError(f"a column name must be a str, got {name!r}")
+    if types is None:
+        return
+    if name not in types:
+        known = f"the columns are {', '.join(types)}" if types else "the input has no rows: declare the column types"
+        raise UsageError(f"no column {name!r}{did_you_mean(name, types, known)}")
+    if types[name] == "json" and not is_counted:
+        inner = next((f"use a field, such as {one!r}, or " for one in types if one.startswith(f"{name}.")), "")
+        if is_key and not inner:
+            return
+        raise UsageError(f"column {name!r} is not scalar: {inner}declare a type, such as string, if it is JSON")
+
+
+def check_keys_of(plan: Node, names: Sequence[str]) -> None:
+    """Checks that rows can be grouped or joined by columns. Values of JSON may have several types.
+
+    Raises:
+        UsageError: they cannot.
+    """
+    types = key_types(plan)
+    for name in names:
+        refuse_arrow_value(plan, name)
+        check_column(name, types, is_key=True)
+
+
+_KEYS = ("", "list of string", "list of int", "list of float", "list of bool")  # Column.arrow of values that JSON has
+
+
+def refuse_arrow_value(plan: Node, name: str) -> None:
+    """Refuses a column of Parquet or Arrow that has lists, maps, times of day or the like."""
+    schema = schema_of(plan) or NO_COLUMNS
+    column = schema.get(name) if isinstance(name, str) else None
+    if column is not None and column.type == "json" and column.arrow not in _KEYS and not is_timedelta(plan, name):
+        inner = next((f"use a field, such as {one!r}, or " for one in schema if one.startswith(f"{name}.")), "")
+        raise UsageError(
+            f"column {name!r} is not scalar: {inner}convert it with a function, as in "
+            f"with_columns(key=key) after: def key(row) -> str: return str(row[{name!r}])"
+        )
+
+
+def order_of(
+    name: str, plan: Node, columns: Sequence[str], descending: bool | Sequence[bool]
+) -> tuple[tuple[str, bool], ...]:
+    """Returns a sort key: pairs of a column and whether it is descending.
+
+    Raises:
+        UsageError: a column does not exist, or ``descending`` has the wrong length.
+    """
+    descends = [descending] * len(columns) if isinstance(descending, bool) else list(descending)
+    if not columns or len(descends) != len(columns):
+        raise UsageError(f"{name}() needs at least one column, and one descending flag for all or for each")
+    types = key_types(plan)
+    if types is not None:
+        types |= {one.name: one.numbers for one in fields_of(plan) or () if one.numbers}
+    for column in columns:
+        refuse_arrow_value(plan, column)
+        check_column(column, types)
+    return tuple(zip(columns, descends, strict=True))
