@@ -13,6 +13,7 @@ from mrcore.engine.rows import cross_sides
 from mrcore.plan.physical import partitions
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.rewrite import broadcast_joins
+from mrcore.runtime.stages import presorted_joins
 
 HERE = mr.Inline()
 HOWS = ("inner", "left", "right", "outer", "semi", "anti")
@@ -86,13 +87,25 @@ def test_part_files_that_would_be_several_cost_no_order_and_no_merge_in_python(t
     left, right = sides
     ordered = left.sort("t")
     joined = ordered.join(right, "k", "outer", maintain_order="left")
-    crossed = left.join(right.sort("u"), how="cross")
+    crossed = ordered.join(right.sort("u"), how="cross")
     for number, rows in enumerate((joined, crossed, ordered.reverse(), ordered.with_row_index())):
         result = rows.write_jsonl(tmp_path / str(number), executor=HERE)
         assert list(result.read()) == interpret(rows.plan, tables)
         graph = graph_of(rows.write_jsonl(tmp_path / "other", run=False).end)
         shuffles = [index for index, stage in enumerate(graph.stages) if stage.ordered and stage.exchange]
         assert {partitions.python_partitions(graph, index, 1 << 30, known=True) for index in shuffles} == {1}
+
+
+def test_rows_that_a_broadcast_at_run_time_leaves_in_order_are_not_sorted(tables, sides, tmp_path, monkeypatch):
+    monkeypatch.setattr(broadcast_joins, "WRITTEN_BYTES", 0)
+    skipped = []
+    write = presorted_joins.write_presorted
+    monkeypatch.setattr(presorted_joins, "write_presorted", lambda *args: skipped.append(how) or write(*args))
+    left, right = sides
+    for how in HOWS:
+        joined = left.join(right, "k", how, maintain_order="left")
+        assert joined.collect(HERE) == interpret(joined.plan, tables)
+    assert skipped == ["inner", "left", "semi", "anti"]
 
 
 def test_an_order_that_nothing_shows_costs_nothing(sides):

@@ -39,7 +39,7 @@ def enforce_orders(plan: Node) -> Node:
         if isinstance(node, nodes.Join) and required[node.digest] is Required.NOTHING:
             rebuilt[node.digest] = replace(node, left=inputs[0], right=inputs[1], maintain_order="")
             continue
-        if shows_arrival_order(node) or (isinstance(node, nodes.Join) and not node.keeps_an_order):
+        if shows_arrival_order(node) or (isinstance(node, nodes.Join) and not node.maintain_order):
             of_inputs = required_of_inputs(node, required[node.digest])
             inputs = [
                 _stored_in_order(rows) if of_input is Required.ARRIVAL else rows

@@ -25,6 +25,7 @@ from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled
 from mrcore.plan.table_statistics import statistics_of_files
 from mrcore.runtime.stages.left_parts import left_part
 from mrcore.runtime.stages.pipelines import VALUE_BYTES, Pipeline, stored_rows
+from mrcore.runtime.stages.presorted_joins import is_presorted
 from mrcore.runtime.stages.scan_sources import row_sources
 from mrcore.runtime.stages.table_steps import build_table, table_limit
 
@@ -80,7 +81,8 @@ class JoinStrategy:
             self._prepare_shuffle(join, inputs)
             return None
         self._steps.counters.add_own({"adaptive_broadcasts": 1})
-        if may_defer(self._graph, self._index) and not self._ends_chain(joined):
+        is_deferred = may_defer(self._graph, self._index) and not self._ends_chain(joined)
+        if is_deferred or is_presorted(self._graph, self._index, joined):
             left.defer(self._index, joined)  # the next stage probes the table in its own map tasks
             return 0
         parts = self._write(joined)
