@@ -46,6 +46,11 @@ def test_the_plan_shows_that_groups_are_dropped(path):
     assert "candidates" not in groups.sort("total").explain()
 
 
+def test_numbered_groups_are_all_kept(path):
+    groups = mr.read_parquet(path).group_by("number").len().with_row_index()
+    assert groups.top_k(1, by="number").collect(mr.Inline()) == [{"index": ROWS - 1, "number": ROWS - 1, "len": 1}]
+
+
 def test_steps_between_the_groups_and_their_sort(path):
     groups = mr.read_parquet(path).group_by("text").agg(n=mr.len(), total=col("value").sum())
     check_first(groups.with_columns(share=col("total") / col("n")).filter(col("n") > 2).sort("share"), 5)

@@ -9,7 +9,7 @@ import msgspec
 
 from mrcore.engine.row_spec import Select, Where, columns_after, is_native_step
 from mrcore.engine.spec import FirstRows
-from mrcore.formats.row_form import PLAIN_TYPES
+from mrcore.formats.row_form import PLAIN_TYPES, ROW_NUMBER
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import decides_parts
 from mrcore.plan.physical.reducers import HashAggregate
@@ -43,6 +43,8 @@ def _first_rows(source: Source, aggregation: HashAggregate) -> FirstRows | None:
     """Returns which groups a source sorts and takes; None if it is no native top-N."""
     key = source.key
     if key is None or key.role != "sorted" or not key.limit or not key.by or not isinstance(source.read, LeftRows):
+        return None
+    if ROW_NUMBER in source.read.columns:  # dropped groups would change the numbers of the others
         return None
     steps = source.leading_steps
     if len(steps) != len(source.operators) - 1:
