@@ -229,11 +229,19 @@ def test_fields_of_structs(before, table, path, written):
     assert written(rows.unnest("user").select(POINT.names)).to_pylist() == expected
 
 
-@pytest.mark.parametrize("before", [lambda rows: rows.sort("id")])
+@pytest.mark.parametrize("before", [lambda rows: rows, lambda rows: rows.sort("id")])
 def test_fields_of_json(before, tmp_path, written):
     (tmp_path / "in.jsonl").write_text('{"id":1,"u":{"at":{"x":1.5},"n":"a"}}\n{"id":2,"u":{"n":"b"}}\n{"id":3}\n')
     rows = before(mr.read_jsonl(tmp_path / "in.jsonl")).select(col("u").struct["at"].struct["x"], col("u").struct["n"])
     assert written(rows, "csv") == "x,n\n1.5,a\n,b\n,\n"
+
+
+def test_a_field_of_json_is_read_beside_its_object(tmp_path, written):
+    (tmp_path / "in.jsonl").write_text('{"u":{"n":1,"l":[1, 2]}}\n{"u":{"n":2},"late":1}\n{"u":{"n":0}}\n')
+    rows = mr.read_jsonl(tmp_path / "in.jsonl").filter(col("u.n") > 0).select("u", l=col("u.l"), n=col("u.n") * 2)
+    expected = [{"u": {"n": 1, "l": [1, 2]}, "l": [1, 2], "n": 2}, {"u": {"n": 2}, "l": None, "n": 4}]
+    assert written(rows, "jsonl") == canonical(expected)
+    assert collected(rows) == collected(rows.filter(lambda row: True)) == expected
 
 
 @pytest.mark.parametrize(
@@ -272,6 +280,13 @@ def test_aggregates_of_wide_decimals_are_exact(table, path, written):
             "values": len(set(values)),
         })  # fmt: skip
     assert written(groups).to_pylist() == expected
+
+
+def test_a_sum_of_each_group_is_put_beside_its_rows(path, written):
+    rows = mr.read_parquet(path)
+    totals = {row["key"]: row["amount"] for row in collected(rows.group_by("key").agg(col("amount").sum()))}
+    beside = written(rows.select(col("amount").sum().over("key")))
+    assert beside["amount"].to_pylist() == [totals[n % KEYS] for n in range(ROWS)]
 
 
 def test_a_sum_may_pass_128_bits_on_its_way():

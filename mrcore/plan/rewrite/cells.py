@@ -108,7 +108,7 @@ class _Rewriter:
     def _rewritten(self, node: Node, inputs: list[Node]) -> Node:
         match node:
             case nodes.Table():
-                return self._table(node)
+                return self._table(node, self._json_fields(node))
             case nodes.Cached():  # the plan does not know its columns, so no later step can be rewritten
                 return _with_objects(node, {one.name: one.type for one in node.stored.columns if is_cell(one.type)})
             case nodes.RowBatches():
@@ -142,12 +142,29 @@ class _Rewriter:
 
     # ---- sources
 
-    def _table(self, table: nodes.Table) -> Node:
-        if table in self._opaque or table.steps:
+    def _json_fields(self, table: nodes.Table) -> list[Column]:
+        """Returns the fields inside objects of JSON that the steps of a scan use, if these end with a projection."""
+        if not isinstance(table.form, JsonLines) or table.steps:
+            return []
+        used: list[str] = []
+        readers = self._readers[table]
+        while len(readers) == 1 and isinstance(readers[0], nodes.Where | nodes.Select):
+            step = readers[0]
+            used += [name for _, value in _expressions_of(step) for name in columns_in(value)]
+            if isinstance(step, nodes.Select) and not step.keeps:
+                return _inner_columns(table, used)
+            readers = self._readers[step]
+        return []
+
+    def _table(self, old: nodes.Table, fields: Sequence[Column]) -> Node:
+        """Returns a table with cells, in which some fields inside objects are columns, so that its steps are native."""
+        inner = tuple([column for column in old.inner if column not in fields])
+        table = replace(old, columns=(*old.columns, *fields), inner=inner) if fields else old
+        if old in self._opaque or table.steps:
             return table
         if isinstance(table.form, Columnar):
             columns = [replace(column, type=cell_type_of(column)) for column in table.columns]
-        elif isinstance(table.form, JsonLines) and not table.form.nulls and table in self._carried:
+        elif isinstance(table.form, JsonLines) and not table.form.nulls and old in self._carried:
             # Only Python replaces what nulls= names inside of values, and finds a type for what no sample had.
             columns = [
                 replace(column, type=JSON_TEXT) if column.type == "json" and not column.unseen else column
@@ -179,7 +196,7 @@ class _Rewriter:
     # ---- steps
 
     def _step(self, node: nodes.Where | nodes.Select, rows: Node) -> Node:
-        named = node.columns if isinstance(node, nodes.Select) else (("", node.condition),)
+        named = _expressions_of(node)
         if self._null_flags.get(node.input):
             named = tuple([(name, without_flags(value, self._null_flags[node.input])) for name, value in named])
         used = [name for _, value in named for name in columns_in(value)]
@@ -265,6 +282,10 @@ def cell_type_of(column: Column) -> str:
 
 
 # ---- what nodes do with their rows
+
+
+def _expressions_of(step: nodes.Where | nodes.Select) -> tuple[tuple[str, Expression], ...]:
+    return step.columns if isinstance(step, nodes.Select) else (("", step.condition),)
 
 
 def _passes_rows(node: Node) -> bool:
