@@ -787,12 +787,12 @@ class Dataset(CorpusMethods, Generic[T_co]):
         Raises:
             UsageError: the column does not exist.
         """
-        from mrcore.dataflow.methods import grouped
+        from mrcore.dataflow.methods import column_checks
         from mrcore.engine.functions.row_functions import ColumnOf
 
         rows = self._rows()
         known = fields_of(rows.plan)
-        grouped.check_column(name, None if known is None else grouped.types_of(known), is_key=True)
+        column_checks.check_column(name, None if known is None else column_checks.types_of(known), is_key=True)
         return rows._transform(nodes.Apply, "flat_map", ColumnOf(name))
 
     def where(self, condition: Expr | Callable[[Any], object]) -> Dataset[T_co]:
