@@ -150,3 +150,44 @@ class RowPlans:
 
     def row_index(self, rows):
         return rows.with_row_index(self.new_name())
+
+
+class OrderPlans(RowPlans):
+    """Makes chains in which about half of the steps keep, cut or reverse an order."""
+
+    def chain(self, steps: int):
+        rows = self.rng.choice(self.known)
+        on_order = [self.ordered_join, self.ordered_join, self.cross_join, self.cut, self.cut, self.scalars, self.sort]
+        others = [
+            self.filter, self.with_columns, self.select, self.rename, self.sort, self.concat, self.explode, self.group,
+            self.distinct, self.top, self.join, self.unique, self.limit, self.row_index, self.over,
+        ]  # fmt: skip
+        for _ in range(steps):
+            rows = self.rng.choice(self.rng.choice([on_order, others]))(rows)
+            self.known.append(rows)
+        return rows
+
+    def ordered_join(self, rows):
+        other = self.rng.choice(self.known)
+        keys = {"left_on": self.column(rows, "int"), "right_on": self.column(other, "int")}
+        order = self.rng.choice(["left", "right", "left_right", "right_left"])
+        return rows.join(other, **keys, how=self.rng.choice(HOWS), maintain_order=order, suffix=f"_{self.new_name()}")
+
+    def cross_join(self, rows):
+        other = self.rng.choice(self.known)
+        other = self.rng.choice([other.limit(3), self.scalars(other), self.sort(other).tail(2)])
+        order = self.rng.choice(["none", "none", "left", "right"])
+        return rows.join(other, how="cross", maintain_order=order, suffix=f"_{self.new_name()}")
+
+    def cut(self, rows):
+        rng = self.rng
+        return rng.choice([
+            rows.tail(rng.randrange(9)), rows.slice(rng.randrange(-9, 9), rng.choice([None, 0, 3, 8])), rows.reverse(),
+            rows.gather_every(rng.randrange(1, 4), rng.randrange(3)), rows.head(-2), rows.limit(rng.randrange(12)),
+            rows.top_k(4, by=self.column(rows, "int")),
+        ])  # fmt: skip
+
+    def scalars(self, rows):
+        values = col(self.column(rows, "int"))
+        aggregates = [values.sum(), values.max(), values.first(), values.last(), values.n_unique(), mr.len()]
+        return rows.select(**{self.new_name(): aggregate for aggregate in self.rng.sample(aggregates, 2)})
