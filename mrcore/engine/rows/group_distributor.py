@@ -105,6 +105,11 @@ class GroupDistributor:
                 self._writer.add_rows(self._groups, columns)
                 for number in range(self._series_count):
                     self._writer.add_rows(self._choose(number), columns)
+            elif not self._series_count:  # the usual case, in which each call costs as much as the kernel's work
+                added = self._groups.add(columns)
+                while self._groups.full:
+                    self._empty_full()
+                    added = self._groups.add(columns, added)
             else:
                 self._add_to_groups(columns)
                 for number, trial in self._trials.items():
@@ -139,12 +144,9 @@ class GroupDistributor:
             if logs is not None:
                 logs.add(columns, first, added)
             if added == columns.rows:
-                break
+                return
             self._empty_full()
             first = added
-        # Logs pay only with many values of each group.
-        if logs is None and self._clusters[table].should_empty(columns.rows, table.distinct):
-            self._empty_full()
 
     def _choose(self, number: int) -> SeriesTable:
         assert self._series is not None
@@ -212,9 +214,13 @@ class GroupDistributor:
         if new > NEW_MAX * rows and (self._emptied or expected > most):
             self._empty(self._groups)  # so that the states of a group stay in the order of its rows
             self._bypasses = True
-        elif self._may_ascend and self._ascends():
+        elif (self._may_ascend and self._ascends()) or self._is_clustered(rows):
             self._empty(self._groups)
         self._begin_trial(TRIAL_ROWS)
+
+    def _is_clustered(self, rows: int) -> bool:
+        """Whether to empty the table because its keys are clustered. Logs pay only with many values of each group."""
+        return self._logs is None and self._clusters[self._groups].should_empty(rows, self._groups.distinct)
 
     def _ascends(self) -> bool:
         """Whether the keys of the last trial lie above those before. If they once do not, nobody asks again."""

@@ -77,7 +77,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 with plain(span, source, env) as text:
                     bytes_in += text.stop - text.start
                     for columns in sound.of(reader, text, span.path):
-                        for made in pipeline.run(columns):
+                        for made in pipeline.run(columns) if source.steps else (columns,):
                             grouper.add(made)
         except Doubt:
             doubt = "row"

@@ -13,7 +13,7 @@ cdef class TopFilter:
     cdef uint32_t key_count
     cdef bint has_bound
     cdef list candidates, bound_values
-    cdef size_t limit, credit, held_bytes, bytes_max
+    cdef size_t limit, credit, rows_to_wait, held_bytes, bytes_max
     cdef uint32_t[1024] selection
     cdef readonly tuple key_types
     cdef int offer(self, Columns columns, size_t row) except -1

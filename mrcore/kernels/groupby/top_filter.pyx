@@ -19,6 +19,7 @@ cdef enum:
     VALUE_BYTES = 48
     FIRST_CREDIT = 128        # rows that may become candidates at first, besides twice the limit
     ROWS_A_CREDIT = 32        # then one in so many, so that rows in the reverse order cost little
+    CANDIDATE_COST = 8        # in rows that are sorted: so many pass for each before a large limit gets candidates
 
 
 cdef class TopFilter:
@@ -54,6 +55,7 @@ cdef class TopFilter:
         self.candidates = []
         self.limit = min(limit, <size_t>1 << 40)
         self.credit = 2 * self.limit + FIRST_CREDIT
+        self.rows_to_wait = CANDIDATE_COST * (self.limit - min(self.limit, <size_t>FIRST_CREDIT))
         self.bytes_max = bytes_max if self.limit * CANDIDATE_BYTES < bytes_max else 0
 
     def keep(self, Columns columns not None):
@@ -62,6 +64,9 @@ cdef class TopFilter:
         cdef size_t offered, index
         if columns.types != self.layout.types:
             raise ValueError(f"columns of the types {columns.types}, and a filter of {self.layout.types}")
+        if self.rows_to_wait:
+            self.rows_to_wait -= min(self.rows_to_wait, count)
+            return columns
         if self.has_bound:
             count = _c.mr_top_bound_select(self.bound, self.key_count, False, columns.column, count, self.selection)
         self.credit += 1 + columns.rows // ROWS_A_CREDIT

@@ -119,7 +119,10 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, slots: int,
     if work < total:
         from mrcore.plan.physical.task_bounds import has_visible_parts
 
-        work = total if has_visible_parts(graph, index) else work
+        if has_visible_parts(graph, index):
+            work = total
+        elif work <= config.SMALL_INPUT:
+            return 1  # as a rule the job runs in one process; if not, reduce tasks divide the partition by key range
     return _inner_parts(work, ROWS_PART_BYTES)
 
 

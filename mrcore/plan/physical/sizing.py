@@ -60,6 +60,7 @@ CLUSTER_SLOTS = 8  # assumed of a cluster that has not been asked, or has no wor
 INPUT_BYTES = 512  # held by the coordinator for each input, roughly: path, spans, specs
 PYTHON_LEAST = 8 * config.MIB  # least memory of a task with Python functions, besides what these hold
 PYTHON_COST = 8  # a byte that Python processes counts as so many, where a job is found small or not
+SUMS_SPEEDUP = 3  # an aggregate without keys looks nothing up, and takes so many bytes for each that counts there
 ITEM_BYTES = 64  # as which an object of the program counts there
 FILE_BYTES = 12 << 10  # overhead of an intermediate file: head, trailer, rounding up
 SEGMENT_BYTES = 64  # a run's entry for one partition
@@ -312,9 +313,14 @@ def _of_read_columns(splits: Splits, size: int, stage: Stage) -> int:
     """Returns less than the size of some inputs if the native scan decodes only few columns of local Parquet files."""
     if splits.scan is None or splits.needs_pyarrow or any(source.copy for source in splits.inputs):
         return size
-    if splits.work_bytes is not None:  # an aggregation does little more than the scan, but other stages write each row
-        size = min(size, splits.work_bytes if stage.grouping is not None else WORK_MARGIN * splits.work_bytes)
-    return min(size, splits.scan.value_bytes)
+    size = min(size, splits.scan.value_bytes)
+    if splits.work_bytes is None:
+        return size
+    grouping = stage.grouping
+    if grouping is None:  # it may write each row
+        return min(size, WORK_MARGIN * splits.work_bytes)
+    only_adds_up = not grouping.by and not any(aggregate.needs_series for aggregate in grouping.aggregates)
+    return min(size, splits.work_bytes // SUMS_SPEEDUP if only_adds_up else splits.work_bytes)
 
 
 def _is_small_input(splits: dict[tuple[int, int], Splits]) -> bool:

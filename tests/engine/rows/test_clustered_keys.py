@@ -6,7 +6,7 @@ import random
 import pytest
 
 import mrcore as mr
-from mrcore.engine.rows import clustered_keys
+from mrcore.engine.rows import clustered_keys, group_distributor
 from mrcore.engine.rows.clustered_keys import ClusterTrial
 
 ROWS = 40_000
@@ -22,6 +22,7 @@ def test_when_the_tables_are_emptied(tmp_path, monkeypatch, name):
     key, times = KEYS[name]
     for constant in ("TRIAL_ROWS", "CACHED_GROUPS", "JUDGED_GROUPS"):
         monkeypatch.setattr(clustered_keys, constant, getattr(clustered_keys, constant) // 64)
+    monkeypatch.setattr(group_distributor, "TRIAL_ROWS", clustered_keys.TRIAL_ROWS)
     emptied = collections.Counter()
     should_empty = ClusterTrial.should_empty
 

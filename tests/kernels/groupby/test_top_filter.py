@@ -39,6 +39,14 @@ def test_few_rows_pass_after_the_first_batch(size, descends):
     assert len(rows) < 1024 + 200
 
 
+def test_a_large_limit_gets_its_bound_once_that_pays():
+    table = [(number * 7919 % 20_011,) for number in range(20_000)]
+    assert passed([table[:1500]], ("int",), [(0, False)], 300) == table[:1500]
+    rows = passed([table], ("int",), [(0, False)], 300)
+    assert sorted(rows)[:300] == sorted(table)[:300]
+    assert len(rows) < 8000
+
+
 def test_of_equal_rows_the_earliest_pass():
     table = [(7, number) for number in range(3000)]
     assert passed([table[:10], table[10:]], ("int", "int"), [(0, False)], 10) == table[:10]
