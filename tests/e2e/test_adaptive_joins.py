@@ -91,6 +91,19 @@ def test_all_strategies_give_the_same(tables, monkeypatch, case, form):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("how", ["inner", "semi", "left", "anti"])
+def test_a_scan_tests_each_column_of_a_composite_key(tmp_path, how):
+    arrow = pytest.importorskip("pyarrow")
+    parquet = pytest.importorskip("pyarrow.parquet")
+    many = {"a": [n % 7 or None for n in range(1000)], "b": range(1000)}
+    parquet.write_table(arrow.table(many), tmp_path / "many.parquet", row_group_size=100)
+    (tmp_path / "few.csv").write_text("a,b\n1,15\n2,15\n1,16\n,14\n")
+    rows = mr.read_parquet(tmp_path / "many.parquet").join(mr.read_csv(tmp_path / "few.csv"), ["a", "b"], how)
+    counters = rows.agg(n=mr.count()).write_csv(tmp_path / "out.csv", single=True, executor=mr.Inline()).counters
+    expected = {"inner": (1, 9), "semi": (1, 9), "left": (1000, 0), "anti": (999, 0)}[how]
+    assert (int((tmp_path / "out.csv").read_text().split()[1]), counters.get("row_groups_skipped", 0)) == expected
+
+
 def test_workers_map_the_tables_of_a_chain(tables, monkeypatch):
     rows = CASES["chain"][1](*tables)
     text, counters = written(rows, monkeypatch, "mapped", "a", executor=mr.Local(workers=2))

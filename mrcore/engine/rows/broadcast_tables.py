@@ -8,7 +8,7 @@ import msgspec
 
 from mrcore.errors import BudgetError
 from mrcore.formats.row_form import TableFile
-from mrcore.kernels.join.lookup import build_table
+from mrcore.kernels.join.lookup import FILTER, build_table
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import Columns
 
 TABLES_SHARE = 2  # all tables together may take half of a task's memory
+COLUMN_FILTER_BYTES = 1 << 20  # which stay in the cache
 
 
 def open_tables(joins: Sequence[Lookup], sides: Sequence[RowSource], memory: int, env: TaskEnv) -> list[LookupTable]:
@@ -41,7 +42,28 @@ def open_tables(joins: Sequence[Lookup], sides: Sequence[RowSource], memory: int
         if table is None or table.memory_bytes > memory:
             raise too_large(left)
         found[join.side], left = table, max(0, left - table.memory_bytes)
+    for join in joins:
+        side = sides[join.side]
+        if len(join.on) > 1 and join.how in ("inner", "semi", FILTER) and not isinstance(side.form, TableFile):
+            left -= _add_column_filters(found[join.side], side, join, left, env)
     return [found[side] for side in sorted(found)]
+
+
+def _add_column_filters(table: LookupTable, side: RowSource, join: Lookup, memory: int, env: TaskEnv) -> int:
+    """Gives the table of a composite key a filter for each column of ints or dates; returns the bytes that they take.
+
+    A scan tests these before it decodes other columns, which is much faster than to encode and hash each key.
+    """
+    bytes_before = table.memory_bytes
+    for position, pair in enumerate(join.on):
+        has_room = table.memory_bytes - bytes_before + 2 * COLUMN_FILTER_BYTES <= memory
+        if has_room and table.key_types[position] in ("int", "date"):
+            single = msgspec.structs.replace(join, on=(pair,), how=FILTER, taken=())
+            keys = table_of(side, single, COLUMN_FILTER_BYTES, env)
+            if keys is not None and keys.key_filter is not None:
+                table.column_filters[position] = keys.key_filter
+                table.memory_bytes += keys.memory_bytes
+    return table.memory_bytes - bytes_before
 
 
 def table_of(side: RowSource, join: Lookup, memory: int, env: TaskEnv) -> LookupTable | None:

@@ -234,10 +234,14 @@ class Pushdown:
             self._tests.append(_Test(Select(tuple(leading)), names, len(self._guards)))
 
     def _add_keys(self, step: Lookup, known: Mapping[str, Expression], tables: Sequence[LookupTable]) -> None:
-        key = known.get(step.on[0][0]) if len(step.on) == 1 and step.how not in ("left", "anti") else None
+        if step.how in ("left", "anti", "cross"):
+            return
         table = tables[step.side]
-        if isinstance(key, Col) and table.key_types == (self._columns[key.name].type,) and (keys := table.key_filter):
-            self._tests.append(_Test(keys, (key.name,), len(self._guards)))
+        for position, (name, _) in enumerate(step.on):
+            key = known.get(name)
+            keys = table.key_filter if len(step.on) == 1 else table.column_filters.get(position)
+            if keys and isinstance(key, Col) and table.key_types[position] == self._columns[key.name].type:
+                self._tests.append(_Test(keys, (key.name,), len(self._guards)))
 
 
 def _expressions_of(step: RowStep) -> list[Expression]:

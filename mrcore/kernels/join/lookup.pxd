@@ -8,6 +8,7 @@ cdef class LookupTable:
     cdef object owner
     cdef readonly tuple key_types, value_types
     cdef public size_t memory_bytes
+    cdef public dict column_filters
 
 
 cdef class KeyFilter:

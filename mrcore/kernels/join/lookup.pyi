@@ -14,6 +14,7 @@ class LookupTable:
     key_types: tuple[str, ...]
     value_types: tuple[str, ...]
     memory_bytes: int
+    column_filters: dict[int, KeyFilter]
     def __init__(self, data: Buffer, key_types: Sequence[str], value_types: Sequence[str]) -> None: ...
     @property
     def rows(self) -> int: ...

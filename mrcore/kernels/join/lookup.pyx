@@ -73,6 +73,7 @@ cdef class LookupTable:
 
     Attributes:
         memory_bytes: what it costs a task; at first its size.
+        column_filters: the tests for a scan, by the position of a column in a key of several; at first none.
 
     Raises:
         ValueError: the data is no table of these types.
@@ -83,6 +84,7 @@ cdef class LookupTable:
         cdef _c.mr_lookup_coding coding
         self.data, self.key_types, self.value_types = data, tuple(key_types), tuple(value_types)
         self.memory_bytes = data.shape[0]
+        self.column_filters = {}
         if self.memory_bytes < sizeof(shape[0]) or <size_t>&data[0] % 8:
             raise ValueError("the table is cut off or misaligned")
         memcpy(shape, &data[0], sizeof(shape[0]))

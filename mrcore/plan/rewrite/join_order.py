@@ -4,7 +4,7 @@ Attributes that joins equate form a class, and any two subplans that share a cla
 products. A small graph is searched by dynamic programming over its subsets, if that takes little of the time that the
 joins will. Otherwise the two subplans with the smallest result are joined until one is left (Fegaras, "A New Heuristic
 for Optimizing Large Queries", DEXA 1998). Estimates are rough, and the program's author may know better, so the written
-order stays unless the cost falls by a third.
+order stays unless the cost falls by a quarter.
 
 Each table is still scanned as often, so the counters stay, and with them the number of partitions of aggregations that
 follows from all input. The strategy of each new join is chosen at run time.
@@ -37,11 +37,11 @@ if TYPE_CHECKING:
 
 INPUT_BYTES_MIN = 1 << 20  # with less input, no order saves the time that it takes to find it
 EXHAUSTIVE_MAX = 9  # relations whose orders are all searched
-COST_RATIO_MAX = 2 / 3  # of a new order to the written one
+COST_RATIO_MAX = 0.75  # of a new order to the written one
 
 # Costs, in units of probing a table with one row.
 BUILD_COST = 10  # of a value that is written to a column file and then added to a table
-COMPOSITE_COST = 4  # of probing with a key of several columns
+COMPOSITE_COST = 3  # more, for a key of several columns
 OUTPUT_COST = 1  # of a value that a join passes on
 GROUP_COST = 20  # of a row that is aggregated
 SEARCH_COST = 500  # for each way to divide the relations into two subplans and a rest
@@ -266,8 +266,11 @@ class _Search:
                 left_over = distinct_left(share * domain, side.rows, rows) / domain
                 shares[key_class] = min(left_over, shares.get(key_class, 1.0))
         width = left.width + right.width
-        cost = BUILD_COST * min(left.size, right.size) + OUTPUT_COST * rows * (1 + width)
-        cost += max(left.rows, right.rows) * (1 if len(shared) == 1 else COMPOSITE_COST)
+        build, probe = sorted([left, right], key=lambda side: side.size)
+        cost = BUILD_COST * build.size + probe.rows + OUTPUT_COST * rows * (1 + width)
+        if len(shared) > 1:  # a scan drops most rows without a partner by one of the columns
+            share = 1.0 if probe.inputs else min(build.shares[key_class] for key_class in shared)
+            cost += COMPOSITE_COST * probe.rows * share
         group_cost = 0.0
         for grouped, other in ((left, right), (right, left)):
             share = min(other.shares[key_class] for key_class in shared)
