@@ -66,6 +66,12 @@ def test_the_first_rows(path, by, descending):
     check_first(rows.filter(col("number") % 3 == 0).sort(*by, descending=descending), 20)
 
 
+@pytest.mark.parametrize("by", ["number", "part"])
+def test_the_first_rows_of_folders(tmp_path, by):
+    pq.write_to_dataset(pa.table({"number": range(99), "part": [0, 1, 2] * 33}), tmp_path, partition_cols=["part"])
+    check_first(mr.read_parquet(tmp_path).filter(col("number") > 5).sort(by, descending=True), 4)
+
+
 def test_a_row_that_overflows_fails_although_it_is_not_among_the_first(path):
     rows = mr.read_parquet(path).with_columns(large=col("number") * (2**63 // (ROWS - 5)))
     with pytest.raises(mr.MrcoreError, match="overflow"):

@@ -109,7 +109,7 @@ class FolderReader:
         """See :class:`mrcore.engine.scan.text_rows.RowReader`."""
         return self._reader.ranges
 
-    def push_down(self, pushdown: Pushdown, unused: Collection[str]) -> None:
+    def push_down(self, pushdown: Pushdown, unused: Collection[str], top: object = None) -> None:
         """See :meth:`mrcore.engine.scan.parquet_rows.ParquetReader.push_down`; the rows are tested again afterwards."""
         cast("ParquetReader", self._reader).push_down(pushdown, ())
 
