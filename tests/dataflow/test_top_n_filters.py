@@ -66,9 +66,10 @@ def test_the_first_rows(path, by, descending):
     check_first(rows.filter(col("number") % 3 == 0).sort(*by, descending=descending), 20)
 
 
-@pytest.mark.parametrize("by", ["number", "part"])
+@pytest.mark.parametrize("by", [["number", "part"], ["part", "number"]])
 def test_the_first_rows_of_folders(tmp_path, by):
-    pq.write_to_dataset(pa.table({"number": range(99), "part": [0, 1, 2] * 33}), tmp_path, partition_cols=["part"])
+    table = pa.table({"number": [row // 7 for row in range(9000)], "part": [0, 1, 2] * 3000})
+    pq.write_to_dataset(table, tmp_path, partition_cols=["part"])
     check_first(mr.read_parquet(tmp_path).filter(col("number") > 5).sort(by, descending=True), 4)
 
 

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.pushdown import Pushdown
     from mrcore.engine.scan.text_rows import RowReader
     from mrcore.engine.spec import RowRange, RowSource, Span
+    from mrcore.kernels.groupby.top_filter import TopFilter
     from mrcore.kernels.values.columns import Columns
 
 _SOME = {"int": Lit(0), "float": Lit(0.0), "string": Lit(""), "bool": Lit(False)}
@@ -109,9 +110,9 @@ class FolderReader:
         """See :class:`mrcore.engine.scan.text_rows.RowReader`."""
         return self._reader.ranges
 
-    def push_down(self, pushdown: Pushdown, unused: Collection[str], top: object = None) -> None:
+    def push_down(self, pushdown: Pushdown, unused: Collection[str], top: TopFilter | None = None) -> None:
         """See :meth:`mrcore.engine.scan.parquet_rows.ParquetReader.push_down`; the rows are tested again afterwards."""
-        cast("ParquetReader", self._reader).push_down(pushdown, ())
+        cast("ParquetReader", self._reader).push_down(pushdown, (), top)
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
         """See :meth:`mrcore.engine.scan.text_rows.RowReader.rows_at`."""
