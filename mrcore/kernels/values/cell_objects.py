@@ -134,7 +134,7 @@ def member_of(cell: bytes | None) -> bytes:
     while length >= 0x80:
         prefix.append(length & 0x7F | 0x80)
         length >>= 7
-    return b"%b%c%b" % (prefix, length, cell)
+    return b"%b%c%b" % (bytes(prefix), length, cell)
 
 
 def _layout_encoder(layout: Layout) -> Encoder:

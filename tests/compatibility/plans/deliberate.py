@@ -77,6 +77,20 @@ DELIBERATE = [
         aspect=r"_manifest.json \.job\.(name|stages|verb|by|agg)",
     ),
     Change(
+        "a cache keeps nested values in column files, as it keeps others, and reading these counts as no input",
+        example="rows-95",
+        program=r"'events\..*\.cache\(",
+        aspect="^counter (records_in|bytes_in)$",
+        today="absent",
+    ),
+    Change(
+        "stages with nested values are native, so they lack the counters of tasks that run Python",
+        example="reshapes-38",
+        program=r"'events\.",
+        aspect="^counter (tokens|map_records)$",
+        today="absent",
+    ),
+    Change(
         "Parquet's INTERVAL is text, and was 12 bytes",
         example="corrections-0",
         program=r'typed_duckdb.parquet"\).select\("span"\)',
