@@ -1,6 +1,8 @@
-"""Jobs with slices, limits and ordered joins resume after an interruption before any of their steps."""
+"""Jobs with slices, limits and ordered joins resume before any of their steps, and run on a cluster."""
 
+import contextlib
 import itertools
+import os
 
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -10,6 +12,7 @@ import mrcore as mr
 from mrcore import col
 from mrcore.plan.rewrite import broadcast_joins
 from mrcore.runtime.stages.stage_steps import StageSteps
+from tests.distributed.small_cluster import SmallCluster, wait_for
 
 CHAINS = {
     "tail": lambda rows: rows.filter(col("n") > 2).tail(1500),
@@ -18,6 +21,7 @@ CHAINS = {
     "nothing": lambda rows: rows.slice(5000),
     "slice of a sort": lambda rows: rows.sort("k").slice(7, 2000),
     "ordered join": lambda rows: rows.join(rows.group_by("k").len(), "k", maintain_order="left").select("n", "k"),
+    "numbered join": lambda rows: rows.join(rows.select("n"), "n", "left", maintain_order="left"),
     "cross join": lambda rows: rows.join(rows.select(m=col("n").max()), how="cross").select("k", n=col("m") - col("n")),
 }
 
@@ -49,3 +53,17 @@ def test_an_interrupted_job_writes_the_same_files(tmp_path, monkeypatch, name):
         with pytest.raises(KeyboardInterrupt):
             write(tmp_path / str(count), count)
         assert write(tmp_path / str(count))[0] == expected
+
+
+@pytest.mark.slow
+def test_a_cluster_gives_the_same_rows(tmp_path, monkeypatch):
+    monkeypatch.setattr(broadcast_joins, "WRITTEN_BYTES", 0)
+    table = pa.table({"n": range(3000), "k": [n * 7 % 11 for n in range(3000)]})
+    pq.write_table(table, tmp_path / "a.parquet", row_group_size=700)
+    with contextlib.closing(SmallCluster(tmp_path, workers=2)) as cluster:
+        wait_for(lambda: cluster.server.slots_for("") == 2)
+        executor = mr.Cluster(cluster.server.addresses[0], token_file=os.path.join(cluster.folder, b"token"))
+        for name, chain in CHAINS.items():
+            rows = chain(mr.read_parquet(tmp_path / "a.parquet"))
+            written = rows.write_jsonl(tmp_path / name, split="4KiB", executor=executor)
+            assert list(written.read()) == rows.collect(mr.Inline()), name
