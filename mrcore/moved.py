@@ -115,6 +115,7 @@ RENAMED_MODULES: dict[str, str] = {
 }
 """Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
 MERGED_MODULES = {
+    "mrcore.dataflow.ordered_functions": "mrcore.engine.functions.stored_windows",
     "mrcore.distributed.pbft.start": "mrcore.distributed.pbft.pbft_coordinator",
     "mrcore.distributed.worker.placed_input": "mrcore.distributed.sent_tasks",
     "mrcore.distributed.worker.worker_link": "mrcore.distributed.worker.coordinator_link",
