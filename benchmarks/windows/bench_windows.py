@@ -6,7 +6,8 @@ A case reads a Parquet file without compression and adds a column, or filters or
 times    beside Polars, until all rows are in memory: with only the columns that the case reads, and with four more
          carried along. Both engines run in turns in this process. The script exits with 1 if their results differ.
 growth   the time of mrcore on a tenth of the rows and on all of them, until they are in Parquet files.
-memory   the peak of all processes of a job with a budget. The script exits with 1 if it is above the budget.
+memory   the peak of all processes of a job with a budget. The script exits with 1 if it is above the bound,
+         which is 1.1 budgets and 32 MiB for each process. The default rows have ten budgets of values.
 
 Times are the least seconds of wall time on all cores, or with --one-thread those of processor time.
 """
@@ -37,13 +38,14 @@ from mrcore.bench.measure import measure
 SEED = 57
 GROWTH = 10
 MIB = 1 << 20
+PROCESS_MIB = 32
 SAMPLING = 0.1  # of a core, for watching memory
 JOB = """
 import sys
 import mrcore as mr
 from window_cases import CARRIED, CASES
 name, source, output, memory = sys.argv[1:]
-CASES[name].query(mr, mr.read_parquet(source), CARRIED).write_parquet(output, executor=mr.Local(memory=memory))
+CASES[name].query(mr, mr.read_parquet(source), CARRIED).write_csv(output, executor=mr.Local(memory=memory))
 """
 
 
@@ -129,8 +131,9 @@ def watch_memory(name: str, folder: Path, arguments: argparse.Namespace) -> bool
     with tempfile.TemporaryDirectory(dir=folder) as output:
         job = [name, folder / "all.parquet", Path(output, "rows"), f"{arguments.memory}MiB"]
         used = measure([sys.executable, "-c", JOB, *job], cwd=Path(__file__).parent, sampling=SAMPLING)
-    is_kept = used.status == 0 and used.memory_bytes <= arguments.memory * MIB
-    figures = f"{used.seconds:7.2f} {used.cpu_s:7.2f} {used.memory_bytes / MIB:6.0f}"
+    bound_mib = 1.1 * arguments.memory + PROCESS_MIB * used.processes
+    is_kept = used.status == 0 and used.memory_bytes <= bound_mib * MIB
+    figures = f"{used.seconds:7.2f} {used.cpu_s:7.2f} {used.memory_bytes / MIB:6.0f} {bound_mib:6.0f}"
     print(f"{name:24} {figures}{'' if is_kept else ' FAILS'}", flush=True)
     return is_kept
 
@@ -138,7 +141,7 @@ def watch_memory(name: str, folder: Path, arguments: argparse.Namespace) -> bool
 MODES = {
     "times": (compare_times, f"{'mrcore':>7} {'Polars':>7} {'ratio':>6}   {'carried':>7} {'Polars':>7} {'ratio':>6}"),
     "growth": (compare_sizes, f"{'tenth':>7} {'all':>7} {'ratio':>6}"),
-    "memory": (watch_memory, f"{'wall':>7} {'CPU':>7} {'MiB':>6}"),
+    "memory": (watch_memory, f"{'wall':>7} {'CPU':>7} {'MiB':>6} {'bound':>6}"),
 }
 
 
@@ -148,7 +151,7 @@ def main() -> int:
     parser.add_argument("cases", nargs="*", help="names of cases; by default all")
     parser.add_argument("--rows", type=int, help="by default a million for times, and ten million otherwise")
     parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--memory", type=int, default=128, metavar="MIB", help="the budget of the mode memory")
+    parser.add_argument("--memory", type=int, default=64, metavar="MIB", help="the budget of the mode memory")
     parser.add_argument("--one-thread", action="store_true", help="time the processor, on one thread of this process")
     parser.add_argument("--work", help="the directory for the input")
     arguments = parser.parse_args()

@@ -1,6 +1,7 @@
 """Window functions and as-of joins give the same bytes with any phases, workers and memory, and after an interrupt."""
 
 import random
+import sys
 from pathlib import Path
 
 import pytest
@@ -8,10 +9,11 @@ from each import some
 
 import mrcore as mr
 from mrcore import col
+from mrcore.bench.measure import measure
 from mrcore.runtime.stages import analytic_tasks, counted_rows
 from mrcore.runtime.stages.stage_steps import StageSteps
 
-pytest.importorskip("pyarrow")
+arrow = pytest.importorskip("pyarrow")
 
 HERE = mr.Inline()
 ROWS = 3000
@@ -131,3 +133,24 @@ def test_workers_give_the_same_rows(folder, monkeypatch, shuffles):
     divide(monkeypatch, shuffles=shuffles)
     monkeypatch.setattr(analytic_tasks, "RANGE_BYTES_MIN", 1000)
     assert rows.collect(mr.Local(workers=2)) == wanted
+
+
+RANKS = """
+import sys
+import mrcore as mr
+rows = mr.read_parquet(sys.argv[1]).select(rank=mr.col("v").rank("ordinal").over(sys.argv[2:], order_by="v"))
+assert rows.agg(mr.col("rank").max()).collect(mr.Inline(memory="12MiB")) == [{"rank": 3_000_000}]
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("keys", some([["k"], []], 0))
+def test_the_memory_budget_is_kept_with_one_key_and_with_none(tmp_path, keys):
+    """The arrays of the one partition take over ten budgets."""
+    numpy = pytest.importorskip("numpy")
+    values = numpy.random.default_rng(57).random(3_000_000)
+    path = tmp_path / "rows.parquet"
+    mr.from_arrow(arrow.table({"k": values > 2, "v": values})).write_parquet(path, single=True, executor=HERE)
+    used = measure([sys.executable, "-P", "-c", RANKS, path, *keys], sampling=0.1)
+    assert used.status == 0
+    assert 8 << 20 < used.memory_bytes <= 1.1 * (12 << 20) + (32 << 20)

@@ -29,7 +29,7 @@ MODULES = tuple(
         "cache", "column_values", "left_rows", "mapreduce", "python_dataset", "regex_words", "regrouped_rows",
         "row_making", "row_objects", "rows_as_tsv", "samples", "unions",
     )
-)  # fmt: skip
+) + ("tests/e2e/test_window_jobs.py",)  # fmt: skip
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
