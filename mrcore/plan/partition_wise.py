@@ -1,4 +1,4 @@
-"""Marks the steps that compute something for each partition of rows on its own, as ``over()`` does.
+"""Marks the steps that compute something for each partition of rows on its own, as ``unique()`` does.
 
 Such a method expands to row numbers, groups, joins and sorts, and no rule could tell from these that a predicate on the
 partition keys may be applied before them. The two markers change no row, and

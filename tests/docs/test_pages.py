@@ -103,6 +103,7 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/guides/cookbook.md": {},
     "docs/guides/logs.md": {},
     "docs/guides/regex.md": {},
+    "docs/guides/window-functions.md": {},
     "docs/guides/windows.md": {" time ─": How(NOT, "a picture")},
     "docs/guides/streams.md": {},
     "docs/guides/views.md": {},

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.dataflow.arguments import flag_for_each
-from mrcore.dataflow.expr.expressions import Expr, lit
+from mrcore.dataflow.expr.expressions import Expr
 from mrcore.dataflow.expr.selection import column_names, existing_names, expressions_of
 from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.errors import UsageError
@@ -160,7 +160,7 @@ def _one_per_key(rows: Rows, keys: Sequence[str], keep: str, maintain_order: boo
     if keep == "none":
         count = new_name(rows, "rows")
         once = groups.len(count).where(column(count) == 1)
-        kept = join_equal(rows, once, keys, "semi")
+        kept = _with_keys_in(rows, once, keys)
     else:
         kept = type(rows)(nodes.Best(rows.plan, tuple(keys), ((order, keep == "last"),), 1))
     return restored(by_position(kept, order) if maintain_order else kept, names)
@@ -170,15 +170,15 @@ def _are_scalars(rows: Rows) -> bool:
     return all(one.type != "json" for one in columns_of(rows.plan) or ())
 
 
-def join_equal(left: Rows, right: Rows, keys: Sequence[str], how: str = "left") -> Rows:
-    """Joins on keys in which null equals null; without keys, each row with each. The keys appear once."""
+def _with_keys_in(left: Rows, right: Rows, keys: Sequence[str]) -> Rows:
+    """Returns the left rows whose key a right row has. Null equals null."""
     schema, names = schema_of(right.plan) or NO_COLUMNS, column_names("join", right.plan)
-    parts = [] if keys else [lit(1)]
+    parts = []
     for key in keys:
         parts += apart_from_nulls(column(key), schema[key].type)
     on = {new_name(left, f"join key {at}", *names): part for at, part in enumerate(parts, 1)}
     right = right.select(*[column(name) for name in names if name not in keys], **on)
-    return left.with_columns(**on).join(right, [*on], how).drop([column(name) for name in on])
+    return left.with_columns(**on).join(right, [*on], "semi").drop([column(name) for name in on])
 
 
 def join_apart(left: Rows, right: Rows, keys: Sequence[Sequence[str]], suffix: str, maintain_order: str) -> Rows:
