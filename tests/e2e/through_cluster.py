@@ -23,13 +23,11 @@ from pathlib import Path
 import pytest
 from warm_command import CLUSTER, send_to_cluster
 
-MODULES = tuple(
-    f"tests/dataflow/test_{name}.py"
-    for name in (
-        "cache", "column_values", "left_rows", "mapreduce", "python_dataset", "regex_words", "regrouped_rows",
-        "row_making", "row_objects", "rows_as_tsv", "samples", "unions",
-    )
-) + ("tests/e2e/test_window_jobs.py",)  # fmt: skip
+_OF_DATAFLOW = (
+    "cache", "column_values", "left_rows", "mapreduce", "python_dataset", "regex_words", "regrouped_rows",
+    "row_making", "row_objects", "rows_as_tsv", "samples", "unions",
+)  # fmt: skip
+MODULES = (*[f"tests/dataflow/test_{name}.py" for name in _OF_DATAFLOW], "tests/e2e/test_window_jobs.py")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

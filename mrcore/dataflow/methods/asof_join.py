@@ -148,4 +148,4 @@ def _distance(tolerance: Any, left: OperandColumns, name: str, shown: str) -> in
         distance = Decimal(str(tolerance + 0))  # as it was written, and a bool as a number
     else:
         raise UsageError(f"join_asof(tolerance={tolerance!r}): write a number that is not negative, or a duration")
-    return float(distance) if kind == "float" else int(min(distance.scaleb(scale_of(kind)), DISTANCE_MAX))
+    return float(distance) if kind == "float" else int(min(distance.scaleb(scale_of(kind)), Decimal(DISTANCE_MAX)))

@@ -173,7 +173,7 @@ def _are_scalars(rows: Rows) -> bool:
 def _with_keys_in(left: Rows, right: Rows, keys: Sequence[str]) -> Rows:
     """Returns the left rows whose key a right row has. Null equals null."""
     schema, names = schema_of(right.plan) or NO_COLUMNS, column_names("join", right.plan)
-    parts = []
+    parts: list[Expr] = []
     for key in keys:
         parts += apart_from_nulls(column(key), schema[key].type)
     on = {new_name(left, f"join key {at}", *names): part for at, part in enumerate(parts, 1)}

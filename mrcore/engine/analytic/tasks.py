@@ -15,6 +15,7 @@ So only operands and results are shuffled, and the other columns are copied once
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import mmap
 import os
@@ -103,8 +104,12 @@ class _Task:
         types = _types((*positions, *self._results))
         with self._open_run() as run:
             blocks = BlockWriter(run, BUFFER_BYTES // BLOCKS_SHARE * run.partitions)  # it holds one range at a time
+
+            def add_batch(range_number: int, partition: int, rows: int, batch: memoryview) -> None:
+                blocks.add(range_number, rows, batch)
+
             for number, batches in enumerate(self._results_of(ranges, [column.name for column in positions])):
-                encoder = BatchEncoder(types, lambda _, rows, batch, number=number: blocks.add(number, rows, batch))
+                encoder = BatchEncoder(types, functools.partial(add_batch, number))
                 for batch in batches:
                     encoder.add(batch)
                 encoder.finish()

@@ -36,7 +36,7 @@ def _results(method: str, setting: Any, group: tuple[str, Iterable[Member]]) -> 
     elif kind == "forward":
         results = itertools.accumulate(values, lambda last, value: last if value is None else value)
     else:
-        results = _rolling(name, *setting, values) if kind == "rolling" else _cumulative(name, values)
+        results = _rolling(name, setting, values) if kind == "rolling" else _cumulative(name, values)
     return ((position, result) for (position, _, _), result in zip(members, results, strict=False))
 
 
@@ -50,7 +50,8 @@ def _cumulative(name: str, values: Iterable[Any]) -> Iterator[Any]:
         yield count if name == "count" else None if value is None else total
 
 
-def _rolling(name: str, size: int, min_count: int, values: Iterable[Any]) -> Iterator[Any]:
+def _rolling(name: str, setting: tuple[int, int], values: Iterable[Any]) -> Iterator[Any]:
+    size, min_count = setting
     recent: collections.deque[Any] = collections.deque(maxlen=size)
     for newest in values:
         recent.append(newest)
