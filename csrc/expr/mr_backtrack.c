@@ -85,6 +85,23 @@ INLINE int is_at(search *s, mr_regex_operation position, size_t at)
     }
 }
 
+/* Gives back a character of a run, and all further ASCII at which the next instruction would fail at once. The budget has
+ * paid for these when the run took them. Returns the new end of the run. */
+INLINE size_t shorter_run(const search *s, const choice *run)
+{
+    const mr_regex_instruction *next = &s->backtracker->program[run->next];
+    const uint8_t *bytes = s->text.at;
+    size_t at = previous(s->text, run->at);
+    while (next->operation == MR_REGEX_SAVE)
+        next++;
+    if (next->operation != MR_REGEX_CHARACTER)
+        return at;
+    const uint64_t *byte_sets = s->backtracker->byte_sets, bit = (uint64_t)1 << next->a;
+    while (at > run->limit && (bytes[at] | bytes[at - 1]) < 0x80 && !(byte_sets[bytes[at]] & bit))
+        at--;
+    return at;
+}
+
 /* Takes the latest choice that has another way, and sets where that goes on. Returns 0 if there is none. */
 INLINE int backtrack(search *s, choice *choices, size_t *count, uint32_t *slots, uint32_t *next, size_t *at)
 {
@@ -98,7 +115,7 @@ INLINE int backtrack(search *s, choice *choices, size_t *count, uint32_t *slots,
         if (last->kind == RESUME) {
             --*count;
         } else if (last->kind == GIVE_BACK) {
-            last->at = (uint32_t)previous(s->text, last->at);
+            last->at = (uint32_t)shorter_run(s, last);
             *count -= last->at <= last->limit;
         } else if (last->limit && sets_at(s, last->at, &size) >> s->backtracker->program[last->next - 1].a & 1) {
             last->at += (uint32_t)size;
@@ -130,6 +147,10 @@ static size_t match_at(search *s, size_t at, uint32_t *slots)
         case MR_REGEX_CHARACTER:
             fits = sets_at(s, at, &size) >> now.a & 1;
             at += size;
+            for (; fits && program[next].operation == MR_REGEX_CHARACTER; s->budget--) { /* a word takes no dispatch */
+                fits = sets_at(s, at, &size) >> program[next++].a & 1;
+                at += size;
+            }
             break;
         case MR_REGEX_GREEDY:
             size = run_end(s, at, now.a, now.b) - at;

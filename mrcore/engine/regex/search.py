@@ -163,7 +163,8 @@ class Search:
             symbol = point if is_line_end else self._new_symbol(is_word=is_word)
             self._classes[key] = symbol, self._flags(leaves, is_line_end=is_line_end)
             self._written.clear()
-            self._sets[symbol] = sum([1 << number for number in leaves if number < WORD_SET]) | is_word << WORD_SET
+            self._sets[symbol] = sum([1 << number for number in sorted(leaves) if number < WORD_SET])
+            self._sets[symbol] |= is_word << WORD_SET
             for number in sorted(leaves):
                 self._members[number].append(symbol)
         return self._classes[key]
