@@ -8,6 +8,7 @@
 
 static const mr_dispatch scalar = {
     .tokenize = {mr_tokenize_whitespace_scalar, mr_tokenize_ascii_scalar, mr_tokenize_lines_scalar},
+    .token_words = mr_token_words_scalar,
     .document = &mr_document_scalar,
     .shingles = &mr_shingles_scalar,
     .mask = mr_mask_scalar,
@@ -20,6 +21,7 @@ static const mr_dispatch scalar = {
 #if defined(__aarch64__)
 static const mr_dispatch neon = {
     .tokenize = {mr_tokenize_whitespace_neon, mr_tokenize_ascii_neon, mr_tokenize_lines_neon},
+    .token_words = mr_token_words_scalar,
     .document = &mr_document_scalar,
     .shingles = &mr_shingles_scalar,
     .mask = mr_mask_neon,
@@ -32,6 +34,7 @@ static const mr_dispatch neon = {
 #elif defined(__x86_64__)
 static const mr_dispatch avx2 = {
     .tokenize = {mr_tokenize_whitespace_avx2, mr_tokenize_ascii_avx2, mr_tokenize_lines_avx2},
+    .token_words = mr_token_words_avx2,
     .document = &mr_document_avx2,
     .shingles = &mr_shingles_avx2,
     .mask = mr_mask_avx2,
@@ -44,6 +47,7 @@ static const mr_dispatch avx2 = {
 };
 static const mr_dispatch avx512 = {
     .tokenize = {mr_tokenize_whitespace_avx512, mr_tokenize_ascii_avx512, mr_tokenize_lines_avx512},
+    .token_words = mr_token_words_avx2,
     .document = &mr_document_avx2,
     .shingles = &mr_shingles_avx2,
     .mask = mr_mask_avx512,

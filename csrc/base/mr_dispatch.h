@@ -12,10 +12,12 @@
 #include "formats/mr_csv_numbers.h"
 #include "base/mr_mask.h"
 #include "formats/mr_parquet_bits.h"
+#include "text/mr_token_words.h"
 #include "text/mr_tokenize.h"
 
 typedef struct {
     mr_tokenize_fn tokenize[MR_TOKENIZERS];
+    mr_token_words_fn token_words;
     const struct mr_document_path *document;
     const struct mr_shingles_path *shingles;
     mr_mask_fn mask;

@@ -71,11 +71,17 @@ static inline uint64_t mr_word_at(const uint8_t *key, size_t len, size_t depth)
     return mr_load64_be(padded) | (left + 1);
 }
 
+/* The bytes of a word that belong to a key of 0 to 8 bytes. A lookup takes fewer instructions than a variable shift. */
+static const uint64_t mr_word_masks[9] = {
+    0, ~(UINT64_MAX >> 8), ~(UINT64_MAX >> 16), ~(UINT64_MAX >> 24), ~(UINT64_MAX >> 32),
+    ~(UINT64_MAX >> 40), ~(UINT64_MAX >> 48), ~(UINT64_MAX >> 56), ~(UINT64_MAX >> 56),
+};
+
 /* Returns the word of a key at whose start eight bytes are readable, without a branch. */
 static inline uint64_t mr_word_padded(const uint8_t *key, size_t len)
 {
     size_t most = len < 8 ? len : 8;
-    return (mr_load64_be(key) & ~(UINT64_MAX >> 8 * (most - most / 8))) | (most + 1);
+    return (mr_load64_be(key) & mr_word_masks[most]) + most + 1;
 }
 
 static inline int mr_word_is_whole(uint64_t word) { return (word & 0xFF) < MR_WORD_MORE; }

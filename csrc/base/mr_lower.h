@@ -8,6 +8,7 @@
 #define MR_LOWER_H
 
 #include <stdint.h>
+#include <string.h>
 
 static inline __attribute__((always_inline)) uint64_t mr_lower8(uint64_t bytes)
 {
@@ -17,6 +18,17 @@ static inline __attribute__((always_inline)) uint64_t mr_lower8(uint64_t bytes)
     uint64_t past_z = seven + ones * (0x80 - 'Z' - 1);
     uint64_t upper = (from_a ^ past_z) & ~bytes & (ones * 0x80);
     return bytes | upper >> 2;
+}
+
+/* Copies text, and folds it if `lower` is set. Compilers vectorize the loop. */
+static inline void mr_copy_folded(uint8_t *restrict to, const uint8_t *restrict text, size_t len, int lower)
+{
+    if (!lower) {
+        memcpy(to, text, len);
+        return;
+    }
+    for (size_t i = 0; i < len; i++)
+        to[i] = text[i] | ((uint8_t)(text[i] - 'A') < 26 ? 0x20 : 0);
 }
 
 #endif

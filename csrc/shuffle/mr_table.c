@@ -5,6 +5,13 @@
 #define BLOCK_TOKENS_MAX MR_TOKEN_BLOCK           /* empty lines: one token per byte                      */
 #define BLOCK_LONGER_MAX (MR_TOKEN_BLOCK / 9 + 1) /* tokens of eight bytes or more, each with a separator */
 
+#define AHEAD 32       /* tokens between the prefetch of a slot and its probe                 */
+#define READ_BEYOND 16 /* bytes that are loaded at the start of a token, whatever its length */
+
+typedef struct {
+    uint64_t first, second; /* the bytes of mr_slot_middle.key */
+} middle_key;
+
 typedef struct {
     const uint8_t *text;
     size_t len;
@@ -13,40 +20,31 @@ typedef struct {
 
 /* ---- probing: find the key's slot, or take an empty one ---------------------------- */
 
-ALWAYS_INLINE void count_short(mr_slots *part, uint64_t word, uint64_t hash)
+/* These two begin at slot i, and return 1 if the key is new. */
+ALWAYS_INLINE int count_short(mr_slot_short *slots, uint64_t mask, uint64_t i, uint64_t word)
 {
-    mr_slot_short *slots = part->slots;
-    uint64_t mask = ((uint64_t)1 << part->bits) - 1;
-    for (uint64_t i = home(hash, part->bits);; i = (i + 1) & mask) {
-        if (__builtin_expect(slots[i].word == word, 1)) {
-            slots[i].count++;
-            return;
-        }
+    for (; __builtin_expect(slots[i].word != word, 0); i = (i + 1) & mask) {
         if (!slots[i].word) {
-            slots[i].word = word;
-            slots[i].count = 1;
-            part->used++;
-            return;
+            slots[i] = (mr_slot_short){word, 1};
+            return 1;
         }
     }
+    slots[i].count++;
+    return 0;
 }
 
-ALWAYS_INLINE void count_middle(mr_slots *part, uint64_t first, uint64_t second, uint64_t hash)
+ALWAYS_INLINE int count_middle(mr_slot_middle *slots, uint64_t mask, uint64_t i, middle_key key)
 {
-    mr_slot_middle *slots = part->slots;
-    uint64_t mask = ((uint64_t)1 << part->bits) - 1;
-    for (uint64_t i = home(hash, part->bits);; i = (i + 1) & mask) {
-        uint64_t differs = (mr_load64(slots[i].key) ^ first) | (mr_load64(slots[i].key + 8) ^ second);
+    for (;; i = (i + 1) & mask) {
+        uint64_t differs = (mr_load64(slots[i].key) ^ key.first) | (mr_load64(slots[i].key + 8) ^ key.second);
         if (__builtin_expect(!differs, 1)) {
             slots[i].count++;
-            return;
+            return 0;
         }
         if (!slots[i].key[15]) {
-            memcpy(slots[i].key, &first, 8);
-            memcpy(slots[i].key + 8, &second, 8);
+            memcpy(slots[i].key, &key, sizeof key);
             slots[i].count = 1;
-            part->used++;
-            return;
+            return 1;
         }
     }
 }
@@ -78,10 +76,13 @@ static void count_long(mr_table *table, const long_token *token)
 /* ---- one block: hash and prefetch, then probe --------------------------------------- */
 
 typedef struct {
-    uint64_t word[BLOCK_TOKENS_MAX + 1], hash[BLOCK_TOKENS_MAX + 1];
-    uint64_t first[BLOCK_LONGER_MAX + 1], second[BLOCK_LONGER_MAX + 1];
+    uint64_t words[BLOCK_TOKENS_MAX + AHEAD];
+    uint16_t longer[BLOCK_LONGER_MAX + MR_TOKEN_WORDS_SLACK];
+    middle_key middles[BLOCK_LONGER_MAX];
+    uint64_t middle_homes[BLOCK_LONGER_MAX];
+    uint16_t longest[BLOCK_LONGER_MAX];
     long_token tail[MR_TOKEN_BLOCK / 16 + 2];
-    uint16_t longer[BLOCK_LONGER_MAX + 1];
+    uint8_t copy[MR_TOKEN_BLOCK + READ_BEYOND];
 } queues;
 
 static void feed_long(mr_table *table, long_token *tokens, size_t n, int lower)
@@ -92,8 +93,7 @@ static void feed_long(mr_table *table, long_token *tokens, size_t n, int lower)
     if (lower) { /* the folded copy is made where the arena would keep it */
         for (size_t i = 0; i < n; i++) {
             uint8_t *copy = table->arena + (tokens[i].len >= MR_REF_LONG ? 8 : 0);
-            for (size_t j = 0; j < tokens[i].len; j++)
-                copy[j] = tokens[i].text[j] | ((uint8_t)(tokens[i].text[j] - 'A') < 26 ? 0x20 : 0);
+            mr_copy_folded(copy, tokens[i].text, tokens[i].len, 1);
             long_token folded = {copy, tokens[i].len, mr_hash_xxh3(copy, tokens[i].len, 0)};
             count_long(table, &folded);
         }
@@ -112,81 +112,97 @@ static void feed_long(mr_table *table, long_token *tokens, size_t n, int lower)
         count_long(table, &tokens[i]);
 }
 
-/* Counts the n tokens text[start[i], end[i]). Loads may read up to 15 bytes past the end of a token; `safe` keeps
- * them before `limit`. */
-ALWAYS_INLINE void feed_tokens(mr_table *table, queues *q, const uint8_t *text, const uint8_t *limit,
-                               const uint16_t *start, const uint16_t *end, size_t n, int lower, int safe)
+/* Returns the key of a token of 8 to 15 bytes. Reads 16 bytes. */
+ALWAYS_INLINE middle_key middle_key_of(const uint8_t *token, size_t len)
 {
-    mr_slots *shorts = &table->part[MR_PART_SHORT], *middles = &table->part[MR_PART_MIDDLE];
-    const mr_slot_short *short_slots = shorts->slots;
-    const mr_slot_middle *middle_slots = middles->slots;
-    size_t n_short = 0, n_longer = 0, n_middle = 0, n_long = 0;
-    unsigned bits = shorts->bits;
+    static const uint64_t first_bytes[8] = {
+        0, 0xFF, 0xFFFF, 0xFFFFFF, 0xFFFFFFFF, 0xFFFFFFFFFF, 0xFFFFFFFFFFFF, 0xFFFFFFFFFFFFFF,
+    };
+    return (middle_key){mr_load64(token), (mr_load64(token + 8) & first_bytes[len % 8]) | (uint64_t)len << 56};
+}
 
-    for (size_t i = 0; i < n; i++) { /* no branch on the length, because it depends on the data and is unpredictable */
-        size_t len = (size_t)end[i] - start[i];
-        uint64_t bytes = load(text + start[i], limit, safe);
-        if (lower)
-            bytes = mr_lower8(bytes);
-        size_t kept = len < MR_WORD_BYTES ? len : MR_WORD_BYTES;
-        uint64_t word = mr_word_short(to_big_endian(bytes), kept);
-        uint64_t hash = hash_short(word);
-        PREFETCH(short_slots + (home(hash, bits) & -(uint64_t)(len <= MR_WORD_BYTES)));
-        q->word[n_short] = word;
-        q->hash[n_short] = hash;
-        n_short += len <= MR_WORD_BYTES;
-        q->longer[n_longer] = (uint16_t)i;
-        n_longer += len > MR_WORD_BYTES;
+/* Counts n words, behind which there is room for AHEAD more. Each probe comes with the prefetch for a later one. A loop
+ * of prefetches alone would wait as soon as the processor tracks all the cache misses that it can. */
+static __attribute__((noinline)) void feed_short(mr_slots *part, uint64_t *words, size_t n)
+{
+    mr_slot_short *const slots = part->slots;
+    const unsigned bits = part->bits;
+    const uint64_t mask = ((uint64_t)1 << bits) - 1;
+    uint64_t homes[AHEAD];
+    uint64_t added = 0;
+    memset(words + n, 0, AHEAD * sizeof *words);
+    for (size_t i = 0; i < AHEAD && i < n; i++) {
+        homes[i] = home(hash_short(words[i]), bits);
+        PREFETCH(slots + homes[i]);
     }
-    for (size_t i = 0; i < n_short; i++)
-        count_short(shorts, q->word[i], q->hash[i]);
+#pragma GCC unroll 2
+    for (size_t i = 0; i < n; i++) {
+        const uint64_t first = homes[i % AHEAD];
+        const uint64_t later = home(hash_short(words[i + AHEAD]), bits);
+        homes[i % AHEAD] = later;
+        PREFETCH(slots + later);
+        added += (uint64_t)count_short(slots, mask, first, words[i]);
+    }
+    part->used += added;
+}
 
-    for (size_t i = 0; i < n_longer; i++) {
-        uint16_t at = q->longer[i];
-        size_t len = (size_t)end[at] - start[at];
-        q->tail[n_long] = (long_token){text + start[at], len, 0};
-        n_long += len > 15;
-        q->longer[n_middle] = at;
+static __attribute__((noinline)) void feed_middle(mr_slots *part, const middle_key *keys, uint64_t *homes, size_t n)
+{
+    mr_slot_middle *const slots = part->slots;
+    const unsigned bits = part->bits;
+    const uint64_t mask = ((uint64_t)1 << bits) - 1;
+    uint64_t added = 0;
+    for (size_t i = 0; i < n + AHEAD; i++) {
+        if (i < n) {
+            homes[i] = home(hash_middle(keys[i].first, keys[i].second), bits);
+            PREFETCH(slots[homes[i]].key);
+            PREFETCH(&slots[homes[i]].count); /* a quarter of the slots span two cache lines */
+        }
+        if (i >= AHEAD)
+            added += (uint64_t)count_middle(slots, mask, homes[i - AHEAD], keys[i - AHEAD]);
+    }
+    part->used += added;
+}
+
+/* Counts the n tokens text[start[i], end[i]). READ_BEYOND bytes must be readable at the start of each. */
+static void feed_tokens(mr_table *table, queues *q, const uint8_t *text, const uint16_t *start, const uint16_t *end,
+                        size_t n)
+{
+    const mr_token_words_fn token_words = table->token_words ? table->token_words : mr_token_words_scalar;
+    const size_t n_short = token_words(text, start, end, n, q->words, q->longer);
+    size_t n_middle = 0;
+    for (size_t i = 0; i < n - n_short; i++) { /* no branch on the length, which is unpredictable */
+        const uint16_t token = q->longer[i];
+        const size_t len = (size_t)end[token] - start[token];
+        q->middles[n_middle] = middle_key_of(text + start[token], len);
+        q->longest[i - n_middle] = token;
         n_middle += len <= 15;
     }
-
-    bits = middles->bits;
-    for (size_t i = 0; i < n_middle; i++) {
-        const uint8_t *token = text + start[q->longer[i]];
-        size_t len = (size_t)end[q->longer[i]] - start[q->longer[i]];
-        uint64_t first = load(token, limit, safe);
-        uint64_t second = 0;
-        if (!safe || len > 8) /* two shifts, because one shift by 64 would be undefined for a length of 8 */
-            second = load(token + 8, limit, safe) & (~(uint64_t)0 >> (8 * (15 - len)) >> 8);
-        if (lower) {
-            first = mr_lower8(first);
-            second = mr_lower8(second);
-        }
-        second |= (uint64_t)len << 56;
-        uint64_t hash = hash_middle(first, second);
-        PREFETCH(middle_slots + home(hash, bits));
-        q->first[i] = first;
-        q->second[i] = second;
-        q->hash[i] = hash;
+    const size_t n_long = n - n_short - n_middle;
+    for (size_t i = 0; i < n_long; i++) {
+        const uint16_t token = q->longest[i];
+        q->tail[i] = (long_token){text + start[token], (size_t)end[token] - start[token], 0};
     }
-    for (size_t i = 0; i < n_middle; i++)
-        count_middle(middles, q->first[i], q->second[i], q->hash[i]);
-
+    if (n_short)
+        feed_short(&table->part[MR_PART_SHORT], q->words, n_short);
+    if (n_middle)
+        feed_middle(&table->part[MR_PART_MIDDLE], q->middles, q->middle_homes, n_middle);
     if (n_long)
-        feed_long(table, q->tail, n_long, lower);
+        feed_long(table, q->tail, n_long, 0);
     table->tokens += n;
 }
 
+/* Counts the n tokens of the block text[0, len). It is copied if it must be folded, or ends too near to `limit`. */
 static void feed_block(mr_table *table, queues *q, const uint8_t *text, const uint8_t *limit, const uint16_t *start,
                        const uint16_t *end, size_t n, size_t len, int lower)
 {
-    int safe = (size_t)(limit - text) < len + 16;
-    if (safe)
-        feed_tokens(table, q, text, limit, start, end, n, lower, 1);
-    else if (lower)
-        feed_tokens(table, q, text, limit, start, end, n, 1, 0);
-    else
-        feed_tokens(table, q, text, limit, start, end, n, 0, 0);
+    if (!n)
+        return;
+    if (lower || (size_t)(limit - text) < len + READ_BEYOND) {
+        mr_copy_folded(q->copy, text, len, lower);
+        text = q->copy;
+    }
+    feed_tokens(table, q, text, start, end, n);
 }
 
 /* Counts one token of any length, which may cross the borders of blocks. */
@@ -199,13 +215,13 @@ static void feed_one(mr_table *table, queues *q, const uint8_t *token, size_t le
         return;
     }
     uint16_t start = 0, end = (uint16_t)len;
-    feed_tokens(table, q, token, token + len, &start, &end, 1, lower, 1);
+    feed_block(table, q, token, token + len, &start, &end, 1, len, lower);
 }
 
 mr_status mr_table_feed(mr_table *table, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int final,
                         int lower, size_t *consumed)
 {
-    /* The scratch takes 95 KiB, more than a small stack has room for. Nothing in it is used by the next call. */
+    /* The scratch takes 70 KiB, more than a small stack has room for. Nothing in it is used by the next call. */
     static _Thread_local struct scratch {
         mr_token_block block;
         queues q;

@@ -7,8 +7,8 @@
  *   long   16 and more  24-byte slot: XXH3, reference into the arena, count
  * The length is part of every key, so "a", "a\0" and "a\0\0" are three keys.
  *
- * The tokens of a block are first hashed and their slots prefetched, and only then probed, because a probe that
- * misses the cache takes as long as a dozen tokens, and a prefetched one costs nothing extra.
+ * The slot of a token is prefetched some tokens before it is probed, because a probe that misses the cache takes as
+ * long as a dozen tokens.
  *
  * The caller owns all memory. A feed stops before a block that might not fit, and `want` says which part is too
  * small. The caller then grows that part, or takes the keys from the table and clears it.
@@ -18,6 +18,7 @@
 
 #include "base/mr_key.h"
 #include "base/mr_status.h"
+#include "text/mr_token_words.h"
 #include "text/mr_tokenize.h"
 
 typedef struct {
@@ -52,6 +53,7 @@ typedef struct {
     size_t want_bytes;  /* if that is the arena: most bytes that the next block may need */
     uint64_t tokens;    /* tokens counted since the table was cleared                    */
     uint64_t long_tokens; /* those of 16 bytes or more among them                        */
+    mr_token_words_fn token_words; /* the variant that a feed uses; NULL: the plain one  */
 } mr_table;
 
 #define MR_TABLE_BITS_MIN 13 /* a part of this size holds at least the tokens of one block under its load limit */

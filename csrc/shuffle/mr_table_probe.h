@@ -42,18 +42,6 @@ ALWAYS_INLINE uint64_t to_big_endian(uint64_t bytes)
 #endif
 }
 
-/* Returns eight bytes at p in memory order, of which at least one must be before `end`. Bytes that are not before
- * `end` read as zero. */
-ALWAYS_INLINE uint64_t load(const uint8_t *p, const uint8_t *end, int safe)
-{
-    if (!safe || end - p >= 8)
-        return mr_load64(p);
-    uint8_t padded[8] = {0};
-    for (size_t i = 0; i < (size_t)(end - p); i++)
-        padded[i] = p[i];
-    return mr_load64(padded);
-}
-
 static inline uint64_t load_limit(const mr_table *table, mr_table_part part)
 {
     uint64_t slots = (uint64_t)1 << table->part[part].bits;

@@ -95,18 +95,61 @@ static const uint64_t nth_bits[256] = {
 };
 
 /* Looks up the indices of eight bits at a time (Lemire, "Iterating over set bits quickly (SIMD edition)", 2018). It
- * writes eight, of which the next ones overwrite those that are too many. So there is no branch. */
-MR_INLINE uint32_t write_indices(uint16_t *out, uint64_t bits, uint32_t base)
+ * writes eight, of which the next ones overwrite those that are too many. So there is no branch. `first` has the index
+ * of the lowest bit in each element, and advances by a lane. Returns the end of the indices. */
+MR_INLINE uint16_t *write_borders(uint16_t *out, uint64_t bits, __m128i *first)
 {
-    uint16_t *at = out;
-    __m128i first = _mm_set1_epi16((short)base);
     for (int i = 0; i < 8; i++, bits >>= 8) {
-        __m128i found = _mm_cvtepu8_epi16(_mm_loadl_epi64((const __m128i *)&nth_bits[bits & 255]));
-        _mm_storeu_si128((__m128i *)at, _mm_add_epi16(found, first));
-        at += _mm_popcnt_u32((uint32_t)bits & 255);
-        first = _mm_add_epi16(first, _mm_set1_epi16(8));
+        __m128i indices = _mm_cvtepu8_epi16(_mm_loadl_epi64((const __m128i *)&nth_bits[bits & 255]));
+        _mm_storeu_si128((__m128i *)out, _mm_add_epi16(indices, *first));
+        out += _mm_popcnt_u64(bits & 255);
+        *first = _mm_add_epi16(*first, _mm_set1_epi16(8));
     }
-    return (uint32_t)(at - out);
+    return out;
+}
+
+/* Copies borders[0], borders[2], ... to `even`, and the others to `odd`, 32 borders at a time. Either may be `borders`
+ * itself, because the stores stay behind the loads. */
+MR_INLINE void deinterleave(const uint16_t *borders, size_t count, uint16_t *even, uint16_t *odd)
+{
+    const __m256i low_half = _mm256_set1_epi32(0xFFFF);
+    for (size_t i = 0; 2 * i < count; i += 16) {
+        const __m256i front = _mm256_loadu_si256((const __m256i *)(borders + 2 * i));
+        const __m256i back = _mm256_loadu_si256((const __m256i *)(borders + 2 * i + 16));
+        const __m256i evens = _mm256_packus_epi32(_mm256_and_si256(front, low_half), _mm256_and_si256(back, low_half));
+        const __m256i odds = _mm256_packus_epi32(_mm256_srli_epi32(front, 16), _mm256_srli_epi32(back, 16));
+        /* Packing works within 128-bit halves, so the middle quarters have to change places. */
+        _mm256_storeu_si256((__m256i *)(even + i), _mm256_permute4x64_epi64(evens, 0xD8));
+        _mm256_storeu_si256((__m256i *)(odd + i), _mm256_permute4x64_epi64(odds, 0xD8));
+    }
+}
+
+/* Does what lanes_scan() does, for tokens that cannot be empty. Their starts and ends alternate, so one list of all
+ * borders is written and then divided, which takes half as many lookups. */
+MR_INLINE void scan_words(const uint8_t *text, size_t len, mr_token_block *into, lane_mask_fn mask)
+{
+    const uint32_t was_inside = into->inside & 1;
+    uint64_t inside = was_inside;
+    uint16_t *out = into->start;
+    __m128i first = _mm_setzero_si128();
+    size_t at = 0;
+    for (; len - at >= MR_LANE; at += MR_LANE) {
+        __builtin_prefetch(text + at + 1024); /* the processor's own prefetching stops at the end of a page */
+        const uint64_t token = mask(text + at);
+        out = write_borders(out, token ^ (token << 1 | inside), &first);
+        inside = token >> 63;
+    }
+    if (at < len) {
+        const size_t rest = len - at;
+        const uint64_t token = mask_of_rest(text + at, rest, mask);
+        out = write_borders(out, _bzhi_u64(token ^ (token << 1 | inside), (unsigned)rest), &first);
+        inside = token >> (rest - 1) & 1;
+    }
+    const uint32_t count = (uint32_t)(out - into->start);
+    deinterleave(into->start, count, was_inside ? into->end : into->start, was_inside ? into->start : into->end);
+    into->inside = (uint32_t)inside;
+    into->ends = (count + was_inside) / 2;
+    into->starts = count - into->ends;
 }
 
 /* Writes the indices of all bits, because lines are longer than words, or many of them are empty. */
@@ -120,12 +163,12 @@ MR_INLINE uint32_t write_indices_all(uint16_t *out, uint64_t bits, uint32_t base
 
 MR_TARGET void mr_tokenize_whitespace_avx2(const uint8_t *text, size_t len, mr_token_block *block)
 {
-    lanes_scan(text, len, block, mask_whitespace, write_indices, 0);
+    scan_words(text, len, block, mask_whitespace);
 }
 
 MR_TARGET void mr_tokenize_ascii_avx2(const uint8_t *text, size_t len, mr_token_block *block)
 {
-    lanes_scan(text, len, block, mask_ascii, write_indices, 0);
+    scan_words(text, len, block, mask_ascii);
 }
 
 MR_TARGET void mr_tokenize_lines_avx2(const uint8_t *text, size_t len, mr_token_block *block)

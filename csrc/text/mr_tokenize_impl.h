@@ -24,6 +24,15 @@ typedef uint64_t (*lane_mask_fn)(const uint8_t *lane);
  * and one for 64. Each may write as many entries, whatever number it returns; MR_TOKEN_SLACK makes room for them. */
 typedef uint32_t (*lane_write_fn)(uint16_t *out, uint64_t bits, uint32_t base);
 
+/* Returns the mask of less than a lane. The page after the text may not exist, so it is copied to a padded lane. */
+MR_INLINE uint64_t mask_of_rest(const uint8_t *text, size_t len, lane_mask_fn mask)
+{
+    uint8_t lane[MR_LANE];
+    memset(lane, ' ', sizeof lane);
+    memcpy(lane, text, len);
+    return mask(lane);
+}
+
 /* A token starts at a token byte that follows a separator, and ends at a separator that follows a token byte. With
  * `empty`, where tokens may be empty, a token starts after every separator, and every separator ends one; then
  * `write` must accept 64 set bits. */
@@ -43,13 +52,9 @@ MR_INLINE void lanes_scan(const uint8_t *text, size_t len, mr_token_block *into,
         inside = token >> 63;
     }
     if (at < len) {
-        /* The page after the text may not exist, so the rest is copied to a padded lane. The borders in the padding
-         * are masked out. */
         size_t rest = len - at;
-        uint8_t lane[MR_LANE];
-        memset(lane, ' ', sizeof lane);
-        memcpy(lane, text + at, rest);
-        uint64_t token = mask(lane), real = ((uint64_t)1 << rest) - 1;
+        uint64_t token = mask_of_rest(text + at, rest, mask);
+        uint64_t real = ((uint64_t)1 << rest) - 1; /* the borders in the padding are masked out */
         uint64_t before = token << 1 | inside;
         starts += write(into->start + starts, ~before & (token | any) & real, (uint32_t)at);
         ends += write(into->end + ends, ~token & (before | any) & real, (uint32_t)at);

@@ -163,6 +163,7 @@ static void table_round(counter *counter, dice *dice, const mr_dispatch *dispatc
     if (len > 400000 && roll(dice, 2)) /* one token with a length of more than 16 bits */
         memset(text + 1000, 'q', 150000), memset(folded + 1000, 'q', 150000);
     words expected = words_of_text(folded, len, tokenizer);
+    counter->table.token_words = dispatch->token_words;
     counter_feed(counter, dice, dispatch->tokenize[tokenizer], text, len, lower);
     free(text);
     walk(counter, dice, &expected);

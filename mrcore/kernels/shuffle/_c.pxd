@@ -26,6 +26,7 @@ cdef extern from "shuffle/mr_table.h" nogil:
         mr_table_part want
         size_t want_bytes
         uint64_t tokens, long_tokens
+        mr_token_words_fn token_words
     size_t mr_table_slot_size(mr_table_part part)
     uint64_t mr_table_used(const mr_table *table)
     mr_status mr_table_feed(mr_table *table, mr_tokenize_fn tokenize, const uint8_t *text, size_t size, int final,

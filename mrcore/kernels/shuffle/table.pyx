@@ -176,6 +176,7 @@ cdef class CountTable:
         self.full = False
         if start > stop or stop > <size_t>data.shape[0]:
             raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
+        self.table.token_words = dispatch().token_words
         call.table = &self.table
         call.tokenize = dispatch().tokenize[self.tokenizer]
         call.final = final
