@@ -303,14 +303,30 @@ uint64_t mr_hash_xxh3(const uint8_t *data, size_t len, uint64_t seed)
     return hash_from_241(data, len, seed);
 }
 
+/* Returns a mask of the up to 32 lengths that are from 4 to 8, and 32 bits higher one of those from 9 to 16. */
+static inline uint64_t classify_lengths(const size_t *lens, size_t n)
+{
+#define MIDDLE ((uint64_t)1 << 32)
+    static const uint64_t bit_of[18] = {
+        0, 0, 0, 0, 1, 1, 1, 1, 1, MIDDLE, MIDDLE, MIDDLE, MIDDLE, MIDDLE, MIDDLE, MIDDLE, MIDDLE, 0,
+    };
+#undef MIDDLE
+    uint64_t masks = 0;
+#pragma GCC unroll 4
+    for (size_t i = n; i--;)
+        masks = 2 * masks + bit_of[lens[i] < 17 ? lens[i] : 17];
+    return masks;
+}
+
 void mr_hash_xxh3_all(const uint8_t *const *keys, const size_t *lens, size_t n, uint64_t *hashes)
 {
     for (size_t first = 0; first < n; first += 64) {
-        uint64_t small = 0, middle = 0, others = n - first < 64 ? ((uint64_t)1 << (n - first)) - 1 : UINT64_MAX;
-        for (size_t i = 0; i < 64 && first + i < n; i++) {
-            small |= (uint64_t)(lens[first + i] - 4 <= 4) << i;
-            middle |= (uint64_t)(lens[first + i] - 9 <= 7) << i;
-        }
+        const size_t count = n - first < 64 ? n - first : 64;
+        const uint64_t front = classify_lengths(lens + first, count < 32 ? count : 32);
+        const uint64_t back = count > 32 ? classify_lengths(lens + first + 32, count - 32) : 0;
+        uint64_t small = (front & UINT32_MAX) | back << 32;
+        uint64_t middle = front >> 32 | (back & ~(uint64_t)UINT32_MAX);
+        uint64_t others = UINT64_MAX >> (64 - count);
         for (others ^= small | middle; small; small &= small - 1) {
             size_t i = first + (size_t)__builtin_ctzll(small);
             hashes[i] = hash_4_to_8(keys[i], lens[i], 0);

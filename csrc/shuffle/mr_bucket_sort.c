@@ -1,8 +1,11 @@
 #include "shuffle/mr_bucket_sort.h"
 #include "base/mr_bytes.h"
+#include "shuffle/mr_word_code.h"
 #include "values/mr_number.h"
 
 #define SMALL 40     /* up to this size, insertion is faster than counting                */
+#define CODED 1024   /* from this size on, making a code for the words pays               */
+#define SAMPLE 512   /* words from which a code is made                                   */
 #define TINY 4       /* up to this size, equal words are followed by whole comparisons    */
 #define TIES 0.125   /* expected ties for each entry at which no further byte gets a pass */
 #define COPY 16      /* bytes of a key that are copied at once                            */
@@ -23,7 +26,14 @@ static inline mr_status add_entries(mr_bucket_sorter *sorter, size_t size, const
     const uint8_t *data = sorter->data, *at = data + sorter->used, *end = at + size;
     entry *next = sorter->entries + sorter->count, *stop = sorter->entries + sorter->capacity;
     while (at < end) {
-        uint64_t len, value;
+        uint64_t len = *at, value;
+        /* With one byte for each number, the next record is found by a single load. */
+        if (__builtin_expect(len < 0x80 && len + 2 <= (uint64_t)(end - at) && next != stop, 1) &&
+            __builtin_expect(has_bytes ? !at[len + 1] : at[len + 1] < 0x80, 1)) {
+            *next++ = (entry){mr_word_padded(at + 1, len), (uint32_t)(at + 1 - data), (uint32_t)len};
+            at += len + 2;
+            continue;
+        }
         if (next == stop || !(at = number(at, end, &len)) || len >= (uint64_t)(end - at))
             return MR_CORRUPT;
         *next++ = (entry){mr_word_padded(at, len), (uint32_t)(at - data), (uint32_t)len};
@@ -116,10 +126,12 @@ static void count_bytes(const entry *entries, size_t n, int shift, int bytes, ui
     memcpy(out, counts, (size_t)bytes * sizeof *counts);
 }
 
-/* Sorts by the leading bytes of the words, and returns the number of lower bits that it has ignored.
- * `differing` has the bits in which some words differ. */
-static __attribute__((noinline)) int radix_sort(entry *entries, size_t n, entry *scratch, uint64_t differing)
+/* Sorts by the leading bytes of the words, and returns the number of lower bits that it has ignored. */
+static __attribute__((noinline)) int radix_sort(entry *entries, size_t n, entry *scratch)
 {
+    uint64_t differing = 0; /* the bits in which some words differ */
+    for (size_t i = 1; i < n; i++)
+        differing |= entries[i].word ^ entries[0].word;
     uint32_t counts[8][256];
     int shifts[8], passes = 0, shift = 56, counted = 64; /* the lowest bit that is counted */
     for (double ties = (double)n; shift >= 0 && ties > TIES; shift -= 8) {
@@ -154,6 +166,70 @@ static __attribute__((noinline)) int radix_sort(entry *entries, size_t n, entry 
     return shift + 8;
 }
 
+/* An entry in eight bytes: from the top, the code of its word, the length of its key, and the key's offset. Two arrays
+ * of these fit where the entries were, so that a large bucket and its records stay in the L2 cache. */
+typedef uint64_t __attribute__((may_alias)) packed_entry;
+enum {
+    AT_BITS = 27,
+    LEN_BITS = 64 - MR_WORD_CODE_BITS - AT_BITS,
+    CODE_SHIFT = AT_BITS + LEN_BITS,
+    DIGIT_BITS = MR_WORD_CODE_BITS / 2,
+    DIGITS = 1 << DIGIT_BITS,
+};
+
+static int can_pack(const entry *entries, size_t n)
+{
+    uint32_t offsets = 0;
+    uint32_t lengths = 0;
+    for (size_t i = 0; i < n; i++) {
+        offsets |= entries[i].at;
+        lengths |= entries[i].len;
+    }
+    return !(offsets >> AT_BITS) && !(lengths >> LEN_BITS);
+}
+
+/* Sorts by the codes of the words (mr_word_code.h) in two passes, and replaces each word by its code plus 1. */
+static __attribute__((noinline)) void sort_by_codes(entry *entries, size_t n)
+{
+    uint64_t sample[SAMPLE];
+    mr_word_code code;
+    for (size_t i = 0; i < SAMPLE; i++)
+        sample[i] = entries[i * n / SAMPLE].word;
+    mr_word_code_make(&code, sample, SAMPLE);
+
+    packed_entry *front = (packed_entry *)entries;
+    packed_entry *back = front + n;
+    uint32_t low[DIGITS] = {0};
+    uint32_t high[DIGITS] = {0};
+    for (size_t i = 0; i < n; i++) {
+        const uint32_t number = mr_word_code_of(&code, &entries[i].word);
+        low[number % DIGITS]++;
+        high[number / DIGITS]++;
+        front[i] = (uint64_t)number << CODE_SHIFT | (uint64_t)entries[i].len << AT_BITS | entries[i].at;
+    }
+    for (uint32_t digit = 0, low_before = 0, high_before = 0; digit < DIGITS; digit++) {
+        low_before += low[digit];
+        low[digit] = low_before - low[digit];
+        high_before += high[digit];
+        high[digit] = high_before - high[digit];
+    }
+#pragma GCC unroll 2
+    for (size_t i = 0; i < n; i++) {
+        const uint64_t moved = front[i];
+        back[low[(moved >> CODE_SHIFT) % DIGITS]++] = moved;
+    }
+#pragma GCC unroll 2
+    for (size_t i = 0; i < n; i++) {
+        const uint64_t moved = back[i];
+        front[high[moved >> (CODE_SHIFT + DIGIT_BITS)]++] = moved;
+    }
+    for (size_t i = n; i--;) { /* backwards, because an entry overwrites two packed ones */
+        const uint64_t packed = front[i];
+        const uint32_t len = (packed >> AT_BITS) % (1u << LEN_BITS);
+        entries[i] = (entry){(packed >> CODE_SHIFT) + 1, packed % (1u << AT_BITS), len};
+    }
+}
+
 /* Returns a greater depth up to which all keys agree. The steps double, so the cost is linear in the bytes skipped. */
 static size_t skip_common(const uint8_t *data, const entry *entries, size_t n, size_t depth)
 {
@@ -185,42 +261,62 @@ static void sort_by_keys(const uint8_t *data, entry *entries, size_t n, size_t d
     }
 }
 
+static inline void load_words(const uint8_t *data, entry *entries, size_t n, size_t depth)
+{
+    for (size_t i = 0; i < n; i++)
+        entries[i].word = mr_word_padded(data + entries[i].at + depth, entries[i].len - depth);
+}
+
 /* Sorts entries whose keys agree before `depth`, and which hold their words there. */
 static void sort_group(const uint8_t *data, entry *entries, size_t n, entry *scratch, size_t depth)
 {
+    int may_code = 1; /* a code that left most entries tied is not tried again at the same depth */
     while (n > 1) {
         const uint64_t first = entries[0].word;
-        uint64_t differing = 0;
-        for (size_t i = 1; i < n; i++)
-            differing |= entries[i].word ^ first;
-        if (!differing && mr_word_is_whole(first)) {
+        size_t equal = 1;
+        while (equal < n && entries[equal].word == first)
+            equal++;
+        if (equal == n && mr_word_is_whole(first)) {
             for (size_t i = 1; i < n; i++)
                 entries[i].word = 0;
             return;
         }
-        if (!differing && n <= TINY) {
+        if (equal == n && n <= TINY) {
             sort_by_keys(data, entries, n, depth + MR_WORD_BYTES);
             return;
         }
-        if (!differing) {
+        if (equal == n) {
             depth = skip_common(data, entries, n, depth + MR_WORD_BYTES);
-            for (size_t i = 0; i < n; i++)
-                entries[i].word = mr_word_padded(data + entries[i].at + depth, entries[i].len - depth);
+            load_words(data, entries, n, depth);
+            may_code = 1;
             continue;
         }
         int ignored = 0;
-        if (n <= SMALL)
+        int is_coded = 0;
+        if (n <= SMALL) {
             insertion_sort(entries, n);
-        else if (!sort_few_words(entries, n, scratch))
-            ignored = radix_sort(entries, n, scratch, differing);
+        } else if (!sort_few_words(entries, n, scratch)) {
+            is_coded = may_code && n >= CODED && can_pack(entries, n);
+            if (is_coded)
+                sort_by_codes(entries, n);
+            else
+                ignored = radix_sort(entries, n, scratch);
+            may_code = 0;
+        }
+        const uint64_t sorted_bits = UINT64_MAX << ignored;
         size_t large = 0, large_size = 0;
-        for (size_t from = 0, to; from < n; from = to) {
-            for (to = from + 1; to < n && !((entries[to].word ^ entries[from].word) >> ignored); to++)
-                ;
+        for (size_t to = 1; to < n; to++) {
+            if (__builtin_expect(((entries[to].word ^ entries[to - 1].word) & sorted_bits) != 0, 1))
+                continue;
+            const size_t from = to - 1;
+            while (to < n && !((entries[to].word ^ entries[from].word) & sorted_bits))
+                to++;
+            if (is_coded) /* the codes have replaced the words */
+                load_words(data, entries + from, to - from, depth);
             if (to - from > n / 2) {
                 large = from;
                 large_size = to - from;
-            } else if (to - from > 1) {
+            } else {
                 sort_group(data, entries + from, to - from, scratch, depth);
             }
         }
@@ -241,11 +337,45 @@ static inline const uint8_t *value_of(const mr_bucket_sorter *sorter, const entr
     return number(sorter->data + record->at + record->len, sorter->data + sorter->used, value);
 }
 
+/* Writes lines for as long as keys are short, occur once in the bucket, and have a count from 1 to 9. Most do where
+ * a table could not combine them, which is when there are many. Returns the first entry that it has not written. */
+static inline size_t write_small_counts(const mr_bucket_sorter *sorter, size_t next, uint8_t **out, const uint8_t *end)
+{
+    enum { LINE_MAX = COPY + 4 };
+    const uint8_t *data = sorter->data;
+    const entry *entries = sorter->entries;
+    const size_t fitting = next + (size_t)(end - *out) / LINE_MAX;
+    const size_t last = sorter->count > AHEAD ? sorter->count - AHEAD : 0;
+    const size_t stop = fitting < last ? fitting : last;
+    uint8_t *at = *out;
+    for (; next < stop; next++) {
+        const uint8_t *key = data + entries[next].at;
+        const size_t len = entries[next].len;
+        const uint8_t zigzag = key[len];
+        if (len > COPY || zigzag < 2 || zigzag > 2 * 9 || zigzag % 2 || !entries[next + 1].word)
+            break;
+        __builtin_prefetch(data + entries[next + AHEAD].at);
+        __builtin_prefetch(data + entries[next + AHEAD].at + COPY - 1);
+        memcpy(at, key, COPY);
+        at[len] = '\t';
+        at[len + 1] = (uint8_t)('0' + zigzag / 2);
+        at[len + 2] = '\n';
+        at += len + 3;
+    }
+    *out = at;
+    return next;
+}
+
 static mr_status write_counts(const mr_bucket_sorter *sorter, mr_emit emit, int64_t least, uint8_t **out,
                               const uint8_t *end, size_t *next, uint64_t *records, size_t *want)
 {
     const entry *entries = sorter->entries;
     while (*next < sorter->count) {
+        if (emit == MR_EMIT_LINES && least <= 1) {
+            const size_t first = *next;
+            *next = write_small_counts(sorter, first, out, end);
+            *records += *next - first;
+        }
         const entry record = entries[*next];
         if ((*want = (size_t)record.len + OVERHEAD) > (size_t)(end - *out))
             return MR_NEED_FLUSH;

@@ -1,6 +1,7 @@
 #include "shuffle/mr_distribute.h"
 #include "base/mr_bytes.h"
 #include "base/mr_hash.h"
+#include "base/mr_lower.h"
 
 #define COPY 16     /* bytes of a token that are copied at once; each chunk has so many spare bytes */
 #define COUNT_ONE 2 /* the zigzag form of 1                                                         */
@@ -48,17 +49,25 @@ static __attribute__((noinline)) uint8_t *open_chunk(mr_distributor *to, uint32_
     return to->pool + records;
 }
 
+/* Counts a record of `size` bytes, for which the chunk has room. */
+static inline void advance(mr_chain_tail *tail, size_t size)
+{
+#if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__ /* no field overflows, so one addition changes all three */
+    const uint64_t fields = mr_load64((const uint8_t *)tail) + size - ((uint64_t)size << 32) + ((uint64_t)1 << 48);
+    memcpy(tail, &fields, sizeof fields);
+#else
+    *tail = (mr_chain_tail){tail->at + (uint32_t)size, (uint16_t)(tail->room - size), (uint16_t)(tail->records + 1)};
+#endif
+}
+
 /* Returns the place for a record of `size` bytes, or NULL if the pool is full. */
 static inline uint8_t *reserve(mr_distributor *to, uint32_t bucket, size_t size)
 {
-    mr_chain_tail tail = to->tails[bucket];
-    if (__builtin_expect(tail.room < size, 0))
+    mr_chain_tail *tail = &to->tails[bucket];
+    if (__builtin_expect(tail->room < size, 0))
         return open_chunk(to, bucket, size);
-    uint8_t *at = to->pool + tail.at;
-    tail.at += (uint32_t)size;
-    tail.room -= (uint16_t)size;
-    tail.records++;
-    to->tails[bucket] = tail;
+    uint8_t *at = to->pool + tail->at;
+    advance(tail, size);
     mr_bytes_prefetch(at + size + 64);
     return at;
 }
@@ -75,8 +84,37 @@ static void find_buckets(const mr_distributor *to, mr_key_batch *batch, const ui
         mr_hash_xxh3_all(batch->key, batch->len, batch->count, computed);
         hashes = computed;
     }
-    for (size_t i = 0; i < batch->count; i++)
-        batch->range[i] += (uint32_t)(hashed & (hashed - 1) ? hashes[i] % hashed : hashes[i] & (hashed - 1)) * ranges;
+    const size_t n = batch->count;
+    if (hashed & (hashed - 1)) {
+        for (size_t i = 0; i < n; i++)
+            batch->range[i] += (uint32_t)(hashes[i] % hashed) * ranges;
+        return;
+    }
+    for (size_t i = 0; i < n; i++)
+        batch->range[i] += ((uint32_t)hashes[i] & (hashed - 1)) * ranges;
+}
+
+/* Adds the tokens from `first` on, for as long as they are short and fit their chunks. Returns the next one. */
+static inline size_t add_short_tokens(const mr_distributor *to, const mr_key_batch *batch, size_t first)
+{
+    uint8_t *const pool = to->pool; /* copies, which the bytes that are written cannot alias */
+    mr_chain_tail *const tails = to->tails;
+    const size_t n = batch->count;
+    for (size_t i = first; i < n; i++) {
+        const size_t len = batch->len[i];
+        const uint8_t *key = batch->key[i];
+        mr_chain_tail *tail = &tails[batch->range[i]];
+        if (__builtin_expect(len > COPY || tail->room < len + 2, 0))
+            return i;
+        uint8_t *at = pool + tail->at;
+        advance(tail, len + 2);
+        /* The end of the bucket's next record. This is mostly in the cache line that is being written anyway. */
+        mr_bytes_prefetch(at + len + 2 + COPY);
+        at[0] = (uint8_t)len;
+        memcpy(at + 1, key, COPY);
+        at[len + 1] = COUNT_ONE;
+    }
+    return n;
 }
 
 /* Adds tokens, behind which COPY bytes are readable. Returns how many fitted. */
@@ -84,18 +122,13 @@ static size_t add_tokens(mr_distributor *to, mr_key_batch *batch)
 {
     size_t i = 0;
     find_buckets(to, batch, 0);
-    for (; i < batch->count; i++) {
+    for (; (i = add_short_tokens(to, batch, i)) < batch->count; i++) {
         size_t len = batch->len[i];
         uint8_t *at = reserve(to, batch->range[i], len + 2 + (len > 0x7F));
         if (!at)
             break;
-        if (len <= COPY) {
-            *at++ = (uint8_t)len;
-            memcpy(at, batch->key[i], COPY);
-        } else {
-            at = mr_varint_put(at, len);
-            mr_bytes_copy(at, batch->key[i], len);
-        }
+        at = mr_varint_put(at, len);
+        mr_bytes_copy(at, batch->key[i], len);
         at[len] = COUNT_ONE;
     }
     to->tokens += i;
@@ -112,18 +145,19 @@ mr_status mr_distribute_tokens(mr_distributor *to, mr_tokenize_fn tokenize, cons
     for (*consumed = 0; *consumed < len;) { /* a token that a block cuts begins the next block */
         const size_t left = len - *consumed, size = left < MR_TOKEN_BLOCK ? left : MR_TOKEN_BLOCK;
         const uint8_t *base = text + *consumed;
-        for (size_t i = 0; i < size; i++)
-            copy[i] = base[i] | (lower && (uint8_t)(base[i] - 'A') < 26 ? 0x20 : 0);
+        const int is_copied = lower || left < size + COPY;
+        if (is_copied)
+            mr_copy_folded(copy, base, size, lower);
+        const uint8_t *keys = is_copied ? copy : base;
         block.inside = 0;
-        tokenize(copy, size, &block);
+        tokenize(keys, size, &block);
         if (final && size == left && block.starts > block.ends)
             block.end[block.ends++] = (uint16_t)size;
         for (size_t first = 0; first < block.ends; first += MR_KEY_BATCH) {
             batch.count = block.ends - first < MR_KEY_BATCH ? block.ends - first : MR_KEY_BATCH;
             for (size_t i = 0; i < batch.count; i++) {
-                batch.key[i] = copy + block.start[first + i];
+                batch.key[i] = keys + block.start[first + i];
                 batch.len[i] = (size_t)(block.end[first + i] - block.start[first + i]);
-                __builtin_prefetch(base + MR_TOKEN_BLOCK + block.start[first + i]);
             }
             size_t added = add_tokens(to, &batch);
             if (added < batch.count) {

@@ -26,9 +26,12 @@ void mr_splitters_index(mr_splitters *splitters)
     index_group(splitters, 0, 0, count);
     for (uint32_t i = 0; i < count + MR_SPLITTER_PAD; i++)
         splitters->top[i] = i < count ? splitters->words[i].word : UINT64_MAX;
+    splitters->widest = 0;
     for (uint32_t bytes = 0, below = 0; bytes < MR_SPLITTER_TABLE; bytes++) {
-        while (below < count && splitters->top[below] >> 48 < bytes)
-            below++;
+        for (const uint32_t before = below; below < count && splitters->top[below] >> 48 < bytes;) {
+            if (++below - before > splitters->widest)
+                splitters->widest = below - before;
+        }
         splitters->below[bytes] = (uint16_t)below;
     }
 }
@@ -81,6 +84,32 @@ static inline uint64_t word_behind(const uint8_t *key, size_t len, const mr_spli
     return order ? (order < 0 ? 0 : UINT64_MAX) : word_at(key, len, depth);
 }
 
+/* Returns the number of splitters with a smaller word, if that is from `low` to low + 7. */
+static inline size_t search_eight(const uint64_t *top, size_t low, uint64_t word)
+{
+    low += 4 * (size_t)(top[low + 3] < word);
+    low += 2 * (size_t)(top[low + 1] < word);
+    return low + (top[low] < word);
+}
+
+/* Does what search_top() does, in one pass, if the splitters have no common prefix and the table leaves few of them. */
+static size_t search_spread(const mr_splitters *splitters, mr_key_batch *batch, uint16_t *tied)
+{
+    const uint64_t *top = splitters->top;
+    const uint16_t *below = splitters->below;
+    const size_t count = splitters->count, n = batch->count;
+    size_t ties = 0;
+#pragma GCC unroll 2
+    for (size_t i = 0; i < n; i++) {
+        const uint64_t word = mr_word_padded(batch->key[i], batch->len[i]);
+        const size_t low = search_eight(top, below[word >> 48], word);
+        batch->range[i] = (uint32_t)low;
+        if (__builtin_expect(top[low] == word, 0) && low < count)
+            tied[ties++] = (uint16_t)i;
+    }
+    return ties;
+}
+
 /* Searches the first level, and lists the keys that have the word of the splitter at their range. Returns how many. */
 static inline __attribute__((always_inline)) size_t search_top(const mr_splitters *splitters, size_t depth,
                                                                mr_key_batch *batch, uint16_t *tied)
@@ -118,10 +147,7 @@ static inline __attribute__((always_inline)) size_t search_top(const mr_splitter
     }
     for (size_t i = 0; i < n; i++) {
         const uint64_t word = words[i];
-        size_t low = range[i];
-        low += 4 * (size_t)(top[low + 3] < word);
-        low += 2 * (size_t)(top[low + 1] < word);
-        low += top[low] < word;
+        const size_t low = search_eight(top, range[i], word);
         range[i] = (uint32_t)low;
         if (top[low] == word && low < count)
             tied[ties++] = (uint16_t)i;
@@ -169,7 +195,9 @@ void mr_splitters_find_all(const mr_splitters *splitters, mr_key_batch *batch)
         return;
     }
     const size_t depth = splitters->words[0].depth; /* words have no common prefix, and get a loop of their own */
-    size_t ties = depth ? search_top(splitters, depth, batch, tied) : search_top(splitters, 0, batch, tied);
+    size_t ties = depth                                 ? search_top(splitters, depth, batch, tied)
+                  : splitters->widest < MR_SPLITTER_PAD ? search_spread(splitters, batch, tied)
+                                                        : search_top(splitters, 0, batch, tied);
     for (uint32_t level = 1; ties; level++)
         ties = search_level(splitters, level, batch, tied, ties);
 }

@@ -37,6 +37,7 @@ typedef struct {
     mr_splitter_word *words; /* room for MR_SPLITTER_LEVELS * count                    */
     uint64_t *top;           /* the words of the first level, and MR_SPLITTER_PAD more */
     uint16_t *below;         /* MR_SPLITTER_TABLE: how many of them begin with less    */
+    uint32_t widest;         /* most of them that begin with the same two bytes        */
 } mr_splitters;
 
 /* Keys of one input. Eight bytes must be readable at the start of each. */
@@ -49,7 +50,7 @@ typedef struct {
     uint32_t range[MR_KEY_BATCH];
 } mr_key_batch;
 
-/* Fills `words`, `top` and `below`. */
+/* Fills `words`, `top`, `below` and `widest`. */
 void mr_splitters_index(mr_splitters *splitters);
 
 /* Returns the range of one key. Reads only key[0, len). */

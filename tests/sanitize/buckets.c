@@ -51,7 +51,7 @@ static run spill(mr_buckets_buffer *buffer, dice *dice)
     buffer->totals = fresh(ranges * sizeof(mr_buckets_total));
     buffer->splitters = (mr_splitters){0, 0, fresh(MR_SPLITTER_LEVELS * ranges * sizeof(mr_splitter_word)),
                                        fresh((ranges + MR_SPLITTER_PAD) * sizeof(uint64_t)),
-                                       fresh(MR_SPLITTER_TABLE * sizeof(uint16_t))};
+                                       fresh(MR_SPLITTER_TABLE * sizeof(uint16_t)), 0};
     mr_buckets_distribute(buffer);
     run made = {0};
     for (size_t want = 1; want;) {

@@ -2,6 +2,7 @@
 #define _POSIX_C_SOURCE 200809L /* for open_memstream */
 #include "driver.h"
 #include "shuffle/mr_bucket_sort.h"
+#include "shuffle/mr_word_code.h"
 
 /* Sets up buckets whose splitters are some of the words, each in a malloc block of its own. */
 static void start(mr_distributor *to, dice *dice, const words *all)
@@ -15,7 +16,7 @@ static void start(mr_distributor *to, dice *dice, const words *all)
     *to = (mr_distributor){.room = 16384 + roll(dice, 30000), .chunk_bytes = 64u << roll(dice, 7), .hashed = 1};
     to->splitters = (mr_splitters){keys, count, fresh(MR_SPLITTER_LEVELS * count * sizeof(mr_splitter_word)),
                                    fresh((count + MR_SPLITTER_PAD) * sizeof(uint64_t)),
-                                   fresh(MR_SPLITTER_TABLE * sizeof(uint16_t))};
+                                   fresh(MR_SPLITTER_TABLE * sizeof(uint16_t)), 0};
     to->pool = fresh(to->room + MR_DISTRIBUTE_SLACK);
     to->chains = fresh((count + 1) * sizeof *to->chains);
     to->tails = fresh((count + 1) * sizeof *to->tails);
@@ -154,9 +155,58 @@ static void round_trip(dice *dice, int source)
     free(text);
 }
 
+/* Codes must keep the order of any words, whichever bytes the sample has, and fit their bits. */
+static void code_round(dice *dice)
+{
+    enum { WORDS = 300 };
+    uint64_t words[WORDS] = {0};
+    for (int position = 0; position < MR_WORD_BYTES; position++) {
+        const size_t values = (size_t)1 << roll(dice, 9);
+        const size_t least = roll(dice, 257 - values);
+        for (size_t i = 0; i < WORDS; i++)
+            words[i] |= (uint64_t)(roll(dice, 20) ? least + roll(dice, values) : roll(dice, 256)) << (56 - 8 * position);
+    }
+    mr_word_code code;
+    uint32_t codes[WORDS];
+    mr_word_code_make(&code, words, 1 + roll(dice, WORDS));
+    for (size_t i = 0; i < WORDS; i++) {
+        codes[i] = mr_word_code_of(&code, &words[i]);
+        CHECK(!(codes[i] >> MR_WORD_CODE_BITS));
+        for (size_t j = 0; j < i; j++)
+            CHECK(words[j] < words[i] ? codes[j] <= codes[i] : codes[j] >= codes[i]);
+    }
+}
+
+/* Sorts enough keys for packed entries, in blocks of exactly their size. */
+static void packed_round(dice *dice, size_t n)
+{
+    enum { KEY = 9 };
+    uint8_t *data = memset(fresh(n * KEY + MR_BUCKET_SLACK), 0, n * KEY + MR_BUCKET_SLACK);
+    mr_bucket_entry *entries = fresh(n * sizeof *entries);
+    mr_bucket_entry *scratch = fresh(n * sizeof *scratch);
+    for (size_t i = 0; i < n * KEY; i++)
+        data[i] = (uint8_t)(roll(dice, 500) ? 'a' + roll(dice, 9) : roll(dice, 256));
+    for (size_t i = 0; i < n; i++) {
+        const size_t len = roll(dice, KEY + 1);
+        entries[i] = (mr_bucket_entry){mr_word_padded(data + i * KEY, len), (uint32_t)(i * KEY), (uint32_t)len};
+    }
+    mr_bucket_sort(&(mr_bucket_sorter){.data = data, .entries = entries, .scratch = scratch, .count = n});
+    for (const mr_bucket_entry *key = entries + 1; key < entries + n; key++) {
+        const int order = mr_bytes_compare(data + key[-1].at, key[-1].len, data + key->at, key->len);
+        CHECK(order ? order < 0 && key->word : key[-1].at < key->at && !key->word);
+    }
+    free(data);
+    free(entries);
+    free(scratch);
+}
+
 void check_distribute(void)
 {
     dice dice = {35};
+    for (int round = 0; round < 200; round++)
+        code_round(&dice);
+    for (size_t n = 1023; n < 40000; n += n < 1025 ? 1 : n)
+        packed_round(&dice, n);
     for (int round = 0; round < 240; round++)
         round_trip(&dice, round % 3);
 }

@@ -21,6 +21,9 @@ SHAPES = {
     "half equal": lambda draw, at: b"the same long key" if at % 2 else b"%x" % draw.getrandbits(60),
     "all equal": lambda draw, at: b"e" * 70,
     "descending": lambda draw, at: b"%09d" % (10**6 - at),
+    "rare bytes": lambda draw, at: bytes(draw.choices(b"\0 abcdefgh~\xff", [1, 1, *[999] * 8, 1, 1], k=at % 12)),
+    "rare prefixes": lambda draw, at: b"%s%x" % (b"mm" if at % 301 != 7 else draw.choice([b"a", b"mz", b"z"]), at),
+    "one giant": lambda draw, at: b"%d" % draw.getrandbits(30) + b"g" * (40_000 * (at == 1)),
     "staircase": lambda draw, at: b"a" * (at * 7 % 1500),
 }
 
@@ -41,7 +44,7 @@ def output(sorter, emit="lines", least=None):
     return b"".join(chunks)
 
 
-@pytest.mark.parametrize("count", [2, 40, 41, 3000])
+@pytest.mark.parametrize("count", [2, 40, 41, 1023, 1024, 3000])
 @pytest.mark.parametrize("shape", SHAPES)
 def test_counts_come_out_sorted_and_added(shape, count):
     draw = random.Random(count)
@@ -54,6 +57,17 @@ def test_counts_come_out_sorted_and_added(shape, count):
     assert decode(output(sorter_of(runs), "records", 10)) == [pair for pair in expected if pair[1] >= 10]
     sorter = sorter_of(runs)
     assert (output(sorter, "nothing"), sorter.records_in, sorter.records_out) == (b"", count, len(expected))
+
+
+@pytest.mark.parametrize("least", [None, 0, 1, 2])
+def test_small_counts_of_short_keys_are_written_like_any_others(least):
+    draw = random.Random(5)
+    counts = [1] * 20 + [-1, 0, 2, 9, 10, 64]
+    pairs = [(b"%03d" % at + b"k" * draw.randrange(16), draw.choice(counts)) for at in range(1000)]
+    sorter = sorter_of([[chunk(0, draw.sample(pairs, len(pairs)))]])
+    expected = [pair for pair in pairs if least is None or pair[1] >= least]
+    assert output(sorter, "lines", least) == b"".join(b"%s\t%d\n" % pair for pair in expected)
+    assert sorter.records_out == len(expected)
 
 
 @pytest.mark.parametrize("sort_bytes", [0, 64 * MIB], ids=["merged", "at once"])
