@@ -444,6 +444,7 @@ class FileRange(msgspec.Struct, frozen=True, array_like=True):
     offset: int
     size: int
     is_durable: bool  # the driver will sync the file
+    writers: int = 0  # most tasks that write to the file at once; 0: unknown
 
 
 class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):

@@ -49,6 +49,18 @@ def test_ranges_are_filled_in_any_order_and_any_number_of_times(sink, tmp_path, 
     assert (tmp_path / "out").read_bytes() == b"head" + TEXT + b"tail"
 
 
+@pytest.mark.parametrize(("workers", "is_mapped"), [(1, False), (3, False), (4, True)])
+def test_only_many_writers_map_their_ranges(sink, tmp_path, monkeypatch, workers, is_mapped):
+    calls = []
+    pwrite = os.pwrite
+    monkeypatch.setattr(os, "pwrite", lambda *args: calls.append(args) or pwrite(*args))
+    with RangeWriter(replace(sink.reserve([len(TEXT)])[0], writers=workers)) as writer:
+        writer.write(TEXT)
+    assert bool(calls) != is_mapped
+    sink.commit({})
+    assert (tmp_path / "out").read_bytes() == TEXT
+
+
 @pytest.mark.parametrize("size", [9, 11])
 def test_a_task_must_fill_its_range_exactly(sink, size):
     with pytest.raises(CorruptionError, match=f"wrote {size} bytes instead of 10"):  # noqa: SIM117

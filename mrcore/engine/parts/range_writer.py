@@ -13,6 +13,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import FileRange
 
+_FEW_WRITERS = 3  # a sorting task spends about a third of its time writing, so these seldom wait for each other
 _WINDOW_BYTES = 4 << 20
 _MADV_POPULATE_WRITE = 23  # of linux/mman.h, since Linux 5.14
 
@@ -20,9 +21,10 @@ _MADV_POPULATE_WRITE = 23  # of linux/mman.h, since Linux 5.14
 class RangeWriter:
     """Fills a range of a file that the driver has created. All attempts of a task write the same bytes there.
 
-    Linux file systems serialize ``write`` and ``copy_file_range`` on one file, so the range is written through mapped
-    windows where possible. Its blocks are allocated first and each window's pages are faulted in before they are
-    touched, so that a full disk is an error and not a SIGBUS. If either is refused, the writer uses system calls.
+    System calls take half the processor time of a mapping, whose pages are zeroed first. But Linux file systems
+    serialize ``write`` and ``copy_file_range`` on one file, so many writers use mapped windows where possible. The
+    range's blocks are allocated first and each window's pages are faulted in before they are touched, so that a full
+    disk is an error and not a SIGBUS. If either is refused, the writer uses system calls.
 
     Raises:
         DiskFullError: no space is left.
@@ -42,7 +44,8 @@ class RangeWriter:
                 status = os.fstat(self._fd)
                 if (status.st_dev, status.st_ino) != (into.device, into.inode):
                     raise OutputExistsError(f"output was replaced: {shown(into.name)}: run the job again")
-                self._maps = into.size > 0 and allocate(self._fd, into.offset, into.size)
+                is_allocated = into.size > 0 and allocate(self._fd, into.offset, into.size)
+                self._maps = is_allocated and not 0 < into.writers <= _FEW_WRITERS
             except BaseException:
                 os.close(self._fd)
                 raise

@@ -49,6 +49,7 @@ class Delivery:
         self._stage = steps.graph.stages[index]
         self._lines = self._stage.lines
         self._disk = steps.execution.disk
+        self._steps = steps
         self._head = b""  # what an ordered sink has still to get before anything else
         self._file: SingleFile | None = None  # stands before the sink, if the parts cannot simply be appended
         self._direct: FileSink | DescriptorSink | None = None  # the sink, if tasks may write into its file
@@ -103,7 +104,8 @@ class Delivery:
         if self._placed is None and self._direct is not None and isinstance(self._stage.emit, Lines):
             self._begin()
             if (ranges := self._direct.reserve(sizes)) is not None:
-                self._placed = [replace(target, into=into) for into in ranges]
+                writers = min(max(1, self._steps.sizing.workers), len(ranges))
+                self._placed = [replace(target, into=replace(into, writers=writers)) for into in ranges]
         return [target] * len(sizes) if self._placed is None else self._placed
 
     def take(self, part: TaskResult) -> None:
