@@ -111,7 +111,7 @@ def _dependent_steps(node: Node, inputs: list[_State]) -> Iterator[tuple[str, _S
         case nodes.RowIndex() if not isinstance(node, nodes.RowPosition):
             yield "the position of a row", inputs[0], ()
         case nodes.PositionOrder():
-            yield "maintain_order=True", dict(inputs[0].positions).get(node.by[0][0], _UNSORTED), ()
+            yield "maintain_order=True or pivot()", dict(inputs[0].positions).get(node.by[0][0], _UNSORTED), ()
         case nodes.Join() if node.maintain_order:
             yield f"maintain_order={node.maintain_order!r}", inputs[node.maintain_order == "right"], ()
         case nodes.GroupBy() if (function := _order_sensitive_function(node)) is not None:
@@ -124,7 +124,8 @@ def _dependent_steps(node: Node, inputs: list[_State]) -> Iterator[tuple[str, _S
 
 def _has_window_in_input_order(over: nodes.Over) -> bool:
     functions = getattr(over.step, "functions", ())  # a join has none, and its groups are a node of their own
-    return any(not function.order and function.function != "len" for function in functions)
+    orders = [function.order for function in functions if function.function != "len"]
+    return any(all(key.column in over.step.partition_by for key in order) for order in orders)
 
 
 def _order_sensitive_function(groups: nodes.GroupBy) -> str | None:

@@ -58,6 +58,7 @@ DEPENDENT = [
     "sort('user').unique('user')", "map(dict).limit(1)", "with_columns(x=col('t').shift().over('user'))",
     "filter(col('t').cum_sum() > 9)", "select(col('t').diff())", "with_columns(x=col('t').first().over('user'))",
     "with_columns(x=col('t').rolling_mean(2))", "with_columns(x=col('t').forward_fill())",
+    "with_columns(x=col('user').rank('ordinal').over('user'))",
     "with_columns(x=col('t').rank()).head(3)", "join_asof(visits.select('t'), on='t').head(3)",
 ]  # fmt: skip
 

@@ -46,6 +46,20 @@ DELIBERATE = [
         aspect=r"_manifest.json \.job\.(name|stages|verb|by|agg)",
     ),
     Change(
+        "null_count() is an agg() of all rows, which is one native step now",
+        example="reshapes-3",
+        program=r"\.null_count\(\)",
+        aspect=r"_manifest.json \.job\.(name|stages|verb|by|agg)",
+    ),
+    Change(
+        "agg() of all rows has no Python stage, and so no counters of one",
+        example="reshapes-23",
+        program=r"rows\.agg\(|\.null_count\(\)",
+        aspect="^counter (map_pairs|combined_records)$",
+        earlier="^0$",
+        today="absent",
+    ),
+    Change(
         "a cross join or a slice has no shuffle, and a job without one has no counters of reduce tasks",
         example="joins-31",
         program=r"how='cross'|\.tail\(|head\(-",
