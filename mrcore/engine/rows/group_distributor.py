@@ -120,6 +120,12 @@ class GroupDistributor:
         except MemoryError as error:
             raise BudgetError(f"{error}: raise --memory, or lower -j") from error
 
+    def add_count(self, rows: int) -> None:
+        """Adds some rows to an aggregate that has no key, and no state but the number of its rows."""
+        if rows:
+            septets = [rows >> shift & 0x7F for shift in range(0, rows.bit_length(), 7)]  # LEB128, as in mr_state.h
+            self._buckets.append(b"", bytes([*[septet | 0x80 for septet in septets[:-1]], septets[-1]]))
+
     def finish(self) -> None:
         """Writes what is left, after which it is empty."""
         try:

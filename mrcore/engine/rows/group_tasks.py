@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+from typing import cast
 
 from mrcore.engine.expr.failing_rows import SoundRows
 from mrcore.engine.least_memory import MERGE_LEAST, top_filter_bytes
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.parts import Part
     from mrcore.engine.row_spec import Grouping, Select
+    from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
     from mrcore.kernels.shuffle.buckets import BucketReader
@@ -66,6 +68,9 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     if isinstance(source.form, Parquet):  # the search for failing rows takes all steps again
         used = columns_used(operator.grouping.by, operator.grouping.aggregates)
         pipeline.push_down(reader, None if source.skips else used)
+    only_counts = isinstance(source.form, Parquet) and not source.columns and not source.steps
+    if only_counts:
+        cast("ParquetReader", reader).count_from_footers()
     doubt, bytes_in = "", 0
     sound = SoundRows(source, env.left_out)
     with open_runs(spec, env, grouper.scheme) as run:
@@ -85,6 +90,8 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             if spec.unaligned_rows is None or not source.spans[0].start:
                 raise MrcoreError(f"{error}: {shown(source.spans[0].path)}") from error
             doubt = "overflow"
+        if only_counts:
+            cast("GroupDistributor", grouper).add_count(cast("ParquetReader", reader).filtered)
         grouper.finish()
     result = TaskResult(
         spec.task, env.output, bytes_in, run.size, reader.rows - sound.skipped, run.records,

@@ -81,6 +81,7 @@ class ParquetReader:
         self._is_native = False  # whether the last batch was read natively
         self.skipped = self.rows = self.pruned = self.filtered = 0
         self._pushdown: Pushdown | None = None
+        self._only_counts = False
         self._unused: Collection[str] = ()
         self._scan: Scan  # of the last batch
         self.ranges: Sequence[RowRange] = ()  # a row group begins with a row
@@ -109,6 +110,10 @@ class ParquetReader:
         """
         self._pushdown, self._unused = pushdown, unused
         pushdown.begin(self._wanted, top)
+
+    def count_from_footers(self) -> None:
+        """Has the native scan yield no batches. It adds their rows to :attr:`filtered`, unless it must sample them."""
+        self._only_counts = True
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
         """Returns the rows of the last batch, and the number of each in the file."""
@@ -230,6 +235,10 @@ class ParquetReader:
             if conditions is None:
                 self.pruned += not piece.start
                 return
+        if self._only_counts and sample is None:
+            self.rows += piece.stop - piece.start
+            self.filtered += piece.stop - piece.start
+            return
         if sample is not None:
             salt, fraction = sample.salt(path), sample.fraction
 

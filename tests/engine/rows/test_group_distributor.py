@@ -165,3 +165,17 @@ def test_the_table_is_emptied_while_keys_ascend(tmp_path, monkeypatch, bypassed,
     assert sum(emptied) in times and not any(bypassed)
     monkeypatch.setattr(group_tasks, "is_distributed", lambda grouping, overlap: False)
     assert found == parts_of(groups, tmp_path / "sorted")
+
+
+@pytest.mark.parametrize("count", [0, 1, 127, 128, 20_000])
+def test_the_rows_of_parquet_are_counted_from_its_footers(tmp_path, monkeypatch, count):
+    parquet = pytest.importorskip("pyarrow.parquet")
+    arrow = pytest.importorskip("pyarrow")
+    for name in "ab":
+        table = arrow.table({"n": arrow.array(range(count), arrow.int64())})
+        parquet.write_table(table, tmp_path / f"{name}.parquet", row_group_size=7000)
+    rows = mr.read_parquet(tmp_path / "*.parquet")
+    sample = rows.sample(fraction=0.5, seed=1)
+    assert sample.select(n=mr.len()).collect(mr.Inline()) == [{"n": len(sample.collect(mr.Inline()))}]
+    monkeypatch.delattr(GroupDistributor, "add")
+    assert rows.select(n=mr.len(), again=mr.len()).collect(mr.Inline()) == [{"n": 2 * count, "again": 2 * count}]
