@@ -469,33 +469,73 @@ static mr_item compute(walk *w, const mr_column *b, const mr_column *c, size_t r
     }
 }
 
-/* Computes the rows of cells that need no walk over the elements, up to the first that does. Returns that row. */
-static size_t compute_at_once(const mr_list_call *call, mr_column *out, const mr_column *a, size_t row, size_t rows)
+/* ---- loops for the most common operations on cells. Each stops at a row that is rare or faulty, and returns it. */
+
+static size_t count_elements(const mr_layout *layout, mr_column *out, const mr_string *cells, size_t row, size_t rows)
 {
-    const mr_layout *layout = call->layout;
-    const mr_string *cells = a->strings;
-    uint64_t *numbers = out->numbers;
-    mr_members members;
-    if (call->operation == MR_LEN) {
-        for (; row < rows && mr_members_open(&members, layout, cells[row]); row++)
-            numbers[row] = members.count;
-        return row;
-    }
-    for (; row < rows && mr_members_open(&members, layout, cells[row]) && members.width; row++) {
+    uint64_t *counts = out->numbers;
+    for (mr_members members; row < rows && mr_members_open(&members, layout, cells[row]); row++)
+        counts[row] = members.count;
+    return row;
+}
+
+static size_t add_packed_ints(const mr_layout *layout, mr_column *out, const mr_string *cells, size_t row, size_t rows)
+{
+    uint64_t *sums = out->numbers;
+    for (mr_members members; row < rows && mr_members_open(&members, layout, cells[row]) && members.width; row++) {
         int64_t sum = 0;
         for (; members.at < members.end; members.at += sizeof sum)
             if (__builtin_add_overflow(sum, mr_cell_int((mr_string){members.at, sizeof sum}), &sum))
                 return row;
-        numbers[row] = (uint64_t)sum;
+        sums[row] = (uint64_t)sum;
     }
     return row;
 }
 
-static int can_compute_at_once(const mr_list_call *call)
+/* Takes a field, or an element that is counted from the beginning. */
+static size_t take_members(const mr_list_call *call, mr_column *out, const mr_string *cells, const mr_column *indices,
+                           size_t row, size_t rows)
 {
-    if (!call->layout || call->operation != MR_SUM)
-        return call->layout && call->operation == MR_LEN;
-    return call->type == MR_TYPE_INT && call->layout[1].kind == MR_LAYOUT_INT && call->layout[1].width == sizeof(int64_t);
+    const mr_layout *const layout = call->layout;
+    const mr_type type = call->type;
+    const int is_field = call->operation == MR_FIELD;
+    for (mr_members members; row < rows && mr_members_open(&members, layout, cells[row]); row++) {
+        const mr_layout *inner = layout + 1;
+        uint64_t skipped = is_field ? call->field : indices->numbers[row];
+        mr_string member;
+        mr_item item;
+        if (skipped >= members.count || (members.width && skipped))
+            return row;
+        for (;; skipped--, inner += is_field ? inner->nodes : 0) {
+            if (!mr_members_take(&members, inner, &member))
+                return row;
+            if (!skipped)
+                break;
+        }
+        if (!member.at || mr_is_null(out, row) || !mr_member_read(inner, member, type, &item))
+            return row;
+        if (mr_type_is_text(type))
+            out->strings[row] = member;
+        else
+            out->numbers[row] = item.number;
+    }
+    return row;
+}
+
+static inline size_t compute_common_rows(const mr_list_call *call, mr_column *out, const mr_column *a, const mr_column *b,
+                                         size_t row, size_t rows)
+{
+    const mr_layout *element = call->layout + 1;
+    switch (call->operation) {
+    case MR_LEN: return count_elements(call->layout, out, a->strings, row, rows);
+    case MR_FIELD:
+    case MR_GET: return take_members(call, out, a->strings, b, row, rows);
+    case MR_SUM:
+        if (call->type != MR_TYPE_INT || element->kind != MR_LAYOUT_INT || element->width != sizeof(int64_t))
+            return row;
+        return add_packed_ints(call->layout, out, a->strings, row, rows);
+    default: return row;
+    }
 }
 
 mr_status mr_list_compute(mr_list_call *call, mr_column *out, const mr_column *a, const mr_column *b,
@@ -505,10 +545,9 @@ mr_status mr_list_compute(mr_list_call *call, mr_column *out, const mr_column *a
         return mr_split_compute(call, out, a, b, c, rows, arena);
     const int is_object = call->operation == MR_FIELD, is_text = mr_type_is_text(out->type);
     mr_nulls_join(out, a, call->operation == MR_HAS && call->first ? a : b, rows);
-    const int tries_at_once = can_compute_at_once(call);
     for (size_t row = 0; row < rows; row++) {
-        if (tries_at_once)
-            row = compute_at_once(call, out, a, row, rows);
+        if (call->layout)
+            row = compute_common_rows(call, out, a, b, row, rows);
         if (row == rows)
             break;
         walk w = {.call = call, .list = a->strings[row], .arena = arena};

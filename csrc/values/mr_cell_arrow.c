@@ -2,6 +2,7 @@
 
 #include "base/mr_utf8.h"
 
+#define SHORT_TEXT 16
 #define INLINE static inline __attribute__((always_inline)) /* so that only nested values cost a call */
 
 static inline int bit_at(const uint8_t *bits, uint64_t index) { return bits[index >> 3] >> (index & 7) & 1; }
@@ -46,9 +47,16 @@ static inline int is_time(const mr_layout *layout)
     return layout->kind == MR_LAYOUT_DATE || layout->kind == MR_LAYOUT_TIMESTAMP;
 }
 
-INLINE int is_utf8(mr_string text)
+/* Appends a short text with the bytes behind it, which takes no branch on its size. Returns 0 unless all are ASCII. */
+INLINE int put_short_ascii(mr_room_left *room, mr_string text)
 {
-    return mr_bytes_are_plain(text.at, text.size) || mr_utf8_valid(text.at, text.size) == text.size;
+    uint64_t words[SHORT_TEXT / 8];
+    memcpy(words, text.at, SHORT_TEXT);
+    if ((words[0] | words[1]) & 0x8080808080808080u)
+        return 0;
+    memcpy(room->at, words, SHORT_TEXT);
+    room->at += text.size;
+    return 1;
 }
 
 INLINE mr_status put_leaf(const mr_layout *layout, const mr_arrow_source *source, int checks, uint64_t index,
@@ -69,7 +77,10 @@ INLINE mr_status put_leaf(const mr_layout *layout, const mr_arrow_source *source
         if (first == stop)
             return MR_OK;
         leaf = (mr_string){source->text + first, stop - first};
-        if (checks && layout->kind == MR_LAYOUT_STRING && !is_utf8(leaf))
+        const int has_slack = source->text_size - first >= SHORT_TEXT && mr_room_has(room, SHORT_TEXT);
+        if (leaf.size <= SHORT_TEXT && has_slack && put_short_ascii(room, leaf))
+            return MR_OK;
+        if (checks && layout->kind == MR_LAYOUT_STRING && mr_utf8_valid(leaf.at, leaf.size) < leaf.size)
             return MR_OVERFLOW;
     }
     return mr_room_put(room, leaf.at, leaf.size) ? MR_OK : MR_NEED_ROOM;

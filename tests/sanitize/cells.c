@@ -23,7 +23,7 @@ static const mr_layout LAYOUT[NODES] = {
 };
 static const mr_layout *const INTS = &LAYOUT[3];
 static const char TEXT[] = "[{\"s\":\"a\\nb\",\"n\":[1,-2],\"b\":true,\"f\":0.5},null,"
-                           "{\"s\":\"\",\"n\":[null,3],\"b\":null,\"f\":1e+300}]";
+                           "{\"s\":\"fifteen letters\",\"n\":[null,3],\"b\":null,\"f\":1e+300}]";
 
 static mr_string copy_of(const void *bytes, size_t size) { return (mr_string){exact(bytes, size), size}; }
 
