@@ -18,6 +18,14 @@ def test_guesses(condition, least, most):
     assert least <= selectivity(expression_of(condition).made) <= most
 
 
+@pytest.mark.parametrize(("condition", "expected"), [
+    (col("a") < 10, 0.1), (col("a") > 89, 0.1), (col("a").is_between(20, 29), 0.1), (col("a") == 5, 0.01),
+    (col("a") < -5, 0), ((col("a") < 10) & (col("a") > 50), 0), ((col("a") < 50) & (col("b") == 1), 0.05),
+])  # fmt: skip
+def test_estimates_within_the_bounds_of_a_column(condition, expected):
+    assert selectivity(expression_of(condition).made, {"a": (0, 99)}.get) == pytest.approx(expected)
+
+
 def test_the_side_with_fewer_bytes_goes_first(tmp_path):
     for name, rows in (("few", 100), ("many", 10_000)):
         (tmp_path / f"{name}.csv").write_text("k,v\n" + "".join(f"{number},{number}\n" for number in range(rows)))

@@ -262,6 +262,14 @@ def test_the_ranges_in_footers_decide_which_side_is_built(shop, large, tmp_path)
     assert totals.write_csv(tmp_path / "out", executor=HERE).counters["map_bytes"] < 20_000  # not all orders
 
 
+def test_a_job_that_reads_few_columns_of_a_large_file_needs_no_worker(tmp_path, monkeypatch):
+    rng = random.Random(0)
+    rows = write(tmp_path, "wide", k=[n % 3 for n in range(1000)], text=[rng.randbytes(200).hex() for _ in range(1000)])
+    monkeypatch.setattr(config, "SMALL_INPUT", 100_000)
+    assert "none: in this process" in rows.group_by("k").agg(n=mr.count()).explain()
+    assert "none: in this process" not in rows.group_by("k").agg(last=mr.max("text")).explain()
+
+
 def test_the_search_grows_linearly_with_a_chain(shop, large, monkeypatch):
     joined = join_order._Search._joined
     calls = []
