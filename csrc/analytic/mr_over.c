@@ -173,7 +173,7 @@ INLINE void cumulative_count(const mr_over *over, row_walk walk)
 INLINE int cumulative_sum(mr_over *over, row_walk walk, value_kind kind)
 {
     exact_sum sum = {0};
-    double rounded = -0.0; /* to which any float can be added without a change, also -0.0 */
+    double rounded = 0.0;
     int fits = 1;
     for (size_t index = 0, row = walk.first; index < walk.count; index++, row += walk.step) {
         if (mr_array_is_null(&over->argument, row)) {
@@ -331,7 +331,7 @@ INLINE void rolling_rounded_sum(const mr_over *over, frame partition)
         count += !mr_array_is_null(argument, row);
         if (row - partition.start >= over->size)
             count -= !mr_array_is_null(argument, row - over->size);
-        const uint64_t sum = over->result.values[row];
+        const uint64_t sum = bits_of(float_of(over->result.values[row]) + 0.0); /* no sum is -0.0 */
         const int is_mean = over->kind == MR_OVER_ROLLING_MEAN;
         const int is_null = count < over->min_count || (is_mean && !count);
         set_result(over, row, is_mean && count ? bits_of(float_of(sum) / (double)(int64_t)count) : sum, is_null);

@@ -61,6 +61,8 @@ def _apply_function(function, rows, positions):
     positions = _sorted(rows, positions, function.order)[:: -1 if function.is_reversed else 1]
     values = [rows[position][function.argument] if function.argument else 1 for position in positions]
     kind, _, name = function.function.partition("_")
+    if name in ("sum", "mean"):
+        values = [value + 0.0 if type(value) is float else value for value in values]  # which turns -0.0 into 0.0
     if kind in ("first", "len"):
         return [(position, values[0] if kind == "first" else len(values)) for position in positions]
     if function.times:

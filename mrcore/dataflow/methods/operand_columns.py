@@ -9,6 +9,7 @@ from mrcore.dataflow.expr.selection import column_names
 from mrcore.dataflow.methods.column_checks import order_of
 from mrcore.dataflow.methods.row_methods import column, with_only
 from mrcore.engine.expr.expressions import Col
+from mrcore.plan.nodes import Select
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS, unused_name
 from mrcore.plan.text_numbers import sort_key_of
@@ -50,15 +51,22 @@ class OperandColumns:
         """Returns what is known of a column."""
         return (schema_of(self.rows.plan) or NO_COLUMNS).field(name)
 
-    def of(self, values: Expr) -> str:
-        """Returns the column that has some values."""
+    def of(self, values: Expr, *, is_planned: bool = False) -> str:
+        """Returns the column that has some values.
+
+        Args:
+            is_planned: the planner has made the expression, so its text columns must not be converted once more.
+        """
         expression = values.unresolved
         if type(expression) is Col and expression.name in self._columns:
             return expression.name
         identity = repr(expression)  # in which 1, 1.0 and True differ
         if identity not in self._temporary:
             name = self.new_name(f"value {len(self._temporary) + 1}")
-            self.rows = self.rows.with_columns(values.alias(name))
+            if is_planned:
+                self.rows = type(self.rows)(Select(self.rows.plan, ((name, expression),), True))
+            else:
+                self.rows = self.rows.with_columns(values.alias(name))
             self._temporary[identity] = name
             self._columns.add(name)
         return self._temporary[identity]
@@ -71,7 +79,7 @@ class OperandColumns:
         """
         name = self.of(values)
         order_of(self._method, self.rows.plan, [name], False)
-        return self.of(Expr(sort_key_of(self.rows.plan, name)))
+        return self.of(Expr(sort_key_of(self.rows.plan, name)), is_planned=True)
 
     def projected(self) -> Dataset[Any]:
         """Returns the rows with exactly these columns. Keys of JSON that no column has are left out, with a note."""

@@ -104,9 +104,10 @@ class _Windows:
         for keys, functions in self._functions.items():
             plan = nodes.Over((plan,), Over(_names_of(plan), keys, tuple(functions)))
         for (keys, order), aggregates in self._aggregates.items():
-            members = rows
+            # Only a scan can tell in which line a text is that is no number, so the groups get one of their own.
+            members = self._operands.rows if any(map(self._reads_numbers_of_text, aggregates.values())) else rows
             if order:
-                members = rows.sort(
+                members = members.sort(
                     [column(key.column) for key in order], descending=[key.descends for key in order],
                     nulls_last=[key.nulls_last for key in order],
                 )  # fmt: skip
@@ -115,6 +116,13 @@ class _Windows:
             taken = tuple([(name, name) for name in aggregates])
             plan = nodes.Over((plan, groups.plan), SingleJoin(_names_of(plan), keys, keys, taken))
         return type(rows)(plan)
+
+    def _reads_numbers_of_text(self, aggregate: Expr) -> bool:
+        window = aggregate.unresolved
+        assert isinstance(window, Aggregated)
+        schema = schema_of(self._operands.rows.plan) or NO_COLUMNS
+        names = [argument.name for argument in window.arguments if type(argument) is Col]
+        return any(schema[name].numbers for name in names if name in schema)
 
     # ---- keys
 

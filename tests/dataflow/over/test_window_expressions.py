@@ -215,3 +215,17 @@ def test_a_sum_that_overflows_is_an_error():
     rows = mr.from_dicts([{"n": 2**62}] * 2).select(col("n").cum_sum())
     with pytest.raises(mr.UserCodeError, match=r"n.cum_sum\(\) is out of int64 range"):
         rows.collect(HERE)
+
+
+def test_a_sum_of_negative_zeros_is_zero():
+    rows = mr.from_dicts([{"x": -0.0}]).select(a=col("x").cum_sum(), b=col("x").rolling_mean(1))
+    assert repr(rows.collect(HERE)) == "[{'a': 0.0, 'b': 0.0}]"
+
+
+def test_json_values_are_ranked_and_added_as_numbers(tmp_path):
+    path = tmp_path / "rows.jsonl"
+    path.write_text('{"v": 10}\n{"v": 9.5}\n{"v": "ten"}\n')
+    rows = mr.read_jsonl(path)
+    assert rows.head(2).select(col("v").rank()).collect(HERE) == [{"v": 2}, {"v": 1}]
+    with pytest.raises(mr.BadRecordError, match=r"rows\.jsonl, line 3"):
+        rows.with_columns(total=col("v").sum()).collect(HERE)
