@@ -14,6 +14,9 @@ typedef struct {
 
 static link *link_of(const mr_distributor *to, uint32_t records) { return (link *)(void *)(to->pool + records) - 1; }
 
+/* For a bucket's next record. It comes after those of many other buckets, which would evict it from the L1 cache. */
+static inline void prefetch_to_l2(const uint8_t *at) { __builtin_prefetch(at, 0, 2); }
+
 void mr_distribute_clear(mr_distributor *to)
 {
     size_t buckets = (size_t)to->hashed * (to->splitters.count + 1);
@@ -68,7 +71,7 @@ static inline uint8_t *reserve(mr_distributor *to, uint32_t bucket, size_t size)
         return open_chunk(to, bucket, size);
     uint8_t *at = to->pool + tail->at;
     advance(tail, size);
-    mr_bytes_prefetch(at + size + 64);
+    prefetch_to_l2(at + size + 64);
     return at;
 }
 
@@ -232,7 +235,7 @@ static size_t next_line(const mr_line_order *order, const uint8_t *text, size_t 
 mr_status mr_distribute_lines(mr_distributor *to, const mr_line_feed *feed, const uint8_t *text, size_t len, int final,
                               size_t *consumed)
 {
-    enum { BATCH_BYTES = 16 << 10, SHORT_LINE = 1 << 10 };
+    enum { BATCH_BYTES = 16 << 10, SHORT_LINE = 1 << 10, AHEAD = 4 };
     const mr_line_order *order = feed->format.order;
     const size_t short_room = mr_line_key_bound(order, SHORT_LINE);
     const int is_plain = !order->field_count && !feed->format.reverse; /* the key is the line, and needs no copy */
@@ -272,7 +275,12 @@ mr_status mr_distribute_lines(mr_distributor *to, const mr_line_feed *feed, cons
                 *consumed = (size_t)(batch.offset[i] - feed->offset);
                 return MR_NEED_ROOM;
             }
-            mr_bytes_prefetch(record + sizes[i] + 128);
+            prefetch_to_l2(record + sizes[i] + 128);
+            if (i + AHEAD < n) {
+                const uint8_t *later = to->pool + to->tails[batch.range[i + AHEAD]].at;
+                for (size_t offset = 0; offset <= 128; offset += 64)
+                    mr_bytes_prefetch(later + offset);
+            }
             record = mr_varint_put(record, batch.len[i]);
             record[sizes[i] - 1] = 0; /* the empty value of a plain line */
             mr_bytes_copy(record, batch.key[i], sizes[i] - (size_t)is_plain);

@@ -29,7 +29,7 @@ from mrcore.storage.intermediate.runfile import RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Sequence
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.parts import Part
@@ -83,8 +83,10 @@ class Summary(msgspec.Struct, frozen=True, array_like=True):
 class _Merging(Merging):
     progress: Callable[[int], None]
 
-    def blocks_of(self, runs: list[RunSegment]) -> list[Iterator[bytes | memoryview]]:
-        return [self._reporting(blocks) for blocks in super().blocks_of(runs)]
+    def blocks_of(
+        self, runs: list[RunSegment], buffers: Sequence[memoryview] = ()
+    ) -> list[Iterator[bytes | memoryview]]:
+        return [self._reporting(blocks) for blocks in super().blocks_of(runs, buffers)]
 
     def _reporting(self, blocks: Iterator[bytes | memoryview]) -> Iterator[bytes | memoryview]:
         for block in blocks:

@@ -7,7 +7,7 @@ import os
 
 from mrcore.errors import CorruptionError, OutputExistsError, shown
 from mrcore.kernels.system.process import allocate, start_writeback
-from mrcore.storage.filesystem.files import WRITEBACK_BYTES, open_apart, writing
+from mrcore.storage.filesystem.files import WRITEBACK_BYTES, open_apart, write_error, writing
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ class RangeWriter:
         view = memoryview(data)
         if self.size + len(view) > self._into.size:
             raise self._wrong_size(self.size + len(view))
-        with writing(self._into.name):
+        try:
             while view:
                 if (window := self._mapped()) is not None:
                     count = window.write(view[: len(window) - window.tell()])
@@ -63,6 +63,8 @@ class RangeWriter:
                     count = os.pwrite(self._fd, view, self._into.offset + self.size)
                 view = view[count:]
                 self._advance(count)
+        except OSError as error:
+            raise write_error(self._into.name, error) from error
 
     def copy(self, fd: int, start: int, count: int) -> int:
         """Appends up to ``count`` bytes of a file without a buffer; returns how many, or 0 if that fails."""

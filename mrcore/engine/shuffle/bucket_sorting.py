@@ -9,9 +9,10 @@ from __future__ import annotations
 import contextlib
 import os
 
+from mrcore.engine.shuffle.block_buffers import BlockBuffers
 from mrcore.engine.shuffle.merging import RUN_BYTES, Merging, fan_in, merge_memory
 from mrcore.kernels.shuffle.bucket_sort import BucketSorter, lines_of
-from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter, buffer_size
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,11 +34,14 @@ class BucketSorting:
         source: has the runs, their files and the limits. Its figures are updated.
         emit, value_min, out_bytes: as for :meth:`Merging.final`. The minimum may be raised between chunks.
         order: of lines; None: the records are counts.
+        buffers: take the blocks; None: it makes its own.
     """
 
     def __init__(
-        self, source: Merging, emit: str, value_min: int, out_bytes: int | None = None, order: LineOrder | None = None
-    ) -> None:
+        self, source: Merging, emit: str, value_min: int, out_bytes: int | None = None, order: LineOrder | None = None,
+        buffers: BlockBuffers | None = None,
+    ) -> None:  # fmt: skip
+        self._buffers = buffers or BlockBuffers(source.limits.memory)
         self._source, self._emit, self.value_min = source, emit, value_min
         self._out_bytes = out_bytes or min(OUT_BYTES, source.limits.out_bytes)
         self._lines: LineKeys | None = None
@@ -74,6 +78,7 @@ class BucketSorting:
                     self._write_runs(sorter, spill)
                 self._count(sorter, group)
                 del sorter
+        self._buffers.trim()
         if spill is not None:
             self._exit.callback(self._remove_spill, spill.size)
             yield from self._merged(spill)
@@ -97,7 +102,8 @@ class BucketSorting:
         needed = max(sum(run.segment.raw_bytes for run in runs), ENTRY_BYTES * sum(run.segment.records for run in runs))
         held = merge_memory(runs, source.limits)
         memory = min(2 * needed + 2 * ENTRY_BYTES * BLOCK_SIZE, source.limits.memory - held - largest)
-        blocks, names = source.blocks_of(runs), [run.name for run in runs]
+        blocks = source.blocks_of(runs, self._buffers.divide([buffer_size(run.segment) for run in runs]))
+        names = [run.name for run in runs]
         return BucketSorter(blocks, max(0, memory), largest, lines=self._lines, unique=self._is_unique, names=names)
 
     def _count(self, sorter: BucketSorter, runs: list[RunSegment]) -> None:

@@ -85,10 +85,10 @@ def _runs_in(reader: RunReader, partition: int, keys: KeyRange | None) -> list[R
     return [RunSegment(reader.path, segment, keys, extent) for segment, extent in extents if extent is not None]
 
 
-def _blocks_of(reader: RunReader, run: RunSegment) -> Iterator[bytes | memoryview]:
+def _blocks_of(reader: RunReader, run: RunSegment, buffer: memoryview | None) -> Iterator[bytes | memoryview]:
     """Yields the blocks of a run, without the records outside its key range."""
     if run.keys is None or run.extent is None:
-        yield from reader.blocks(run.segment)
+        yield from reader.blocks(run.segment, buffer=buffer)
         return
     (start, last, stop), keys = run.extent, run.keys
     if reader.kind == "buckets":  # whose reader drops these records itself
@@ -276,14 +276,20 @@ class Merging:
             start=start, stop=stop, names=[run.name for run in runs],
         )  # fmt: skip
 
-    def blocks_of(self, runs: list[RunSegment]) -> list[Iterator[bytes | memoryview]]:
-        """Opens the files of some runs, and returns an iterator over the blocks of each."""
+    def blocks_of(
+        self, runs: list[RunSegment], buffers: Sequence[memoryview] = ()
+    ) -> list[Iterator[bytes | memoryview]]:
+        """Opens the files of some runs, and returns an iterator over the blocks of each.
+
+        Args:
+            buffers: none, or one for each run; see :meth:`mrcore.storage.intermediate.runfile.RunReader.blocks`.
+        """
         blocks = []
-        for run in runs:
+        for index, run in enumerate(runs):
             reader = self._reader(run.path)
             if reader.kind != self.kind:
                 raise reader.corrupt(8, f"values of kind {reader.kind} where {self.kind} is merged")
-            blocks.append(_blocks_of(reader, run))
+            blocks.append(_blocks_of(reader, run, buffers[index] if buffers else None))
         return blocks
 
     def _remove(self, path: bytes) -> None:

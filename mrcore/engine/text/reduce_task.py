@@ -9,6 +9,7 @@ import os
 from msgspec.structs import replace
 
 from mrcore.engine.parts import open_part
+from mrcore.engine.shuffle.block_buffers import BlockBuffers
 from mrcore.engine.shuffle.bucket_sorting import BucketSorting
 from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import CountKeys, IndexKeys, PartWrite, RunSource, SortLines, TaskResult
@@ -30,6 +31,7 @@ DOCUMENT_COPIES = 3  # copies of the file names in memory, as objects and as tex
 
 def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a native reduce task; see :func:`mrcore.engine.task.run_task`."""
+    buffers = env.take(BlockBuffers, spec.memory)
     env.drop()
     operator, target = spec.operator, spec.target
     memory = spec.memory
@@ -39,7 +41,7 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     if isinstance(spec.source, RunSource) and spec.source.is_unsorted:
         kind = "unsorted lines" if isinstance(operator, SortLines) else "unsorted sum"
     with open_merge(spec, env, memory, kind) as merging, contextlib.ExitStack() as stack:
-        merge, chunks = _plan_chunks(spec, env, merging, stack)
+        merge, chunks = _plan_chunks(spec, env, merging, buffers, stack)
         result = TaskResult(spec.task, env.output, 0, 0, 0, 0)
         if isinstance(target, PartWrite):
             part = _write_part(spec, target, chunks, env)
@@ -50,6 +52,7 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         else:
             for _ in chunks:  # the merge only counts its records
                 pass
+    env.give(buffers)
     top = target.top if isinstance(target, PartWrite) else None
     keys = top if top and top < merge.records_out else merge.records_out
     return replace(
@@ -78,7 +81,7 @@ def _write_part(spec: TaskSpec, target: PartWrite, chunks: Iterable[bytes | memo
 
 
 def _plan_chunks(
-    spec: TaskSpec, env: TaskEnv, merging: Merging, stack: contextlib.ExitStack
+    spec: TaskSpec, env: TaskEnv, merging: Merging, buffers: BlockBuffers, stack: contextlib.ExitStack
 ) -> tuple[Merge | BucketSorting, Iterable[bytes | memoryview]]:
     """Returns the sorted records, and an iterable that yields the task's output while it consumes them."""
     operator, target = spec.operator, spec.target
@@ -97,7 +100,8 @@ def _plan_chunks(
     merge: Merge | BucketSorting
     if merging.kind.startswith("unsorted"):
         order = operator.order if isinstance(operator, SortLines) else None
-        merge = stack.enter_context(contextlib.closing(BucketSorting(merging, emit, least, out_bytes, order)))
+        sorting = BucketSorting(merging, emit, least, out_bytes, order, buffers)
+        merge = stack.enter_context(contextlib.closing(sorting))
     else:
         merge = merging.final(emit, least, out_bytes)
     return merge, _top_lines(merge, top) if top else merge

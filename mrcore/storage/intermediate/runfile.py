@@ -52,6 +52,7 @@ from mrcore.storage.filesystem.files import (
     WRITEBACK_BYTES,
     is_sync_due,
     open_apart,
+    read_error,
     read_fully,
     reading,
     sync_output,
@@ -95,6 +96,11 @@ class Extent(NamedTuple):
     start: int
     last: int
     stop: int
+
+
+def buffer_size(segment: Segment) -> int:
+    """Returns the bytes of a buffer for :meth:`RunReader.blocks`, or 0 if the segment is compressed and needs none."""
+    return segment.block_max + _BLOCK_HEAD if segment.size > segment.raw_bytes else 0
 
 
 class RunWriter:
@@ -339,8 +345,7 @@ class RunReader:
     def segment(self, index: int) -> Segment:
         """Returns the segment at a position of the footer."""
         at = self._footer + index * SEGMENT_SIZE
-        with reading(self.path):
-            entry = os.pread(self._fd, SEGMENT_SIZE, at)
+        entry = self._read(at, SEGMENT_SIZE)
         if len(entry) < SEGMENT_SIZE or xxh3_64_intdigest(entry[: SEGMENT.size]) != CHECK.unpack_from(
             entry, SEGMENT.size
         )[0]:
@@ -417,10 +422,15 @@ class RunReader:
             raise self.corrupt(end - CHECK.size, "an index does not fit into its segment")
         return end - CHECK.size - size
 
-    def blocks(self, segment: Segment, between: tuple[int, int] | None = None) -> Iterator[bytes | memoryview]:
+    def blocks(
+        self, segment: Segment, between: tuple[int, int] | None = None, buffer: memoryview | None = None
+    ) -> Iterator[bytes | memoryview]:
         """Yields the blocks of a segment, or those between two offsets of an extent, checked and decompressed.
 
         It holds none while it reads the next.
+
+        Args:
+            buffer: of :func:`buffer_size` bytes. Blocks are read into it, so each may overwrite the one before.
         """
         at, end = between or (segment.offset, self._blocks_end(segment))
         left, largest = segment.raw_bytes, 0
@@ -431,11 +441,12 @@ class RunReader:
             raw_size, stored_size = self._check_sizes(head, at, end, segment.block_max)
             body = at + _BLOCK_HEAD
             # Reading the head of the next block as well saves a system call for each block.
-            data = self._read(body, min(stored_size + _BLOCK_HEAD, end - body))
+            size = min(stored_size + _BLOCK_HEAD, end - body)
+            data = self._read_into(buffer[:size], body) if buffer else self._read(body, size)
             if len(data) < stored_size:
                 raise self.corrupt(at, "the file ends inside a block")
             block = self._unpack(head, memoryview(data)[:stored_size], raw_size, at)
-            head, at = data[stored_size:], body + stored_size
+            head, at = bytes(data[stored_size:]), body + stored_size
             left, largest = left - raw_size, max(largest, raw_size)
             del data
             yield block
@@ -455,8 +466,20 @@ class RunReader:
             at += _BLOCK_HEAD + stored_size
 
     def _read(self, at: int, size: int) -> bytes:
-        with reading(self.path):
+        try:  # a context manager would take as long as the system call
             return read_fully(self._fd, size, at)
+        except OSError as error:
+            raise read_error(self.path, error) from error
+
+    def _read_into(self, buffer: memoryview, at: int) -> memoryview:
+        """Fills a buffer, and returns it; at the end of the file, only the part that was read."""
+        filled = 0
+        try:
+            while filled < len(buffer) and (count := os.preadv(self._fd, [buffer[filled:]], at + filled)):
+                filled += count
+        except OSError as error:
+            raise read_error(self.path, error) from error
+        return buffer[:filled]
 
     def _check_sizes(self, head: bytes, at: int, end: int, block_max: int) -> tuple[int, int]:
         raw_size, stored_size = _SIZES.unpack_from(head)

@@ -1,0 +1,54 @@
+"""Memory into which a reduce task reads the blocks of its runs, and which the next task reuses.
+
+A new ``bytes`` object for each block would touch fresh pages again and again, because the allocator returns the memory
+of all blocks to the system when a task ends. These page faults cost more than reading the blocks.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import mmap
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+KEPT_SHARE = 16  # the next task may need less, so only a sixteenth of a task's memory is kept for it
+HUGE_BYTES_MIN = 4 << 20  # a smaller mapping would waste much of a huge page
+
+
+class BlockBuffers:
+    """One mapping, divided anew for each set of runs. See :meth:`mrcore.engine.environment.TaskEnv.take`.
+
+    Args:
+        scheme: the bytes of memory that a task may use.
+    """
+
+    def __init__(self, scheme: int) -> None:
+        self.scheme = scheme
+        self._memory = memoryview(b"")
+
+    def divide(self, sizes: Sequence[int]) -> list[memoryview]:
+        """Returns writable buffers of these sizes. Those of an earlier call must no longer be used."""
+        self.trim()
+        if sum(sizes) > len(self._memory):
+            self._memory = memoryview(b"")  # so that both mappings are never held at once
+            self._memory = _map(sum(sizes) * 9 // 8)  # the next task's blocks may be larger; spare pages stay untouched
+        return [self._memory[end - size : end] for size, end in zip(sizes, itertools.accumulate(sizes), strict=True)]
+
+    def trim(self) -> None:
+        """Frees the mapping, if it is too large to be held while other work has all of the memory."""
+        if len(self._memory) > self.scheme // KEPT_SHARE:
+            self._memory = memoryview(b"")
+
+
+def _map(size: int) -> memoryview:
+    try:
+        mapping = mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE)
+    except OSError as error:
+        raise MemoryError(f"cannot map {size} bytes of memory") from error
+    if size >= HUGE_BYTES_MIN:
+        with contextlib.suppress(OSError):  # the kernel may have no huge pages
+            mapping.madvise(mmap.MADV_HUGEPAGE)
+    return memoryview(mapping)
