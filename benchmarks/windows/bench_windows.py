@@ -42,9 +42,10 @@ PROCESS_MIB = 32
 SAMPLING = 0.1  # of a core, for watching memory
 JOB = """
 import sys
+cases_folder, name, source, output, memory = sys.argv[1:]
+sys.path.append(cases_folder)
 import mrcore as mr
 from window_cases import CARRIED, CASES
-name, source, output, memory = sys.argv[1:]
 CASES[name].query(mr, mr.read_parquet(source), CARRIED).write_csv(output, executor=mr.Local(memory=memory))
 """
 
@@ -129,8 +130,8 @@ def compare_sizes(name: str, folder: Path, arguments: argparse.Namespace) -> boo
 def watch_memory(name: str, folder: Path, arguments: argparse.Namespace) -> bool:
     """Prints the peak memory of a job. Returns whether it has succeeded within its budget."""
     with tempfile.TemporaryDirectory(dir=folder) as output:
-        job = [name, folder / "all.parquet", Path(output, "rows"), f"{arguments.memory}MiB"]
-        used = measure([sys.executable, "-c", JOB, *job], cwd=Path(__file__).parent, sampling=SAMPLING)
+        job = [Path(__file__).parent, name, folder / "all.parquet", Path(output, "rows"), f"{arguments.memory}MiB"]
+        used = measure([sys.executable, "-P", "-c", JOB, *job], sampling=SAMPLING)
     bound_mib = 1.1 * arguments.memory + PROCESS_MIB * used.processes
     is_kept = used.status == 0 and used.memory_bytes <= bound_mib * MIB
     figures = f"{used.seconds:7.2f} {used.cpu_s:7.2f} {used.memory_bytes / MIB:6.0f} {bound_mib:6.0f}"

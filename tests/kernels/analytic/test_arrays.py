@@ -8,7 +8,7 @@ from each import each
 from over_kernels import VALUES, batches_of, draw_rows, values_of, workspace_of
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels.analytic.arrays import Array, ArrayReader, Workspace
+from mrcore.kernels.analytic.arrays import Array, ArrayReader, RowNumbers, Workspace
 
 
 def filled(workspace, rows, kind):
@@ -70,3 +70,12 @@ def test_a_reader_puts_arrays_behind_the_columns_that_it_carries():
     assert ArrayReader([array], batch.types, [1]).read(1, 2, batch).dicts(("b", "v")) == [
         {"b": "x", "v": None}, {"b": None, "v": 2.5},
     ]  # fmt: skip
+
+
+@each("count", [0, 1, 1024, 1025])
+def test_row_numbers_go_on_from_batch_to_batch(count):
+    rows = draw_rows(random.Random(count), {"v": "string"}, count)
+    numbers = RowNumbers(["string"], 7)
+    batches = batches_of(rows, {"v": "string"}).batches
+    numbered = [row for batch in batches for row in numbers.add(batch).dicts(("v", "number"))]
+    assert numbered == [row | {"number": number} for number, row in enumerate(rows, 7)]
