@@ -20,11 +20,11 @@ from mrcore.engine.expr.pruning import renamed
 from mrcore.plan import nodes
 from mrcore.plan.cardinality import Estimator, distinct_left, share_kept
 from mrcore.plan.properties import columns_of, is_native
-from mrcore.plan.rewrite import semi_join_reduction
 from mrcore.plan.rewrite.join_context import JoinContext
 from mrcore.plan.rewrite.join_graph import find_join_graphs
 from mrcore.plan.rewrite.purity import PurityProver
 from mrcore.plan.rewrite.row_columns import state_columns
+from mrcore.plan.rewrite.semi_join_reduction import SHARE_MAX, find_reducible, reduce_aggregations
 from mrcore.plan.selectivity import selectivity
 from mrcore.tuples import NamedTuple
 
@@ -59,7 +59,7 @@ def optimize_joins(plan: Node) -> Node:
     reordered = reorder_joins(context)
     if reordered != plan:
         context = JoinContext(reordered, estimator, prover)
-    optimized = semi_join_reduction.reduce_aggregations(context)
+    optimized = reduce_aggregations(context)
     return plan if optimized == plan else state_columns(optimized)
 
 
@@ -167,7 +167,7 @@ class _Search:
                 unfiltered = unfiltered.input
             self._table_rows[number] = estimator.known_rows(unfiltered)
             names = [name for _, name in self._keys[number]]
-            if reducible := semi_join_reduction.find_reducible(relation.rows, names, context):
+            if reducible := find_reducible(relation.rows, names, context):
                 self._grouped_rows[number] = estimator.known_rows(reducible.groups.input)
         self._filters = [(_relations_of(predicate), selectivity(predicate.condition)) for predicate in graph.predicates]
 
@@ -274,7 +274,7 @@ class _Search:
         group_cost = 0.0
         for grouped, other in ((left, right), (right, left)):
             share = min(other.shares[key_class] for key_class in shared)
-            group_cost += GROUP_COST * self._grouped(grouped) * (share if share <= semi_join_reduction.SHARE_MAX else 1)
+            group_cost += GROUP_COST * self._grouped(grouped) * (share if share <= SHARE_MAX else 1)
         return _Subplan(
             left.relations | right.relations, rows, shares, width, left.cost + right.cost + cost + group_cost,
             left.group_cost + right.group_cost + group_cost, (left, right),
@@ -286,9 +286,9 @@ class _Search:
         if len(shared) == 1:
             return combinations
         # If one relation of each side has all keys, they are a composite key of the smaller, and not independent.
-        keys = set(shared)
+        composite = set(shared)
         owners = [
-            [self._table_rows[number] for number in side.relations if keys.issubset(self._singles[number].shares)]
+            [self._table_rows[number] for number in side.relations if composite.issubset(self._singles[number].shares)]
             for side in (left, right)
         ]
         return min(combinations, *owners[0], *owners[1]) if all(owners) else combinations
