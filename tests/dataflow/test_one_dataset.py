@@ -205,7 +205,8 @@ def test_an_end_that_writes_explains_its_own_plan(tmp_path):
 
 def test_explain_names_what_native_code_cannot_do(tmp_path):
     (tmp_path / "a.jsonl").write_text('{"a": {"x": 1}, "b": "y"}\n')
-    rows, plain = mr.read_jsonl(tmp_path / "a.jsonl"), mr.read_jsonl(tmp_path / "a.jsonl", schema={"b": str})
+    rows = mr.read_jsonl(tmp_path / "a.jsonl", nulls=["NA"])  # which only Python finds inside objects
+    plain = mr.read_jsonl(tmp_path / "a.jsonl", schema={"b": str})
     found = plain.where(mr.col("b").extract("(y)(?!z)").is_null())
     for written, reason in ((rows, "column 'a' is of type json"), (found, "only Python computes ")):
         assert f"stage 0    python: {reason}" in written.write_jsonl(tmp_path / "c", run=False).explain(HERE)

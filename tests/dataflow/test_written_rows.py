@@ -55,7 +55,7 @@ def test_native_code_writes_what_functions_write(tmp_path, monkeypatch, batches,
         (source,) = (tmp_path / "again").glob("part-*")
     read, batches[:] = getattr(mr, f"read_{form}"), []
     native = [written(STEPS[steps](read(source)), writer, tmp_path / writer) for writer in WRITERS]
-    count = 1 if (steps, form) == ("nothing", "parquet") else 3  # the scan filters, except for Parquet output
+    count = 0 if (steps, form) == ("nothing", "parquet") else 3  # the scan filters
     assert batches == [True] * count
     force_python(monkeypatch)
     assert [written(STEPS[steps](read(source)), writer, tmp_path / f"f{writer}") for writer in WRITERS] == native
@@ -112,17 +112,17 @@ def test_columns_that_no_step_looks_at_are_not_parsed(tmp_path):
     assert mr.read_csv(path).select("k").map(lambda row: row["k"]).collect(mr.Inline())[-1] == 3
 
 
-@pytest.mark.parametrize("rows", [
-    lambda path: mr.read_jsonl(path),
-    lambda path: mr.read_jsonl(path).where(mr.col("u.n") == 2),
-    lambda path: mr.read_jsonl(path).select("k", n=mr.col("u.n")),
+@pytest.mark.parametrize(("rows", "native_batches"), [
+    (lambda path: mr.read_jsonl(path), [True]),
+    (lambda path: mr.read_jsonl(path).where(mr.col("u.n") == 2), []),
+    (lambda path: mr.read_jsonl(path).select("k", n=mr.col("u.n")), [True]),
 ])  # fmt: skip
-def test_values_inside_objects_are_left_to_functions(tmp_path, batches, rows):
+def test_objects_and_values_inside_them_are_written(tmp_path, batches, rows, native_batches):
     path = tmp_path / "x.jsonl"
     path.write_text('{"k":1,"u":{"n":1}}\n{"k":2,"u":{"n": 2}}\n')
     found = rows(path)
     written(found, "write_jsonl", tmp_path / "out")
-    assert batches == []
+    assert batches == native_batches
     assert mr.read_jsonl(tmp_path / "out").collect(mr.Inline()) == found.collect(mr.Inline())
 
 

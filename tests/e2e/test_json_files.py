@@ -134,7 +134,8 @@ def test_a_copy_keeps_values_of_several_types(values, capfd):
 def test_groups_of_several_types_stay_apart(key):
     read = mr.read_jsonl(write([{"v": value, "u": {"v": value}} for value in [*MIXED[::-1], *MIXED, 1.0, None]]))
     found = read.group_by(key).agg(n=mr.count(), one=mr.last(key)).collect(HERE)
-    wanted = [{key: value, "n": 3 if exactly(value) == "1" else 2, "one": value} for value in MIXED]
+    ones = {"n": 3, "one": 1.0}  # 1 and 1.0 are one key
+    wanted = [{key: value, **(ones if exactly(value) == "1" else {"n": 2, "one": value})} for value in MIXED]
     assert exactly(found) == exactly([{key: None, "n": 1, "one": None}, *wanted])
     assert read.agg(n=mr.distinct(key)).collect(HERE) == [{"n": len(MIXED)}]
 

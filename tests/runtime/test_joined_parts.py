@@ -90,7 +90,9 @@ def test_one_file_does_not_depend_on_the_slots(rows, tmp_path, slots, name):
     for count in (1, 5):
         slots(count)
         write = mr.read_csv(rows).write_csv if "csv" in name else mr.read_csv(rows).write_parquet
-        assert write(tmp_path / name, executor=HERE, overwrite=True).counters["map_tasks"] == count
+        # The splits for a file of Parquet follow the slots only if the input is larger.
+        split = None if "csv" in name else -(-rows.stat().st_size // count)
+        assert write(tmp_path / name, split=split, executor=HERE, overwrite=True).counters["map_tasks"] == count
         found.append((tmp_path / name).read_bytes())
     assert found[0] == found[1]
 

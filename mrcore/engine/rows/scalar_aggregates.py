@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.engine.expr.expressions import Lit
+from mrcore.engine.expr.expressions import Call, Lit
 from mrcore.engine.row_spec import Select
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.kernels.values.columns import Columns
@@ -11,7 +11,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.row_spec import Grouping
+
+_EMPTY_LIST_CELL = "\0\0\0\0"  # a count of 0; see csrc/values/mr_cell.h
 
 
 def scalar_row(groups: Iterable[Columns], grouping: Grouping, projections: tuple[Select, ...]) -> Iterator[Columns]:
@@ -26,7 +29,10 @@ def scalar_row(groups: Iterable[Columns], grouping: Grouping, projections: tuple
     literals = []
     for aggregate, column in zip(grouping.aggregates, grouping.results, strict=True):
         result = aggregate.definition.empty_result()
-        literals.append((column.name, Lit("[]" if result == [] else result, column.type)))
+        value: Expression = Lit("[]" if result == [] else result, column.type)
+        if aggregate.as_cells:
+            value = Call("cells.from_bytes", (Lit(_EMPTY_LIST_CELL, "binary"), Lit(column.type)))
+        literals.append((column.name, value))
     row = Columns(())
     row.rows = 1
     yield from RowPipeline((), (Select(tuple(literals)), *projections)).run(row)

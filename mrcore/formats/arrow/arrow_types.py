@@ -220,24 +220,30 @@ def _parsed(name: str) -> Any:
     return arrow.ipc.read_schema(arrow.py_buffer(binascii.a2b_base64(name.removeprefix(_IPC)))).types[0]
 
 
-def changed(kind: Any, change: Callable[[Any], Any] = lambda leaf: leaf, *, is_coded: bool = False) -> Any:
+def changed(
+    kind: Any, change: Callable[[Any], Any] = lambda leaf: leaf, *, as_stored: bool = False, is_coded: bool = False
+) -> Any:
     """Returns a type without dictionaries, in which each type inside of lists, structs and maps is changed.
 
     Args:
+        as_stored: maps become the lists of structs that they are in memory, and fields are named by their places.
         is_coded: dictionaries stay.
     """
     arrow = import_pyarrow()
     types = arrow.types
 
     def inner(field: Any) -> Any:
-        return field.with_type(changed(field.type, change, is_coded=is_coded))
+        return field.with_type(changed(field.type, change, as_stored=as_stored, is_coded=is_coded))
 
     if types.is_dictionary(kind):
-        values = changed(kind.value_type, change)
+        values = changed(kind.value_type, change, as_stored=as_stored)
         return arrow.dictionary(kind.index_type, values) if is_coded else values
     if types.is_struct(kind) and kind.num_fields:
-        return arrow.struct([inner(field) for field in kind])
+        fields = [inner(field) for field in kind]
+        return arrow.struct([one.with_name(str(at)) for at, one in enumerate(fields)] if as_stored else fields)
     if types.is_map(kind):
+        if as_stored:
+            return arrow.list_(inner(kind.field(0)))
         return arrow.map_(inner(kind.key_field), inner(kind.item_field), kind.keys_sorted)
     if types.is_fixed_size_list(kind):
         return arrow.list_(inner(kind.value_field), kind.list_size)

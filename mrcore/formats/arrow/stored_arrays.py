@@ -4,6 +4,7 @@ They reach a writer in one of four forms:
 
 * **Stored.** A column that only goes from a file to the output is read as ints if it has timestamps, and else as bytes:
   the cells of its type in the output. Python steps, and streams, pass these bytes on without a look at them.
+  The few types without cells, such as intervals and empty structs, are MessagePack of what Arrow has in memory.
 * **Cells** of a type that the plan knows (:mod:`mrcore.kernels.values.cell_types`).
 * **JSON text**, as the kernels have the values of JSON files and the lists that they make of text.
 * **Pickled.** Python steps write the objects of a row so (:class:`mrcore.engine.functions.row_functions.TableLine`).
@@ -19,6 +20,8 @@ import pickle
 import uuid
 from decimal import Decimal
 from typing import Any
+
+import msgspec
 
 from mrcore.errors import BadRecordError
 from mrcore.formats.arrow.arrow_cells import (
@@ -64,11 +67,37 @@ def stored_array(array: Any, wanted: Any) -> Any:
         return array.view(arrow.int64())
     layout = layout_of(wanted)
     if layout is None:
-        raise arrow.ArrowNotImplementedError(f"values of type {wanted} cannot be copied")
+        values = array.view(_storage_type(wanted)).to_pylist()
+        cells = [None if value is None else msgspec.msgpack.encode(value) for value in values]
+        return arrow.array(cells, arrow.large_binary())
     try:
         return cells_of(array, layout, checks_values=False)
     except OverflowError:
         raise arrow.ArrowCapacityError("a value has 2 GiB or more") from None
+
+
+def _array_of_stored(array: Any, wanted: Any) -> Any:
+    """Undoes :func:`stored_array` for an array of bytes."""
+    if layout_of(wanted) is not None:
+        return array_of_cells(array, wanted)
+    values = [None if cell is None else msgspec.msgpack.decode(cell) for cell in array.to_pylist()]
+    return import_pyarrow().array(values, _storage_type(wanted)).view(wanted)
+
+
+def _storage_type(kind: Any) -> Any:
+    """Returns a type with the same buffers, whose values are ints, floats, bytes, lists and dicts."""
+    arrow = import_pyarrow()
+
+    def change(leaf: Any) -> Any:
+        if isinstance(leaf, arrow.BaseExtensionType):
+            return _storage_type(leaf.storage_type)
+        if arrow.types.is_decimal(leaf) or arrow.types.is_interval(leaf):
+            return arrow.binary(leaf.byte_width)
+        if arrow.types.is_temporal(leaf) or arrow.types.is_float16(leaf):
+            return arrow.type_for_alias(f"int{leaf.bit_width}")
+        return leaf
+
+    return changed(kind, change, as_stored=True)
 
 
 def output_array(array: Any, given: str, column: Column, wanted: Any) -> Any:
@@ -86,7 +115,7 @@ def output_array(array: Any, given: str, column: Column, wanted: Any) -> Any:
         if array.null_count == len(array):
             return arrow.nulls(len(array), wanted)
         if column.arrow.startswith(STORED) and column.type == "binary":
-            return array_of_cells(array, wanted)
+            return _array_of_stored(array, wanted)
         if column.type in PLAIN_TYPES or wanted == arrow.string():
             return array if array.type == wanted else array.cast(wanted)
         converted = _converted_natively(array, given, wanted)

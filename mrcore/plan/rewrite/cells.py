@@ -82,9 +82,11 @@ class _Rewriter:
         self._carried: set[Node] = set()  # a shuffle, a file or a sink gets nested or wide values
         self._opaque: set[Node] = set()  # a node needs objects, so cells would be made for nothing
         self._projected: set[Node] = set()  # only named columns are left, so a scan can read fields by themselves
+        self._columns_read: dict[Node, set[str]] = {}  # the only columns that are used, if not all may be
         self._null_flags: dict[Node, dict[str, str]] = {}  # of groups whose lists have their nulls already
         for node in reversed(self._nodes):
             self._note_uses(node)
+            self._note_columns_read(node)
 
     def _note_uses(self, node: Node) -> None:
         readers = self._readers[node]
@@ -97,6 +99,23 @@ class _Rewriter:
         is_projection = isinstance(node, nodes.GroupBy) or (isinstance(node, nodes.Select) and not node.keeps)
         if is_projection or (isinstance(node, _ROW_STEPS) and len(readers) == 1 and readers[0] in self._projected):
             self._projected.add(node)
+
+    def _note_columns_read(self, node: Node) -> None:
+        used: set[str] = set()
+        for reader in self._readers[node]:
+            if isinstance(reader, nodes.GroupBy):
+                used.update(columns_used(reader.by, reader.aggregates))
+                continue
+            if not isinstance(reader, nodes.Where | nodes.Select):
+                return
+            used.update(*[columns_in(value) for _, value in _expressions_of(reader)])
+            if isinstance(reader, nodes.Where) or reader.keeps:
+                if reader not in self._columns_read:
+                    return
+                used |= self._columns_read[reader]
+        # A dotted name may be a field of the column before any of its dots.
+        objects = {name[:end] for name in used if "." in name for end, letter in enumerate(name) if letter == "."}
+        self._columns_read[node] = used | objects
 
     def run(self) -> Node:
         """Returns the new plan."""
@@ -163,7 +182,12 @@ class _Rewriter:
         if old in self._opaque or table.steps:
             return table
         if isinstance(table.form, Columnar):
-            columns = [replace(column, type=cell_type_of(column)) for column in table.columns]
+            # The type of a nested column's cells takes pyarrow, whose import is longer than a small job.
+            read = self._columns_read.get(old)
+            columns = [
+                replace(column, type=cell_type_of(column)) if read is None or column.name in read else column
+                for column in table.columns
+            ]  # fmt: skip
         elif isinstance(table.form, JsonLines) and not table.form.nulls and old in self._carried:
             # Only Python replaces what nulls= names inside of values, and finds a type for what no sample had.
             columns = [

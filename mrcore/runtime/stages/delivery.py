@@ -49,7 +49,7 @@ class Delivery:
         self._stage = steps.graph.stages[index]
         self._lines = self._stage.lines
         self._disk = steps.execution.disk
-        self._steps = steps
+        self._workers = steps.sizing.workers
         self._head = b""  # what an ordered sink has still to get before anything else
         self._file: SingleFile | None = None  # stands before the sink, if the parts cannot simply be appended
         self._direct: FileSink | DescriptorSink | None = None  # the sink, if tasks may write into its file
@@ -104,7 +104,7 @@ class Delivery:
         if self._placed is None and self._direct is not None and isinstance(self._stage.emit, Lines):
             self._begin()
             if (ranges := self._direct.reserve(sizes)) is not None:
-                writers = min(max(1, self._steps.sizing.workers), len(ranges))
+                writers = min(max(1, self._workers), len(ranges))
                 self._placed = [replace(target, into=replace(into, writers=writers)) for into in ranges]
         return [target] * len(sizes) if self._placed is None else self._placed
 

@@ -204,6 +204,11 @@ def test_duckdb_and_polars_read_a_dataset_with_one_job_each(jobs):
     assert len(jobs) == 2
 
 
+def test_empty_structs_pass_through():
+    table = pa.table({"empty": pa.array([{}, None], pa.struct([])), "n": [1, 2]})
+    assert mr.from_arrow(table).to_arrow(mr.Inline()) == table
+
+
 def test_intervals_pass_through():
     kind = pa.month_day_nano_interval()
     table = pa.table({"one": pa.array([(1, 2, 3), None], kind), "more": pa.array([[(4, 5, 6)], []], pa.list_(kind))})
