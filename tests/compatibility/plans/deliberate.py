@@ -34,6 +34,12 @@ WINDOWS = r"\.(over|cum_\w+|shift|diff|rank|rolling_\w+|forward_fill|backward_fi
 
 DELIBERATE = [
     Change(
+        "a join counts the intermediate rows of one side as input beside the other's scan, and a sort decides on these",
+        example="functions-14",
+        program=r"\.join\(mr\.read_files\('[^']*'\)\.sort\(",
+        aspect="^counter (records_in|bytes_in)$",
+    ),
+    Change(
         "a slice of Parquet reads only its own rows",
         example="pushdown-50",
         program=r"parquet.*(\.(slice|tail)\(|head\(-)",
