@@ -78,7 +78,7 @@ uint8_t *exact(const void *bytes, size_t size)
 
 void *fresh_slots(size_t size)
 {
-    void *memory = aligned_alloc(64, size);
+    void *memory = aligned_alloc(64, (size + 63) / 64 * 64);
     CHECK(memory);
     return memset(memory, 0, size);
 }
