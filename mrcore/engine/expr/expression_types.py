@@ -113,7 +113,8 @@ def typed_call(expression: Call, made: Sequence[tuple[Expression, str]]) -> tupl
     Arguments may have cells, but the type of a call is a logical one (:mod:`mrcore.kernels.values.cell_types`).
     """
     kinds = tuple([kind for _, kind in made])
-    if _WHOLE.issuperset(kinds) and (gives := _type_without_conversion(expression.operation, kinds)):
+    has_null = any(type(argument) is Lit and argument.value is None for argument, _ in made)  # it may be the result
+    if _WHOLE.issuperset(kinds) and not has_null and (gives := _type_without_conversion(expression.operation, kinds)):
         return Call(expression.operation, tuple([argument for argument, _ in made])), gives
     if any(map(is_cell, kinds)):
         made = [(argument, logical_type(kind)) for argument, kind in made]
@@ -128,7 +129,7 @@ def typed_call(expression: Call, made: Sequence[tuple[Expression, str]]) -> tupl
 def _type_without_conversion(operation: str, kinds: tuple[str, ...]) -> str:
     """Returns the type of a call on ints and truth values if typing leaves it as it is, as for most calls; else ``""``.
 
-    The rules for these types do not look at literals, so columns can stand for any arguments.
+    The rules for these types look at no literal but null, so columns can stand for all other arguments.
     """
     if "." in operation or operation == IS_IN:
         return ""

@@ -105,6 +105,12 @@ def test_both_compute_the_same(kind, data):
     assert len(found) == len(wanted) and all(map(same, found, wanted)), (found, wanted)
 
 
+def test_a_call_on_a_sum_with_null_is_null():
+    expression = Call("absolute", (Call("add", (Col("i"), Lit(None))),))
+    program = RowProgram(COLUMNS, (Select((("x", expression),)),))
+    assert program.run(read([dict.fromkeys(TYPES) | {"i": 1}])).values(0) == [None]
+
+
 @given(expressions("bool", 2), expressions("int", 1), expressions("string", 1), expressions("bool", 1), ROWS)
 def test_steps_leave_rows_out_and_rename(condition, whole, text, later, rows):
     steps: tuple[RowStep, ...] = (
