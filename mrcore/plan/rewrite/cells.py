@@ -101,21 +101,22 @@ class _Rewriter:
             self._projected.add(node)
 
     def _note_columns_read(self, node: Node) -> None:
-        used: set[str] = set()
+        read_names: set[str] = set()
         for reader in self._readers[node]:
             if isinstance(reader, nodes.GroupBy):
-                used.update(columns_used(reader.by, reader.aggregates))
+                read_names.update(columns_used(reader.by, reader.aggregates))
                 continue
             if not isinstance(reader, nodes.Where | nodes.Select):
                 return
-            used.update(*[columns_in(value) for _, value in _expressions_of(reader)])
+            read_names.update(*[columns_in(value) for _, value in _expressions_of(reader)])
             if isinstance(reader, nodes.Where) or reader.keeps:
                 if reader not in self._columns_read:
                     return
-                used |= self._columns_read[reader]
+                read_names |= self._columns_read[reader]
         # A dotted name may be a field of the column before any of its dots.
-        objects = {name[:end] for name in used if "." in name for end, letter in enumerate(name) if letter == "."}
-        self._columns_read[node] = used | objects
+        dotted = [name for name in sorted(read_names) if "." in name]
+        read_names.update([name[:end] for name in dotted for end, letter in enumerate(name) if letter == "."])
+        self._columns_read[node] = read_names
 
     def run(self) -> Node:
         """Returns the new plan."""
