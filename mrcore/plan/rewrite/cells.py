@@ -114,8 +114,8 @@ class _Rewriter:
                     return
                 read_names |= self._columns_read[reader]
         # A dotted name may be a field of the column before any of its dots.
-        dotted = [name for name in sorted(read_names) if "." in name]
-        read_names.update([name[:end] for name in dotted for end, letter in enumerate(name) if letter == "."])
+        paths = [name for name in sorted(read_names) if "." in name]
+        read_names.update([name[:end] for name in paths for end, letter in enumerate(name) if letter == "."])
         self._columns_read[node] = read_names
 
     def run(self) -> Node:
