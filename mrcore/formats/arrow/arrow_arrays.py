@@ -217,7 +217,7 @@ def built_batch(builder: ArrowBuilder, schema: Any) -> Batch:
     """Takes the rows of a builder as a record batch."""
     arrow = import_pyarrow()
     rows = builder.rows
-    made = []
+    arrays = []
     for field, (valid, values, text) in zip(schema, builder.take(), strict=True):
         buffers = [None if data is None else arrow.py_buffer(data) for data in (valid, values)]
         if text is not None:
@@ -226,10 +226,10 @@ def built_batch(builder: ArrowBuilder, schema: Any) -> Batch:
             from mrcore.formats.arrow.stored_arrays import array_of, value_of_text
 
             texts = arrow.Array.from_buffers(arrow.string(), rows, buffers).to_pylist()
-            made.append(array_of([one and value_of_text(one, field.type) for one in texts], field.type))
+            arrays.append(array_of([one and value_of_text(one, field.type) for one in texts], field.type))
         else:
-            made.append(arrow.Array.from_buffers(field.type, rows, buffers))
-    return arrow.RecordBatch.from_arrays(made, schema=schema)
+            arrays.append(arrow.Array.from_buffers(field.type, rows, buffers))
+    return arrow.RecordBatch.from_arrays(arrays, schema=schema)
 
 
 def table_of(rows: Sequence[dict[str, Any]], columns: Sequence[Column] | None) -> Any:

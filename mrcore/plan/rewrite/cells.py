@@ -215,8 +215,8 @@ class _Rewriter:
             is_of_json = all(isinstance(form, JsonLines) and not form.nulls for form in forms)
             return JSON_TEXT if forms and is_of_json and column.type == "json" else column.type
 
-        made = tuple([replace(column, type=kind_of(column)) for column in code.made])
-        return replace(node, input=rows, code=code if made == code.made else code._replace(made=made))
+        results = tuple([replace(column, type=kind_of(column)) for column in code.made])
+        return replace(node, input=rows, code=code if results == code.made else code._replace(made=results))
 
     # ---- steps
 
@@ -227,13 +227,13 @@ class _Rewriter:
         used = [name for _, value in named for name in columns_in(value)]
         rows, fields = self._fields(node, rows, used)
         types = _types(rows)
-        made = [
+        rewritten = [
             (name, on_cells(with_columns_replaced(value, fields), types, makes_cells=self._makes_cells(node)))
             for name, value in named
         ]
         if isinstance(node, nodes.Where):
-            return nodes.Where(rows, made[0][1])
-        return nodes.Select(rows, tuple(made), node.keeps)
+            return nodes.Where(rows, rewritten[0][1])
+        return nodes.Select(rows, tuple(rewritten), node.keeps)
 
     def _fields(self, node: nodes.Step, rows: Node, names: Iterable[str]) -> tuple[Node, dict[str, Expression]]:
         """Returns the input of a node that names some fields inside objects, and the expressions that replace these."""
@@ -503,8 +503,8 @@ def _with_columns(rows: Node, columns: Mapping[str, Expression]) -> Node:
     if not columns:
         return rows
     types = _types(rows)
-    made = [(name, _on_cells_unless_typed(value, types)) for name, value in columns.items()]
-    return nodes.Select(rows, tuple(made), keeps=True)
+    rewritten = [(name, _on_cells_unless_typed(value, types)) for name, value in columns.items()]
+    return nodes.Select(rows, tuple(rewritten), keeps=True)
 
 
 def _on_cells_unless_typed(value: Expression, types: Mapping[str, str]) -> Expression:
