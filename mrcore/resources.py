@@ -74,6 +74,8 @@ def memory_limits() -> list[MemoryLimit]:
         stat = _memory_stat(group) if sizes else {}
         if "hierarchical_memory_limit" in stat:  # version 1: of a group above that a container does not see
             sizes.append((stat["hierarchical_memory_limit"], "memory.stat"))
+            if min(sizes)[0] >= _NO_LIMIT:  # so no group above has one, and their statistics are slow to read
+                break
         size, name = min(sizes, default=(_NO_LIMIT, ""))
         if size < _NO_LIMIT:
             # The usage includes the groups below. In version 1, only the numbers named total_ do so, too.
@@ -240,7 +242,7 @@ def _groups(controller: str) -> Iterator[str]:
 def _read(path: str) -> str:
     """Returns the text of a small system file; empty if it cannot be read."""
     try:
-        with open(path, errors="surrogateescape") as file:
-            return file.read().strip()
+        with open(path, "rb", buffering=0) as file:  # a text file takes longer to open than this takes to read
+            return os.fsdecode(file.read()).strip()
     except OSError:
         return ""

@@ -4,6 +4,7 @@ A first answer, which is not timed, loads the engine's modules and starts its th
 planned and computed anew from the files.
 """
 
+import functools
 import json
 import os
 import resource
@@ -26,21 +27,28 @@ def answer_as_asked(answer: Callable[[str], None], output: str) -> None:
     path = Path(output)
     seconds = []
     for run in range(int(os.environ[RUNS])):
-        before = family_cpu_s()
-        answer(str(path.with_name(f"{run}-{path.name}")))
-        seconds.append(family_cpu_s() - before)
+        target = str(path.with_name(f"{run}-{path.name}"))
+        seconds.append(cpu_s_of(functools.partial(answer, target)))
     Path(os.environ[REPORT]).write_text(json.dumps(seconds))
 
 
-def family_cpu_s() -> float:
-    """Returns the processor time so far of this process, its living descendants, and the children that have ended."""
+def cpu_s_of(work: Callable[[], object]) -> float:
+    """Returns the processor time of a call, without the millisecond that it takes to find the descendants."""
+    before = descendants_cpu_s() + time.process_time()
+    work()
+    return time.process_time() + descendants_cpu_s() - before
+
+
+def descendants_cpu_s() -> float:
+    """Returns the processor time so far of the living descendants of this process, and of children that have ended."""
     family = [os.getpid()]
     seconds = 0.0
     for pid in family:  # which grows
         try:
             for children in Path(f"/proc/{pid}/task").glob("*/children"):
                 family += map(int, children.read_text().split())
-            seconds += time.clock_gettime(~pid << 3 | PROCESS_CLOCK)
+            if pid != os.getpid():
+                seconds += time.clock_gettime(~pid << 3 | PROCESS_CLOCK)
         except OSError:  # it has just ended
             continue
     ended = resource.getrusage(resource.RUSAGE_CHILDREN)

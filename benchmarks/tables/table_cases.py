@@ -192,6 +192,7 @@ NESTED: dict[str, Expression] = {
     "list.tail": method("list", "list.tail", 2),
     "list.slice": method("list", "list.slice", 1, 2),
     "list.unique": method("list", "list.unique", maintain_order=True),
+    "struct.field": method("struct", "struct.field", "a"),
     "list-is_null": method("list", "is_null"),
     "wide-compare": lambda m: m.col("wide") > decimal.Decimal("1.5"),
     "wide-cast-float": method("wide", "cast", float),
@@ -211,7 +212,11 @@ WINDOWS: dict[str, Expression] = {
     "rolling_mean-1000": method("y", "rolling_mean", 1000),
     "forward_fill": method("x", "forward_fill"),
     "backward_fill": method("text", "backward_fill"),
-    "is_duplicated": method("n", "is_duplicated"),
+    **{name: method("n", name) for name in ("is_duplicated", "is_unique", "is_first_distinct", "is_last_distinct")},
+    "pct_change": method("y", "pct_change"),
+    **{
+        f"rolling_{name}_by": method("y", f"rolling_{name}_by", "at", "1h") for name in ("sum", "mean", "min", "max")
+    },
     "share-of-all": lambda m: m.col("x") / m.col("x").sum(),
     "share-of-group": lambda m: m.col("x") / m.col("x").sum().over("k"),
     "share-of-user": lambda m: m.col("x") / m.col("x").sum().over("user"),
@@ -268,9 +273,8 @@ ROWS = {
     "sample": Case(lambda m, t: eager(m, t("id text")).sample(n=100, seed=1), has_same_values=False),
     "explode": Case(lambda m, t: t("id list").explode("list", empty_as_null=False)),
     "unnest": Case(lambda m, t: t("id struct").unnest("struct")),
-    "extract_groups": Case(
-        lambda m, t: t("text").with_columns(m.col("text").str.extract_groups(r"(?<a>\w+) (?<b>\w+)")).unnest("text")
-    ),
+    "gather_every": Case(lambda m, t: t("id text").gather_every(10)),
+    "reverse-rows": Case(lambda m, t: t("id text").reverse()),
     "unpivot": unordered(lambda m, t: t("id x y").unpivot(["x", "y"], index="id"), carries=False),
     "pivot": unordered(
         lambda m, t: eager(m, t("k flag y").with_columns(flag=m.col("flag").cast(int))).pivot(
@@ -296,7 +300,7 @@ SORTS = {
     "expression-sort": Case(lambda m, t: t("x").select(m.col("x").sort()), carries=False),
     "expression-head": Case(lambda m, t: t("x").select(m.col("x").head(10)), carries=False),
     "expression-unique": unordered(lambda m, t: t("n").select(m.col("n").unique()), carries=False),
-    "unique": unordered(lambda m, t: t("k country").unique()),
+    "unique": unordered(lambda m, t: t("k country").unique(), carries=False),
     "unique-first": unordered(lambda m, t: t("user x").unique("user", keep="first")),
     "unique-last": unordered(lambda m, t: t("user x").unique("user", keep="last")),
     "unique-none": unordered(lambda m, t: t("n x").unique("n", keep="none")),
@@ -312,9 +316,6 @@ GROUPS = {
     "median-by-user": aggregate_case(method("x", "median"), "user"),
     "sum-by-text": aggregate_case(method("x", "sum"), "text"),
     "sum-by-wide": aggregate_case(method("x", "sum"), "wide"),
-    "sum-by-list": Case(
-        lambda m, t: t("list x").group_by("list").agg(m.col("x").sum()), carries=False, has_same_values=False
-    ),
     "implode": aggregate_case(lambda m: m.col("x"), "user"),
     "implode-text": aggregate_case(lambda m: m.col("text"), "k"),
     "group-by-expression": unordered(lambda m, t: t("n").group_by(m.col("n") % 100).len(), carries=False),
@@ -344,6 +345,9 @@ JOINS = {
         lambda m, t: t("id user wide").join(users(m, t), on="user").select("id", "y"), carries=False
     ),
     "join-with-wide": unordered(lambda m, t: t("id user wide").join(users(m, t), on="user"), carries=False),
+    "join-small": unordered(lambda m, t: t("id k").join(t.other("id y").head(1000), left_on="k", right_on="id")),
+    "join-in-order": Case(lambda m, t: t("id user").join(users(m, t), on="user", maintain_order="left")),
+    "join_asof": Case(lambda m, t: t("id at").join_asof(t.other("at y").filter(m.col("y") > 3), on="at")),
     "join-head": Case(lambda m, t: t("id user").join(users(m, t), on="user").head(10), has_same_values=False),
 }
 

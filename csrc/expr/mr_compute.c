@@ -4,12 +4,15 @@
 #include <string.h>
 
 #include "base/mr_bytes.h"
+#include "base/mr_hash.h"
 #include "values/mr_decimal.h"
 #include "values/mr_missing.h"
 #include "expr/mr_nulls.h"
 #include "values/mr_number.h"
 #include "values/mr_time.h"
 #include "expr/mr_vector.h"
+
+#define SET_FEW_TEXTS 8 /* so many tests for equality are faster than a hash */
 
 /* ---- ints ---------------------------------------------------------------------------------- */
 
@@ -233,26 +236,35 @@ static void find_numbers(uint64_t *restrict numbers, size_t rows, const uint64_t
         numbers[i] = count && values[at[i]] == numbers[i];
 }
 
-static int has_text(const mr_string *values, size_t count, mr_string wanted)
+size_t mr_set_slots(size_t count)
 {
-    size_t low = 0;
-    if (count <= 8) { /* a few tests for equality are faster than finding an order */
-        while (low < count && !is_equal_text(values[low], wanted))
-            low++;
-        return low < count;
-    }
-    while (low < count) {
-        size_t middle = low + (count - low) / 2;
-        mr_string found = values[middle];
-        int order = (found.size > wanted.size) - (found.size < wanted.size);
-        if (!order && (!found.size || !(order = memcmp(found.at, wanted.at, found.size))))
-            return 1;
-        if (order < 0)
-            low = middle + 1;
-        else
-            count = middle;
-    }
-    return 0;
+    return count <= SET_FEW_TEXTS ? 0 : (size_t)8 << (63 - __builtin_clzll(count));
+}
+
+/* Returns the slot of a text, or the empty one where it would be. */
+static uint32_t *slot_of(const mr_column *set, size_t mask, mr_string text)
+{
+    size_t at = (size_t)mr_hash_xxh3(text.at, text.size, 0) & mask;
+    while (set->codes[at] && !is_equal_text(set->strings[set->codes[at] - 1], text))
+        at = (at + 1) & mask;
+    return &set->codes[at];
+}
+
+void mr_set_index(mr_column *set)
+{
+    const size_t count = (size_t)set->numbers[0], slots = mr_set_slots(count);
+    for (size_t i = 0; slots && i < count; i++)
+        *slot_of(set, slots - 1, set->strings[i]) = (uint32_t)i + 1;
+}
+
+static int has_text(const mr_column *set, size_t count, mr_string wanted)
+{
+    if (count > SET_FEW_TEXTS)
+        return *slot_of(set, mr_set_slots(count) - 1, wanted) != 0;
+    size_t at = 0;
+    while (at < count && !is_equal_text(set->strings[at], wanted))
+        at++;
+    return at < count;
 }
 
 static void is_in(mr_column *out, const mr_column *a, const mr_column *set, size_t rows)
@@ -262,7 +274,7 @@ static void is_in(mr_column *out, const mr_column *a, const mr_column *set, size
     size_t count = (size_t)set->numbers[0];
     mr_nulls_join(out, a, a, rows);
     if (mr_type_is_text(a->type)) {
-        EACH(has_text(set->strings, count, a->strings[i]));
+        EACH(has_text(set, count, a->strings[i]));
     } else {
         if (a->type == MR_TYPE_FLOAT)
             EACH(isnan(real(a, i)) ? MR_SET_NAN : real(a, i) == 0 ? 0 : x[i]);

@@ -73,8 +73,10 @@ typedef struct {
 
 /* A set is a column without nulls whose numbers[0] says how many values it has, which may be more than MR_BATCH.
  * Numbers follow behind that one, ascending as uint64_t; of floats, zero is 0.0 and NaN is MR_SET_NAN. Texts are in
- * `strings`, ascending by their sizes, and then by their bytes. */
+ * `strings`, and `codes` is their hash table: mr_set_slots() zeros, which mr_set_index() fills. */
 #define MR_SET_NAN UINT64_C(0x7FF8000000000000)
+size_t mr_set_slots(size_t count);
+void mr_set_index(mr_column *set);
 
 /* `operation` is an mr_operation or, of mr_convert.h, an mr_conversion. `out`, `a`, `b` and `c` are numbers of columns;
  * `out` is none of the others, except of TAKE. `cache` is 0, or 1 + the index of the step's mr_step_cache. */

@@ -453,25 +453,27 @@ def join_asof(rng: random.Random, query: Query, other: Query) -> Query:
         by_right=right_keys[1:] or None, strategy=strategy, allow_exact_matches=is_exact,
     )  # fmt: skip
     conditions = [f"l.{left_on} {comparison}{'=' * is_exact} r.{right_on}", *[f"l.{a} = r.{b}" for a, b in by]]
-    partners = f"SELECT * FROM ({right.sql}) QUALIFY row_number() OVER ({partition_by(right_keys)} ORDER BY {order}) = 1"
+    is_chosen_of_ties = f"row_number() OVER ({partition_by(right_keys)} ORDER BY {order}) = 1"
+    partners = f"(SELECT * FROM ({right.sql}) QUALIFY {is_chosen_of_ties}) r ON {' AND '.join(conditions)}"
     added = {name: kind for name, kind in right.kinds.items() if name not in right_keys[1:]}
-    sql = f"SELECT l.*, {', '.join(added)} FROM ({query.sql}) l ASOF LEFT JOIN ({partners}) r ON {' AND '.join(conditions)}"
+    sql = f"SELECT l.*, {', '.join(added)} FROM ({query.sql}) l ASOF LEFT JOIN {partners}"
     return Query(rows, sql, query.kinds | added)
 
 
 def cross_join(rng: random.Random, query: Query, other: Query) -> Query:
     right, _ = with_prefix(rng, other, query)
     count = rng.choice([1, 3])
-    sql = f"SELECT l.*, {', '.join(right.kinds)}, r._n AS _i FROM ({query.sql}) l, ({right.sql} ORDER BY _n LIMIT {count}) r"
+    first_rows = f"{right.sql} ORDER BY _n LIMIT {count}"
+    sql = f"SELECT l.*, {', '.join(right.kinds)}, r._n AS _i FROM ({query.sql}) l, ({first_rows}) r"
     rows = query.rows.join(right.rows.head(count), how="cross")
     pairs = Query(rows, sql, query.kinds | right.kinds).ordered(rows, "_n, _i")
     return pairs._replace(sql=f"SELECT * EXCLUDE (_i) FROM ({pairs.sql})")
 
 
 STEPS: dict[Step, float] = {
-    window: 9, time_window: 1.5, filter_by_window: 2, list_function: 2, struct_field: 1, explode: 1, where: 2, select: 1,
-    sort: 2, cut: 2, unique: 1, twice: 0.7, group: 1.5, window_in_group: 1, join_in_order: 2, many_joins: 2.5,
-    join_asof: 2, cross_join: 0.7,
+    window: 9, time_window: 1.5, filter_by_window: 2, list_function: 2, struct_field: 1, explode: 1, where: 2,
+    select: 1, sort: 2, cut: 2, unique: 1, twice: 0.7, group: 1.5, window_in_group: 1, join_in_order: 2,
+    many_joins: 2.5, join_asof: 2, cross_join: 0.7,
 }  # fmt: skip
 """How often each step is chosen."""
 

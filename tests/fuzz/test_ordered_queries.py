@@ -12,8 +12,9 @@ import time
 
 import pytest
 
-duckdb = pytest.importorskip("duckdb", reason="DuckDB is missing, which the extra soak brings")
+pytest.importorskip("duckdb", reason="DuckDB is missing, which the extra soak brings")
 
+import duckdb
 import pyarrow.parquet as pq
 from ordered_queries import KINDS, Query, make_query, make_table, write_table
 

@@ -28,22 +28,25 @@ static void release(mr_column *columns, size_t count)
 /* The set has the even numbers below 2 * count, or texts of as many letters. */
 static void check_set(mr_type type, size_t count)
 {
-    uint8_t *letters = exact("aaaaaaaaaaaaaaaa", 16);
+    uint8_t *letters = exact("aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa", 32);
     mr_column columns[] = {column_of(type, ROWS), column_of(type, count), column_of(MR_TYPE_BOOL, ROWS)};
     columns[1].numbers[0] = count;
     for (size_t i = 0; i < count; i++) {
         columns[1].numbers[i + 1] = 2 * i;
-        columns[1].strings[i] = (mr_string){letters + 16 - 2 * i, 2 * i};
+        columns[1].strings[i] = (mr_string){letters + 32 - 2 * i, 2 * i};
     }
+    columns[1].codes = calloc(mr_set_slots(count) + !mr_set_slots(count), sizeof(uint32_t));
+    mr_set_index(&columns[1]);
     for (size_t i = 0; i < ROWS; i++) {
         columns[0].numbers[i] = i;
-        columns[0].strings[i] = (mr_string){i ? letters + 16 - i : NULL, i};
+        columns[0].strings[i] = (mr_string){i ? letters + 32 - i : NULL, i};
     }
     mr_computer computer = {.column = columns, .rows = ROWS};
     size_t failed;
     CHECK(mr_compute(&computer, &(mr_step){MR_IS_IN, 2, 0, 1, 0, 0, NULL}, 1, &failed) == MR_OK);
     for (size_t i = 0; i < ROWS; i++)
         CHECK(columns[2].numbers[i] == (i % 2 == 0 && i < 2 * count));
+    free(columns[1].codes);
     release(columns, 3);
     free(letters);
 }
@@ -203,7 +206,7 @@ void check_compute(void)
     for (mr_cpu_level level = 0; level < MR_CPU_LEVELS; level++)
         if (mr_dispatch_at(level))
             check_vector(mr_dispatch_at(level)->vector);
-    for (size_t count = 0; count <= ROWS; count++) {
+    for (size_t count = 0; count <= 2 * ROWS; count++) {
         check_set(MR_TYPE_INT, count);
         check_set(MR_TYPE_STRING, count);
     }

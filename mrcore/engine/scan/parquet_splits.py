@@ -12,6 +12,7 @@ import bisect
 import itertools
 
 from mrcore.engine.expr.expressions import columns_in
+from mrcore.engine.expr.predicates import conjuncts
 from mrcore.engine.expr.pruning import may_be_true
 from mrcore.kernels.values.columns import BATCH
 from mrcore.tuples import NamedTuple
@@ -47,19 +48,20 @@ class Pruner:
     """Finds the row groups for whose rows one of some conditions is never true."""
 
     def __init__(self, where: Sequence[Expression], columns: Sequence[Column]) -> None:
-        self.where = tuple(where)
-        self._names = [tuple(columns_in(condition)) for condition in where]
-        self._columns = [column for column in columns if any(column.name in names for names in self._names)]
+        # Terms are tried one by one, so that the first selective one spares most row groups the others.
+        self.where = tuple([term for condition in where for term in conjuncts(condition)])
+        self._names = [tuple(columns_in(condition)) for condition in self.where]
+        self._columns = columns
 
     def wanted(self, file: Footer | TableFile, groups: Sequence[RowGroup]) -> list[RowGroup]:
         """Returns the other row groups."""
-        if not self.where or not groups:
-            return list(groups)
-        left = [(group, file.ranges(group, self._columns)) for group in groups]
+        left = list(groups)
         for condition, names in zip(self.where, self._names, strict=True):
-            if len(left) < 2 or not _is_true_of_common(condition, names, [ranges for _, ranges in left]):
-                left = [one for one in left if may_be_true(condition, one[1])]
-        return [group for group, _ in left]
+            columns = [column for column in self._columns if column.name in names]
+            ranges = [file.ranges(group, columns) for group in left]
+            if len(left) < 2 or not _is_true_of_common(condition, names, ranges):
+                left = [group for group, known in zip(left, ranges, strict=True) if may_be_true(condition, known)]
+        return left
 
 
 def _is_true_of_common(condition: Expression, names: Sequence[str], found: Sequence[dict[str, Range]]) -> bool:

@@ -41,6 +41,7 @@ MAGIC, ENCRYPTED = b"PAR1", b"PARE"
 DEFAULT_FORM = Parquet()
 TAIL_BYTES = 64 << 10  # the first read, which contains most footers
 RECENT_MAX = 8  # footers that are cached besides the last one
+RANGES_KEPT = 2048
 RECENT_BYTES_MAX = 128 << 10  # of each of them
 RECORD_BATCH_ROWS, RECORD_BATCH_BYTES = 1 << 16, 32 << 20  # functions on batches see these
 _DICTIONARY_ENCODINGS = 1 << 2 | 1 << 8  # PLAIN_DICTIONARY and RLE_DICTIONARY
@@ -148,6 +149,7 @@ class Footer:
         self._trust = trust_in(self.writer) if form.use_statistics else frozenset()
         self._has_arrow_schema = stored is not None
         self._usable: dict[int, _Usable] = {}  # by the numbers of leaves
+        self._ranges: dict[tuple[int, int, str], Range] = {}
         self.marks = legacy_marks(metadata, program, form.rebase_dates)
         self.pandas_metadata = metadata.get(pandas_index.KEY) if form.pandas_index else None
         self.index = pandas_index.find_range_index(self.pandas_metadata, self.schema.columns, self._count_rows)
@@ -320,8 +322,18 @@ class Footer:
         for column in columns:
             leaf = self.schema.columns.get(column.name)
             if leaf is not None and column.type in PLAIN_TYPES and column.path in ((), leaf.path):
-                found[column.name] = range_of(self.statistics(group, leaf), leaf, column.type)
+                found[column.name] = self._range(group, leaf, column.type)
         return found
+
+    def _range(self, group: RowGroup, leaf: Leaf, kind: str) -> Range:
+        """Sizing, pruning and the scan's filters all ask for the same ranges, so a limited number of them is kept."""
+        key = group.number, leaf.number, kind
+        known = self._ranges.get(key)
+        if known is None:
+            known = range_of(self.statistics(group, leaf), leaf, kind)
+            if len(self._ranges) < RANGES_KEPT:
+                self._ranges[key] = known
+        return known
 
     def magnitude(self, group: RowGroup, path: tuple[str, ...]) -> tuple[int, int] | None:
         """Returns the largest absolute int or unscaled decimal of a chunk, and its number of values; None: unknown."""

@@ -133,6 +133,8 @@ class _Look:
         """Returns a column, given the files that have it, and how many schemas there are."""
         name, is_inner = ".".join(path), len(path) > 1
         optional = len(groups) < schemas or is_inner
+        if len(groups) == 1 and _is_decided(field := groups[0].fields[path]):  # usual, and asked for each column
+            return Column(name, field.kind, path=path * is_inner, arrow=_name_of(field, field.kind), optional=optional)
         groups = [files for files in groups if not files.fields[path].is_null]
         if not groups:
             return Column(name, "int", path=path * is_inner, arrow="null", optional=optional, is_empty=True)
@@ -184,6 +186,11 @@ class _Look:
         if (total if is_summed else largest) <= INT_MAX:
             return kind
         return "uint64" if kind == "int" else WIDE_DECIMALS[places] if largest < 10**WIDE_DIGITS else "json"
+
+
+def _is_decided(field: FieldType) -> bool:
+    """Whether a column has a type of its files whatever their values are."""
+    return not (field.is_null or field.is_uint64) and field.precision < DECIMAL_DIGITS
 
 
 def _common_field(found: list[FieldType]) -> FieldType | None:

@@ -97,4 +97,6 @@ cdef extern from "expr/mr_compute.h" nogil:
         size_t rows
         mr_arena text
     mr_column mr_dictionary_column(const mr_dictionary *dictionary, mr_type type, size_t first)
+    size_t mr_set_slots(size_t count)
+    void mr_set_index(mr_column *set)
     mr_status mr_compute(mr_computer *computer, const mr_step *steps, size_t count, size_t *failed)

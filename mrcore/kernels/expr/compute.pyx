@@ -222,7 +222,7 @@ cdef class Computer:
         cdef list found = []
         if is_text:
             encoding = "latin-1" if column.type == _c.MR_TYPE_BINARY else "utf-8"
-            found = sorted(sorted([one.encode(encoding, "surrogatepass") for one in values]), key=len)
+            found = [one.encode(encoding, "surrogatepass") for one in values]
         else:
             for value in values:
                 if column.type != _c.MR_TYPE_FLOAT:
@@ -235,7 +235,8 @@ cdef class Computer:
                 found.append(bits)
             found.sort()
         count = len(found)
-        room = bytearray(sizeof(uint64_t) + count * (sizeof(mr_string) if is_text else sizeof(uint64_t)))
+        cdef size_t text_bytes = count * sizeof(mr_string) + _c.mr_set_slots(count) * sizeof(uint32_t)
+        room = bytearray(sizeof(uint64_t) + (text_bytes if is_text else count * sizeof(uint64_t)))
         self.texts += [room, found] if is_text else [room]
         column.numbers = <uint64_t *><uint8_t *>room
         column.numbers[0] = count
@@ -246,6 +247,9 @@ cdef class Computer:
                 column.strings[index] = mr_string(<const uint8_t *><const char *>text, len(text))
             else:
                 column.numbers[index + 1] = found[index]
+        if is_text:
+            column.codes = <uint32_t *>(column.strings + count)
+            _c.mr_set_index(column)
         return 0
 
     cdef int fill(self, mr_column *column, value) except -1:

@@ -45,5 +45,6 @@ cdef class ColumnCursor:
     cpdef int advance(self, size_t rows) except -1
     cpdef int skip(self, size_t rows) except -1
     cdef int codes(self, const uint32_t **codes, const mr_dictionary **dictionary) except -1
+    cdef bint has_codes_of(self, uint64_t serial) noexcept
     cdef int peek(self, mr_column *into, const uint16_t *selection, size_t count) except -1
     cdef int append(self, mr_column *into, size_t at, const uint16_t *selection, size_t count) except -1

@@ -247,6 +247,12 @@ cdef class ColumnCursor:
         codes[0], dictionary[0] = self.page.codes, &self.page.dictionary.entries
         return _c.mr_parquet_page_has_codes(self.page)
 
+    cdef bint has_codes_of(self, uint64_t serial) noexcept:
+        """Whether the window has codes of the dictionary with this serial number. Its page need not be loaded."""
+        if self.header.encoding != _c.MR_PARQUET_RLE_DICTIONARY or not self.is_dictionary_loaded:
+            return False
+        return self.page.dictionary.entries.serial == serial
+
     cdef int peek(self, mr_column *into, const uint16_t *selection, size_t count) except -1:
         """Writes rows of the window to a column, without codes. They are valid until :meth:`available` is called.
 

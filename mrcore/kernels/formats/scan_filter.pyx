@@ -56,6 +56,7 @@ cdef class Condition:
     cdef size_t pause
     cdef uint64_t serial  # of the dictionary for whose codes `passes` is
     cdef bytearray passes
+    cdef bint rejects_all  # neither an entry of that dictionary passes, nor a null
     cdef uint64_t truths[BATCH]
 
     def __init__(self, indices, types, test, *, bint is_optional=False, TopFilter top=None):
@@ -93,6 +94,9 @@ cdef class Condition:
         cdef const uint32_t *codes = NULL
         cdef size_t index, kept
         cdef ColumnCursor first = cursors[<size_t>self.indices[0]]
+        if self.rejects_all and first.has_codes_of(self.serial):  # so the codes need not be decoded
+            self.tested += count
+            return 0
         # The bound of a sort moves, so its results for the entries of a dictionary would soon be outdated.
         cdef bint is_coded = self.values.count == 1 and self.top is None and first.codes(&codes, &dictionary)
         if is_coded and dictionary.serial != self.serial and dictionary.count <= rows_left // rows * count:
@@ -202,6 +206,7 @@ cdef class Condition:
         cdef uint8_t *passes
         cdef size_t first = 0, rows, row
         self.serial, self.passes = 0, bytearray(<size_t>dictionary.count + 1)
+        self.rejects_all = False
         passes = self.passes
         while first < dictionary.count:
             column = mr_dictionary_column(dictionary, self.values.column[0].type, first)
@@ -213,6 +218,7 @@ cdef class Condition:
         column = mr_column(self.values.column[0].type, 1, &is_null, &zero, &empty, NULL, NULL, NULL)
         passes[first] = <uint8_t>self.test(&column, 1)[0]
         self.serial = dictionary.serial
+        self.rejects_all = 1 not in self.passes
         return 0
 
     cdef double rank(self) noexcept:

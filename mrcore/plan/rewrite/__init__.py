@@ -31,6 +31,10 @@ def prepare(plan: Node, memory: int | None = None) -> Node:
     Args:
         memory: the job's memory budget in bytes, or None if the user has set none.
     """
+    if any(isinstance(node, nodes.Slice | nodes.Join) for node in walk(plan)):
+        from mrcore.plan.rewrite.part_counts import keep_part_counts
+
+        plan = keep_part_counts(plan)
     plan = keep_types(plan)
     if all(isinstance(node, _TEXT_NODES) for node in walk(plan)):
         return rewrite(use_caches(plan))

@@ -422,12 +422,30 @@ def _windows(node: nodes.Over, inputs: Sequence[Node]) -> Node:
 
 def _union(union: nodes.Union, branches: Sequence[Node]) -> Node:
     """Columns whose cells differ between the branches get objects."""
+    kinds = {name: kind for branch in branches for name, kind in _cells(branch).items()}
+    branches = [_with_null_cells(old, branch, kinds) for old, branch in zip(union.branches, branches, strict=True)]
     cells = list(map(_cells, branches))
     common = {name: kind for name, kind in cells[0].items() if all(other.get(name) == kind for other in cells)}
     return union.reading(tuple([
         _with_objects(branch, {name: kind for name, kind in own.items() if name not in common})
         for branch, own in zip(branches, cells, strict=True)
     ]))  # fmt: skip
+
+
+def _with_null_cells(old: Node, rows: Node, kinds: Mapping[str, str]) -> Node:
+    """Returns a branch whose columns of nulls, as a diagonal ``concat`` adds them, have the cells of the others."""
+    nulls = [(name, Lit(None, kind)) for name, kind in kinds.items() if _is_null_literal(old, name)]
+    return nodes.Select(rows, tuple(nulls), keeps=True) if nulls else rows
+
+
+def _is_null_literal(rows: Node, name: str) -> bool:
+    while isinstance(rows, nodes.Where | nodes.Select):
+        value = dict(_expressions_of(rows)).get(name, Col(name))
+        if not isinstance(value, Col):
+            return isinstance(value, Lit) and value.value is None
+        name = value.name
+        rows = rows.input
+    return False
 
 
 def _explode(node: nodes.Explode, rows: Node) -> Node:

@@ -49,7 +49,9 @@ def table_end(rows: Node, columns: Sequence[Column], *, plain_types: bool) -> Wr
     end = with_output_types(Write(named, "arrow", True, None, tuple(columns)))
     if are_inferred:
         end = replace(end, input=named, columns=tuple(map(_as_inferred, columns, end.columns)))
-    return None if any(one.type == "json" and not has_own_type(one) for one in end.columns) else end
+    if any(one.type == "json" and not has_own_type(one) for one in end.columns):
+        return None
+    return with_output_types(end)  # as the planner will, so that the sink expects the types that the tasks write
 
 
 def _as_inferred(column: Column, typed: Column) -> Column:
