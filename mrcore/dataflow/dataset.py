@@ -1506,12 +1506,12 @@ class Dataset(CorpusMethods, Generic[T_co]):
                 raise UsageError(f"a table needs rows, got the element {other!r:.80}: {remedy}")
             return table_of(found, columns)
         from mrcore.plan.json_keys import without_others
-        from mrcore.runtime.sinks.table import TableSink, table_end
+        from mrcore.runtime.sinks.table import TableSink, table_end, table_of_objects
 
         rows = without_others(self._plan, columns)
         end = table_end(rows, columns, plain_types=plain_types)
         if end is None:
-            return table_of(Dataset[Any](rows).collect(executor), columns)
+            return table_of_objects(Dataset[Any](rows).collect(executor), columns)
         sink = TableSink(end.columns)  # reads the tasks' Arrow files, so no Python object is built per row
         self._execute(end, executor, place=lambda: sink, run=True)
         return sink.table

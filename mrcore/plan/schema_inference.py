@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from mrcore.engine.row_spec import RowAggregate
 
 _NO_VALUES = computed_lineage("json")
-"""The lineage of the nulls in a single row of items, as ``agg()`` of 0.10.0 plans it. They say nothing of a type."""
+"""The lineage of nulls that say nothing of a type: of a diagonal ``concat``, and in 0.10.0's plan of ``agg()``."""
 
 
 def infer_schema(node: nodes.Node, inputs: Sequence[Schema | None]) -> Schema | None:
@@ -167,6 +167,8 @@ def _selected_fields(given: Schema, named: Sequence[tuple[str, Expression]]) -> 
         value = evaluate(given, expression)
         if isinstance(expression, Call) and column.arrow:  # native code makes lists, and the column says of what
             fields.append(Field(column, value.logical, Lineage(Origin(column))))
+        elif column.type == "json" and isinstance(expression, Lit) and expression.value is None:
+            fields.append(Field(column, value.logical, _NO_VALUES))
         else:
             fields.append(Field(column, value.logical, value.lineage))
     return fields

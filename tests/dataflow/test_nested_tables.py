@@ -31,3 +31,5 @@ def test_a_diagonal_concatenation_stays_native(rows, step, tmp_path):
     expected = [row for part in [with_tags, without_tags][::step] for row in part]
     assert both.to_arrow(mr.Inline()).to_pylist() == expected
     assert both.collect(mr.Inline()) == expected
+    both.write_parquet(tmp_path / "both.parquet", single=True, executor=mr.Inline())
+    assert pq.read_table(tmp_path / "both.parquet").to_pylist() == expected

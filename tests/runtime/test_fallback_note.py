@@ -55,3 +55,12 @@ def test_late_keys_of_json_are_named(notes, tmp_path):
     typed = mr.read_jsonl(tmp_path / "rows.jsonl", types={"late": int})
     typed.filter(col("n") >= 0).write_jsonl(tmp_path / "typed", executor=mr.Inline())
     assert notes() == []
+
+
+def test_a_table_that_is_built_of_objects_is_named(notes, capsys):
+    pytest.importorskip("pyarrow")
+    rows = mr.from_dicts([{"n": n, "of": [n]} for n in range(2000)])
+    assert rows.to_arrow(mr.Inline(), plain_types=True).num_rows == 2000
+    assert "the table was built of Python objects" in capsys.readouterr().err
+    rows.select("n").to_arrow(mr.Inline(), plain_types=True)
+    assert "Python objects" not in capsys.readouterr().err

@@ -8,16 +8,19 @@ from typing import Any
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Col
+from mrcore.formats.arrow.arrow_arrays import table_of
 from mrcore.formats.arrow.arrow_cells import inferred_type
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import PLAIN, has_own_type, name_of, output_schema, output_type
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
+from mrcore.notes import note
 from mrcore.plan.nodes import Select, Write
 from mrcore.plan.properties import schema_of
 from mrcore.plan.rewrite.output_types import with_output_types
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
 from mrcore.runtime.sinks.base import Unresumed
 from mrcore.runtime.sinks.spelling import PYTHON
+from mrcore.runtime.stages import runner
 from mrcore.storage.intermediate.owned_folder import OwnedFolder
 from mrcore.storage.intermediate.workdir import WorkDir, temporary
 from mrcore.storage.outputs.partfile import copy_part
@@ -52,6 +55,17 @@ def table_end(rows: Node, columns: Sequence[Column], *, plain_types: bool) -> Wr
     if any(one.type == "json" and not has_own_type(one) for one in end.columns):
         return None
     return with_output_types(end)  # as the planner will, so that the sink expects the types that the tasks write
+
+
+def table_of_objects(rows: Sequence[Any], columns: Sequence[Column]) -> Any:
+    """Returns the table of rows for which :func:`table_end` has no end. A note says so if they are many."""
+    if len(rows) > runner.QUIET_PYTHON_ROWS_MAX:
+        names = [column.name for column in columns if column.type not in PLAIN_TYPES or column.unseen]
+        note(
+            f"the table was built of Python objects, which is many times slower, because only they tell the types of "
+            f"{', '.join(map(repr, names)) or 'its columns'}: leave these out, or write_parquet() and read that"
+        )
+    return table_of(rows, columns)
 
 
 def _as_inferred(column: Column, typed: Column) -> Column:

@@ -203,6 +203,15 @@ def test_an_unused_entry_of_a_dictionary_does_not_fail(tmp_path):
     assert run(tmp_path / "t", steps, pushed=True, columns=(COLUMNS[0], COLUMNS[3]))[2] == repr([(1,)] * 2999)
 
 
+def test_a_dictionary_without_a_match_hides_no_later_row(tmp_path):
+    """A chunk goes on without codes once its dictionary is full, and the next row group has another dictionary."""
+    keys = [1] * 4000 + list(range(2, 3000)) + [2500] * 3000
+    options = {"dictionary_pagesize_limit": 2000, "data_page_size": 500, "write_batch_size": 70, "row_group_size": 7000}
+    pq.write_table(pa.table({"k": keys}), tmp_path / "t", write_statistics=False, **options)
+    places = run(tmp_path / "t", [where(col("k") == 2500)], pushed=True, columns=COLUMNS[1:2])[1]
+    assert places == [row for row, key in enumerate(keys) if key == 2500]
+
+
 @pytest.mark.parametrize("use_dictionary", [False, True])
 def test_a_bad_value_fails_only_in_a_row_that_the_other_conditions_accept(tmp_path, use_dictionary):
     days = pa.array([1] * 2000 + [1 << 30], pa.int32()).view(pa.date32())
