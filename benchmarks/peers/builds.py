@@ -33,6 +33,7 @@ JOBS = {  # corpus, arguments before its path
     "zipf": ("zipf-1g", ("wordcount",)),
     "kernel-source": ("linux-1g", ("wordcount",)),
     "distinct": ("distinct-512m", ("wordcount",)),
+    "sort": ("lines-1g", ("sort",)),
     "index": ("tree-25k", ("index",)),
     "bigrams": ("zipf-256m", ("ngrams", "-n", "2")),
     "csv-groups": ("rows-20m", GROUPS),
@@ -95,9 +96,9 @@ def subject(program: str, arguments: tuple[str, ...], source: Path) -> Subject:
 
 
 def digest(program: Path, output: Path, source: Path) -> str:  # as a Reader of an answer
-    """XXH3-64 of the part files in their order."""
+    """XXH3-64 of a file, or of the part files in their order."""
     check = xxh3_64()
-    for part in sorted(output.glob("part-*")):
+    for part in sorted(output.glob("part-*")) if output.is_dir() else [output]:
         check.update(part.read_bytes())
     return check.hexdigest()
 

@@ -17,6 +17,7 @@ import json
 import math
 import os
 import runpy
+import statistics
 import sys
 import tempfile
 import time
@@ -108,6 +109,30 @@ def measure(case: Case, path: Path, carried: list[str], arguments: argparse.Name
     return seconds[0], seconds[1], difference(case, *results)
 
 
+def summary_of(figures: list[dict[str, Any]]) -> Iterator[str]:
+    """Yields the lines of a table with the median times of each group, and the factors of its slow cases."""
+    yield f"| Group | Cases | mrcore, ms | Polars, ms | Over {SLOW_RATIO} times as long: plain / nested |"
+    yield "|---|---|---|---|---|"
+    for group in dict.fromkeys(figure["group"] for figure in figures):
+        of_group = [figure for figure in figures if figure["group"] == group and not figure["difference"]]
+        variants = dict.fromkeys(figure["variant"] for figure in of_group)
+        medians = [
+            " / ".join(
+                f"{1000 * statistics.median(one[engine] for one in of_group if one['variant'] == variant):.0f}"
+                for variant in variants
+            )
+            for engine in ("mrcore_s", "polars_s")
+        ]
+        factors: dict[str, list[float]] = {}
+        for figure in of_group:
+            factors.setdefault(figure["case"], []).append(figure["mrcore_s"] / figure["polars_s"])
+        slow = [
+            f"`{name}` {'/'.join(f'{factor:.0f}' for factor in of_case)}"
+            for name, of_case in sorted(factors.items(), key=lambda item: -max(item[1])) if max(of_case) > SLOW_RATIO
+        ]  # fmt: skip
+        yield f"| {group} | {len(factors)} | {' | '.join(medians)} | {', '.join(slow)} |"
+
+
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("cases", nargs="*", help="names of cases or of their groups, such as windows; by default all")
@@ -116,6 +141,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--only", choices=("plain", "nested"), help="leave out the other variant")
     parser.add_argument("--one-thread", action="store_true", help="time the processor, on one thread of this process")
     parser.add_argument("--work", help="the directory for the input")
+    parser.add_argument("--summary", action="store_true", help="end with a Markdown table of the groups")
     parser.add_argument("--json", help="a file for the figures")
     arguments = parser.parse_args()
     known = {name for group, _, cases in case_groups() for name in (group, *cases)}
@@ -155,6 +181,8 @@ def main() -> int:
                     })  # fmt: skip
                     remark = f" DIFFERS: {differs}" if differs else " slow" if ours > SLOW_RATIO * theirs else ""
                     print(f"{name:32} {variant:7} {ours:7.3f} {theirs:7.3f} {ours / theirs:6.2f}{remark}", flush=True)
+    if arguments.summary:
+        print(*summary_of(figures), sep="\n")
     if arguments.json:
         Path(arguments.json).write_text(json.dumps(figures, indent=1))
     return int(any(figure["difference"] for figure in figures))

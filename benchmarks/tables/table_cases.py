@@ -167,6 +167,7 @@ SCALARS: dict[str, Expression] = {
     "str.strip_chars_start": method("text", "str.strip_chars_start", "aet"),
     "str.strip_chars_end": method("text", "str.strip_chars_end", "aet"),
     "str.split": method("text", "str.split", " "),
+    "str.extract_groups": lambda m: m.col("text").str.extract_groups(r"(?<a>\w+) (?<b>\w+)").struct.field("b"),
     "str.strptime": lambda m: m.col("day").dt.to_string().str.strptime(m.Date, "%Y-%m-%d"),
     **{
         f"dt.{name}": method("t", f"dt.{name}")

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/mr_float_bits.h"
 #include "shuffle/mr_record.h"
 #include "values/mr_ordered.h"
 
@@ -122,20 +123,6 @@ static int multiply(const uint64_t *a, const uint64_t *b, size_t count, uint64_t
     return all < 2 * bias;
 }
 
-static double double_of(uint64_t bits)
-{
-    double value;
-    memcpy(&value, &bits, sizeof value);
-    return value;
-}
-
-static uint64_t bits_of(double value)
-{
-    uint64_t bits;
-    memcpy(&bits, &value, sizeof bits);
-    return bits;
-}
-
 /* Returns the anchor for doubles like these, or 0 if none of them is a normal number. */
 static uint32_t anchor_of(const uint64_t *numbers, size_t count)
 {
@@ -155,15 +142,15 @@ static int split(const uint64_t *numbers, size_t count, uint32_t anchor, uint64_
     const uint64_t half = (uint64_t)1 << (MR_SUM_FRACTION_BITS - 1), bias = (uint64_t)1 << ADDEND_BITS;
     const uint64_t low_bits = (uint64_t)(anchor + 1) << MR_SUM_FRACTION_BITS | half;
     const uint64_t high_bits = low_bits + ((uint64_t)ADDEND_BITS << MR_SUM_FRACTION_BITS);
-    const double low_base = double_of(low_bits), high_base = double_of(high_bits);
+    const double low_base = mr_double_of(low_bits), high_base = mr_double_of(high_bits);
     uint64_t range = 0, lost = 0;
     for (size_t i = 0; i < count; i++) {
-        double value = double_of(numbers[i]), high_sum = value + high_base, high_part = high_sum - high_base;
+        double value = mr_double_of(numbers[i]), high_sum = value + high_base, high_part = high_sum - high_base;
         double low_sum = (value - high_part) + low_base;
-        high[i] = bits_of(high_sum) - high_bits;
-        low[i] = bits_of(low_sum) - low_bits;
+        high[i] = mr_bits_of(high_sum) - high_bits;
+        low[i] = mr_bits_of(low_sum) - low_bits;
         range |= high[i] + bias;
-        lost |= bits_of(high_part + (low_sum - low_base)) ^ numbers[i];
+        lost |= mr_bits_of(high_part + (low_sum - low_base)) ^ numbers[i];
     }
     return range < 2 * bias && !(lost << 1); /* -0.0 comes back as 0.0 */
 }

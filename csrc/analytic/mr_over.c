@@ -1,5 +1,6 @@
 #include "analytic/mr_over.h"
 
+#include "base/mr_float_bits.h"
 #include "aggregates/mr_sum.h"
 #include "values/mr_decimal.h"
 #include "values/mr_ordered.h"
@@ -15,20 +16,6 @@ typedef struct {
     size_t first, count;
     size_t step; /* 1, or -1 modulo 2^64 */
 } row_walk;
-
-INLINE double float_of(uint64_t bits)
-{
-    double value;
-    memcpy(&value, &bits, sizeof value);
-    return value;
-}
-
-INLINE uint64_t bits_of(double value)
-{
-    uint64_t bits;
-    memcpy(&bits, &value, sizeof bits);
-    return bits;
-}
 
 INLINE int is_nan(value_kind kind, uint64_t word) { return kind == FLOATS && (word & ~MR_SUM_SIGN) > MR_SUM_INFINITY; }
 
@@ -54,7 +41,7 @@ INLINE int is_better(const mr_array *array, value_kind kind, int wants_max, uint
         return wide_of(array, low) < wide_of(array, high);
     if (kind == STRINGS)
         return mr_array_compare_strings(mr_array_string(array, low), mr_array_string(array, high)) < 0;
-    return kind == FLOATS ? float_of(low) < float_of(high) : (int64_t)low < (int64_t)high;
+    return kind == FLOATS ? mr_double_of(low) < mr_double_of(high) : (int64_t)low < (int64_t)high;
 }
 
 /* ---- exact sums ------------------------------------------------------------------------ */
@@ -112,7 +99,7 @@ INLINE double integer_as_float(const exact_sum *sum, mr_type type)
     const mr_sum units = {(uint64_t)sum->low, (uint64_t)(sum->low >> 64), anchor_of_one, 0};
     uint64_t bits;
     mr_sum_divide_units(&units, 1, mr_decimal_units[scale], &bits);
-    return float_of(bits);
+    return mr_double_of(bits);
 }
 
 /* Sets the result of a row to a sum. Returns whether it fits. */
@@ -179,8 +166,8 @@ INLINE int cumulative_sum(mr_over *over, row_walk walk, value_kind kind)
         if (mr_array_is_null(&over->argument, row)) {
             set_result(over, row, 0, 1);
         } else if (kind == FLOATS) {
-            rounded += float_of(over->argument.values[row]);
-            set_result(over, row, bits_of(rounded), 0);
+            rounded += mr_double_of(over->argument.values[row]);
+            set_result(over, row, mr_bits_of(rounded), 0);
         } else {
             add_exactly(&sum, &over->argument, kind, over->argument.values[row], 1, NULL);
             fits &= set_sum(over, row, &sum, kind);
@@ -231,7 +218,7 @@ INLINE void rank(const mr_over *over, size_t start, size_t stop, value_kind kind
         distinct++;
         uint64_t word = over->kind == MR_OVER_RANK_DENSE ? distinct : over->kind == MR_OVER_RANK_MAX ? highest : lowest;
         if (over->kind == MR_OVER_RANK_AVERAGE)
-            word = bits_of((double)(int64_t)(lowest + highest) / 2);
+            word = mr_bits_of((double)(int64_t)(lowest + highest) / 2);
         repeat(over, tie_start, tie_stop, word, 0);
     }
 }
@@ -302,7 +289,7 @@ INLINE int rolling_sum(mr_over *over, frame partition, value_kind kind)
         else if (kind == FLOATS)
             set_result(over, row, float_quotient(&sum, count), 0);
         else
-            set_result(over, row, bits_of(integer_as_float(&sum, argument->type) / (double)(int64_t)count), 0);
+            set_result(over, row, mr_bits_of(integer_as_float(&sum, argument->type) / (double)(int64_t)count), 0);
     }
     return fits;
 }
@@ -316,14 +303,14 @@ INLINE void rolling_rounded_sum(const mr_over *over, frame partition)
     uint64_t *sums = over->result.values + partition.start;
     if (argument->nulls) {
         for (size_t index = 0; index < rows; index++)
-            over->scratch[index] = argument->nulls[partition.start + index] ? bits_of(-0.0) : addends[index];
+            over->scratch[index] = argument->nulls[partition.start + index] ? mr_bits_of(-0.0) : addends[index];
         addends = over->scratch;
     }
     const size_t short_frames = rows < over->size ? rows : over->size - 1;
     double prefix = -0.0;
     for (size_t index = 0; index < short_frames; index++) {
-        prefix += float_of(addends[index]);
-        sums[index] = bits_of(prefix);
+        prefix += mr_double_of(addends[index]);
+        sums[index] = mr_bits_of(prefix);
     }
     over->frame_sums(sums + short_frames, addends, over->size, rows - short_frames);
     uint64_t count = 0;
@@ -331,10 +318,10 @@ INLINE void rolling_rounded_sum(const mr_over *over, frame partition)
         count += !mr_array_is_null(argument, row);
         if (row - partition.start >= over->size)
             count -= !mr_array_is_null(argument, row - over->size);
-        const uint64_t sum = bits_of(float_of(over->result.values[row]) + 0.0); /* no sum is -0.0 */
+        const uint64_t sum = mr_bits_of(mr_double_of(over->result.values[row]) + 0.0); /* no sum is -0.0 */
         const int is_mean = over->kind == MR_OVER_ROLLING_MEAN;
         const int is_null = count < over->min_count || (is_mean && !count);
-        set_result(over, row, is_mean && count ? bits_of(float_of(sum) / (double)(int64_t)count) : sum, is_null);
+        set_result(over, row, is_mean && count ? mr_bits_of(mr_double_of(sum) / (double)(int64_t)count) : sum, is_null);
     }
 }
 

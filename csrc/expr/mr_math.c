@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "base/mr_float_bits.h"
 #include "values/mr_decimal.h"
 #include "base/mr_hash.h"
 #include "expr/mr_nulls.h"
@@ -17,20 +18,6 @@
 #define SIGN_BIT (UINT64_C(1) << 63)
 #define INFINITY_BITS UINT64_C(0x7FF0000000000000)
 #define NAN_BITS UINT64_C(0x7FF8000000000000)
-
-INLINE double real(uint64_t bits)
-{
-    double value;
-    memcpy(&value, &bits, sizeof value);
-    return value;
-}
-
-INLINE uint64_t bits_of(double value)
-{
-    uint64_t bits;
-    memcpy(&bits, &value, sizeof bits);
-    return bits;
-}
 
 static int is_constant(const uint64_t *numbers, size_t rows)
 {
@@ -51,9 +38,9 @@ INLINE uint64_t either(uint64_t is_x, uint64_t x, uint64_t y) { return y ^ ((x ^
 INLINE uint64_t down(uint64_t bits)
 {
     uint64_t size = bits & INT64_MAX, sign = bits & SIGN_BIT;
-    double near = real(bits_of(real(size) + 0x1p52 - 0x1p52) | sign);
-    double made = near - real(either(bits_of(real(bits) - near) >> 63, bits_of(1), 0));
-    return either((size - bits_of(0x1p52)) >> 63, bits_of(made), bits);
+    double near = mr_double_of(mr_bits_of(mr_double_of(size) + 0x1p52 - 0x1p52) | sign);
+    double made = near - mr_double_of(either(mr_bits_of(mr_double_of(bits) - near) >> 63, mr_bits_of(1), 0));
+    return either((size - mr_bits_of(0x1p52)) >> 63, mr_bits_of(made), bits);
 }
 
 static void roots(uint64_t *to, const uint64_t *x, size_t rows)
@@ -64,7 +51,7 @@ static void roots(uint64_t *to, const uint64_t *x, size_t rows)
         _mm_storeu_pd((double *)(to + i), _mm_sqrt_pd(_mm_loadu_pd((const double *)(x + i))));
 #endif
     for (; i < rows; i++)
-        to[i] = bits_of(sqrt(real(x[i])));
+        to[i] = mr_bits_of(sqrt(mr_double_of(x[i])));
 }
 
 /* Raises floats to one power. */
@@ -74,9 +61,9 @@ INLINE void powers(uint64_t *restrict to, const uint64_t *x, double y, size_t ro
         roots(to, x, rows);
     } else if (y >= 2 && y < 10 && y == (int)y) {
         for (int done = 1; done < (int)y; done++)
-            ROWS to[i] = bits_of(real(done == 1 ? x[i] : to[i]) * real(x[i]));
+            ROWS to[i] = mr_bits_of(mr_double_of(done == 1 ? x[i] : to[i]) * mr_double_of(x[i]));
     } else {
-        ROWS to[i] = bits_of(pow(real(x[i]), y));
+        ROWS to[i] = mr_bits_of(pow(mr_double_of(x[i]), y));
     }
 }
 
@@ -85,32 +72,32 @@ static void of_floats(mr_math_operation operation, uint64_t *restrict to, const 
 {
     switch (operation) {
     case MR_MATH_SQRT: roots(to, x, rows); break;
-    case MR_MATH_EXP: ROWS to[i] = bits_of(exp(real(x[i]))); break;
-    case MR_MATH_LOG10: ROWS to[i] = bits_of(log10(real(x[i]))); break;
-    case MR_MATH_LOG1P: ROWS to[i] = bits_of(log1p(real(x[i]))); break;
+    case MR_MATH_EXP: ROWS to[i] = mr_bits_of(exp(mr_double_of(x[i]))); break;
+    case MR_MATH_LOG10: ROWS to[i] = mr_bits_of(log10(mr_double_of(x[i]))); break;
+    case MR_MATH_LOG1P: ROWS to[i] = mr_bits_of(log1p(mr_double_of(x[i]))); break;
     case MR_MATH_LOG:
-        ROWS to[i] = bits_of(log(real(x[i])));
+        ROWS to[i] = mr_bits_of(log(mr_double_of(x[i])));
         if (is_constant(y, rows)) {
-            double divisor = log(real(y[0]));
-            ROWS to[i] = bits_of(real(to[i]) / divisor);
+            double divisor = log(mr_double_of(y[0]));
+            ROWS to[i] = mr_bits_of(mr_double_of(to[i]) / divisor);
         } else {
-            ROWS to[i] = bits_of(real(to[i]) / log(real(y[i])));
+            ROWS to[i] = mr_bits_of(mr_double_of(to[i]) / log(mr_double_of(y[i])));
         }
         break;
     case MR_MATH_POW:
         if (is_constant(y, rows))
-            powers(to, x, real(y[0]), rows);
+            powers(to, x, mr_double_of(y[0]), rows);
         else
-            ROWS powers(to + i, x + i, real(y[i]), 1);
+            ROWS powers(to + i, x + i, mr_double_of(y[i]), 1);
         break;
     case MR_MATH_FLOOR: ROWS to[i] = down(x[i]); return;
     case MR_MATH_CEIL: ROWS to[i] = down(x[i] ^ SIGN_BIT) ^ SIGN_BIT; return;
-    case MR_MATH_FLOAT32: ROWS to[i] = bits_of((float)real(x[i])); break;
+    case MR_MATH_FLOAT32: ROWS to[i] = mr_bits_of((float)mr_double_of(x[i])); break;
     case MR_MATH_IS_NAN: ROWS to[i] = is_nan(x[i]); return;
     case MR_MATH_IS_FINITE: ROWS to[i] = ((x[i] & INT64_MAX) - INFINITY_BITS) >> 63; return;
     case MR_MATH_IS_INFINITE: ROWS to[i] = (((x[i] & INT64_MAX) ^ INFINITY_BITS) - 1) >> 63; return;
     default:
-        ROWS to[i] = either(is_nan(x[i]) | ((x[i] & INT64_MAX) - 1) >> 63, x[i], (x[i] & SIGN_BIT) | bits_of(1));
+        ROWS to[i] = either(is_nan(x[i]) | ((x[i] & INT64_MAX) - 1) >> 63, x[i], (x[i] & SIGN_BIT) | mr_bits_of(1));
         return;
     }
     ROWS to[i] = either(is_nan(to[i]), NAN_BITS, to[i]); /* processors differ in the sign of the NaN that they make */
@@ -145,7 +132,7 @@ static int64_t unit_of(mr_type type)
 INLINE int is_less(mr_type type, const mr_column *a, const mr_column *b, size_t row)
 {
     if (type == MR_TYPE_FLOAT)
-        return real(a->numbers[row]) < real(b->numbers[row]);
+        return mr_double_of(a->numbers[row]) < mr_double_of(b->numbers[row]);
     if (type == MR_TYPE_INT)
         return (int64_t)a->numbers[row] < (int64_t)b->numbers[row];
     mr_string x = a->strings[row], y = b->strings[row];
@@ -205,7 +192,7 @@ INLINE uint64_t word_of(double x)
 {
     if (x >= -0x1p63 && x < 0x1p63 && x == (double)(int64_t)x)
         return (uint64_t)(int64_t)x;
-    return isnan(x) ? NAN_BITS : bits_of(x);
+    return isnan(x) ? NAN_BITS : mr_bits_of(x);
 }
 
 static void hash(uint64_t *restrict to, const mr_column *a, uint64_t seed, size_t rows)
@@ -215,7 +202,7 @@ static void hash(uint64_t *restrict to, const mr_column *a, uint64_t seed, size_
     if (mr_type_is_text(a->type)) {
         ROWS to[i] = mr_hash_xxh3(a->strings[i].at, a->strings[i].size, seed) >> 1;
     } else if (a->type == MR_TYPE_FLOAT) {
-        ROWS to[i] = mixed(word_of(real(x[i])) + offset) >> 1;
+        ROWS to[i] = mixed(word_of(mr_double_of(x[i])) + offset) >> 1;
     } else if (unit > 1) {
         ROWS {
             int64_t units = (int64_t)x[i];

@@ -6,6 +6,7 @@
 
 #include <string.h>
 
+#include "base/mr_float_bits.h"
 #include "base/mr_bytes.h"
 #include "base/mr_cpu.h"
 
@@ -16,20 +17,6 @@
 #define INLINE static inline __attribute__((always_inline))
 #define ROWS for (size_t i = 0; i < rows; i++)
 #define PART_MAX 32 /* memmem() finds longer parts, because its time is linear for any text */
-
-INLINE double real(uint64_t bits)
-{
-    double value;
-    memcpy(&value, &bits, sizeof value);
-    return value;
-}
-
-INLINE uint64_t bits_of(double value)
-{
-    uint64_t bits;
-    memcpy(&bits, &value, sizeof bits);
-    return bits;
-}
 
 /* Returns x, or -x - 1 if x is negative. */
 INLINE uint64_t magnitude(uint64_t x) { return x ^ (0 - (x >> 63)); }
@@ -72,26 +59,26 @@ INLINE int apply(mr_operation operation, uint64_t *restrict to, const uint64_t *
     case MR_DIVIDE_FLOAT:
         ROWS {
             faults |= (y[i] & INT64_MAX) - 1;
-            to[i] = bits_of(real(x[i]) / real(y[i]));
+            to[i] = mr_bits_of(mr_double_of(x[i]) / mr_double_of(y[i]));
         }
         break;
     case MR_MULTIPLY_INT: return multiply(to, x, y, rows);
-    case MR_ADD_FLOAT: ROWS to[i] = bits_of(real(x[i]) + real(y[i])); break;
-    case MR_SUBTRACT_FLOAT: ROWS to[i] = bits_of(real(x[i]) - real(y[i])); break;
-    case MR_MULTIPLY_FLOAT: ROWS to[i] = bits_of(real(x[i]) * real(y[i])); break;
+    case MR_ADD_FLOAT: ROWS to[i] = mr_bits_of(mr_double_of(x[i]) + mr_double_of(y[i])); break;
+    case MR_SUBTRACT_FLOAT: ROWS to[i] = mr_bits_of(mr_double_of(x[i]) - mr_double_of(y[i])); break;
+    case MR_MULTIPLY_FLOAT: ROWS to[i] = mr_bits_of(mr_double_of(x[i]) * mr_double_of(y[i])); break;
     case MR_ABSOLUTE_FLOAT: ROWS to[i] = x[i] & INT64_MAX; break;
-    case MR_TO_FLOAT: ROWS to[i] = bits_of((double)(int64_t)x[i]); break;
+    case MR_TO_FLOAT: ROWS to[i] = mr_bits_of((double)(int64_t)x[i]); break;
     case MR_EQUAL_INT: ROWS to[i] = x[i] == y[i]; break;
     case MR_LESS_INT: ROWS to[i] = (int64_t)x[i] < (int64_t)y[i]; break;
     case MR_EQUAL_FLOAT:
         ROWS {
-            double a = real(x[i]), b = real(y[i]);
+            double a = mr_double_of(x[i]), b = mr_double_of(y[i]);
             to[i] = (uint64_t)((a == b) | ((a != a) & (b != b)));
         }
         break;
     case MR_LESS_FLOAT:
         ROWS {
-            double a = real(x[i]), b = real(y[i]);
+            double a = mr_double_of(x[i]), b = mr_double_of(y[i]);
             to[i] = (uint64_t)((a < b) | ((a == a) & (b != b)));
         }
         break;
@@ -112,7 +99,7 @@ INLINE int unscale(uint64_t *restrict to, const uint64_t *x, double unit, size_t
     uint64_t bits = 0;
     ROWS {
         bits |= magnitude(x[i]);
-        to[i] = bits_of((double)(int64_t)x[i] / unit);
+        to[i] = mr_bits_of((double)(int64_t)x[i] / unit);
     }
     return !(bits >> 53);
 }

@@ -1082,20 +1082,20 @@ class Dataset(CorpusMethods, Generic[T_co]):
             return join_apart(*both, keys, suffix, kept_side)
         sides = fit_join_keys([rows.plan for rows in both], keys)
         how = "outer" if how == "full" else how
-        made = nodes.Join(sides[0], sides[1], keys[0], keys[1], how, suffix, maintain_order=kept_side)
+        joined = nodes.Join(sides[0], sides[1], keys[0], keys[1], how, suffix, maintain_order=kept_side)
         known = [fields_of(side) for side in sides]
         for side, names in zip(sides, keys, strict=True):
             check_keys_of(side, names)
         if known[0] is not None and known[1] is not None:
             left, right = ({one.name: one.type for one in side} for side in (known[0], known[1]))
-            joins.check_keys(left, right, made)
-            fields_of(made)
+            joins.check_keys(left, right, joined)
+            fields_of(joined)
         else:
             from mrcore.plan.unions import difference
 
             remedy = difference(self._plan) or difference(other.plan) or "call it before map(), or after select()"
             raise UsageError(f"join() needs rows whose columns are known: {remedy}")
-        return Dataset(made)
+        return Dataset(joined)
 
     def join_asof(
         self, other: Dataset[Any], *, on: str | None = None, left_on: str | None = None, right_on: str | None = None,

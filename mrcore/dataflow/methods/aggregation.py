@@ -157,8 +157,10 @@ def select_aggregated(rows: Rows, columns: Mapping[str, Any], *, keeps: bool) ->
         constants = {name: Expr(one) for name, one in columns.items() if name not in results}
         row = rows.agg(**results)
         return restored(row.with_columns(**constants), [*columns]) if constants else row
-    rows, made, before = _with_windows(rows, columns)
-    return restored(rows.with_columns(**made), [*dict.fromkeys(before) | made]) if keeps else rows.select(**made)
+    rows, expressions, before = _with_windows(rows, columns)
+    if not keeps:
+        return rows.select(**expressions)
+    return restored(rows.with_columns(**expressions), [*dict.fromkeys(before) | expressions])
 
 
 def where_aggregated(rows: Rows, condition: Expr) -> Rows:
@@ -166,8 +168,8 @@ def where_aggregated(rows: Rows, condition: Expr) -> Rows:
     parts = expressions_of("filter", rows.plan, [condition])
     if not any(map(aggregates_in, parts)):
         return rows.filter([Expr(Expr(one).made) for one in parts])  # which refuses other placeholders
-    rows, made, before = _with_windows(rows, {str(at): one for at, one in enumerate(parts)})
-    return restored(rows.filter([*made.values()]), before)
+    rows, expressions, before = _with_windows(rows, {str(at): one for at, one in enumerate(parts)})
+    return restored(rows.filter([*expressions.values()]), before)
 
 
 def _is_of_all_rows(expression: Any) -> bool:

@@ -52,10 +52,10 @@ def _is_empty(rows: Rows) -> bool:
 
 def _item(rows: Rows) -> Any:
     with ignoring_lost_sorts():
-        found = rows.head(2).to_dicts()
-    if len(found) != 1 or len(found[0]) != 1:
+        first_rows = rows.head(2).to_dicts()
+    if len(first_rows) != 1 or len(first_rows[0]) != 1:
         raise UsageError("item() needs one row with one column: otherwise write collect()[0]['column']")
-    return next(iter(found[0].values()))
+    return next(iter(first_rows[0].values()))
 
 
 _AGGREGATES = ("sum", "mean", "median", "std", "var", "min", "max")

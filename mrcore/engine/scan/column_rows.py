@@ -42,14 +42,14 @@ class ColumnReader:
         names, first_row = (self._names[:-1], span.rows) if ROW_NUMBER.name in self._names else (self._names, None)
         assert first_row is None or (first_row >= 0 and ROW_NUMBER.name not in names)
         if span.row_range is None and not span.backward:
-            found = read_batches(span.place, names, columns, span.start, span.stop, first_row)
+            batches = read_batches(span.place, names, columns, span.start, span.stop, first_row)
         else:
             from mrcore.storage.intermediate.column_slices import read_slice
 
             rows = None if span.row_range is None else range(*span.row_range)
             offsets = range(span.start, span.stop)
-            found = read_slice(span.place, names, columns, rows, offsets, first_row, backward=span.backward)
-        for number, (self.begin, size) in enumerate(found, 1):
+            batches = read_slice(span.place, names, columns, rows, offsets, first_row, backward=span.backward)
+        for number, (self.begin, size) in enumerate(batches, 1):
             self.rows += columns.rows
             self._count = columns.rows
             yield columns

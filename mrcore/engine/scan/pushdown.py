@@ -147,9 +147,9 @@ class Pushdown:
         top = self._top if isinstance(test, Select) else None
         if not isinstance(test, KeyFilter | Select):
             test = Select((("", test),))
-        made = test if isinstance(test, KeyFilter) else RowProgram(columns, (test,)).computer
+        kernel = test if isinstance(test, KeyFilter) else RowProgram(columns, (test,)).computer
         indices, types = [self._indices[name] for name in found.names], [column.type for column in columns]
-        return Condition(indices, types, made, is_optional=found.guards >= 0, top=top)
+        return Condition(indices, types, kernel, is_optional=found.guards >= 0, top=top)
 
     def _analyze(
         self, columns: Sequence[Column], steps: Sequence[RowStep], tables: Sequence[LookupTable]
