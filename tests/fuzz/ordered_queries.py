@@ -367,7 +367,7 @@ def ordered_aggregates(rng: random.Random, query: Query) -> list[Value]:
         Value(col(name).first(), f"first({name} ORDER BY _n)", kind),
         Value(col(name).last(), f"last({name} ORDER BY _n)", kind),
     ]
-    if lists and kind not in ("list", "struct", "carried"):
+    if lists:
         aggregates.append(Value(col(name), f"list({name} ORDER BY _n)", lists))
     return aggregates
 

@@ -1,6 +1,7 @@
 """A stage that falls back to Python for many rows says why; here, "many" is over 1,500."""
 
 import json
+from decimal import Decimal
 
 import pytest
 
@@ -64,3 +65,19 @@ def test_a_table_that_is_built_of_objects_is_named(notes, capsys):
     assert "the table was built of Python objects" in capsys.readouterr().err
     rows.select("n").to_arrow(mr.Inline(), plain_types=True)
     assert "Python objects" not in capsys.readouterr().err
+
+
+def test_the_wide_column_is_named_and_no_unused_one(notes, tmp_path):
+    pa = pytest.importorskip("pyarrow")
+    amounts = pa.array([Decimal(n) / 8 for n in range(2000)], pa.decimal128(38, 18))
+    table = pa.table({"tags": [[n] for n in range(2000)], "k": [1, 2] * 1000, "w": amounts})
+    pytest.importorskip("pyarrow.parquet").write_table(table, tmp_path / "rows.parquet")
+    rows = mr.read_parquet(tmp_path / "rows.parquet")
+    rows.group_by("k").agg(col("w").median()).collect(mr.Inline())
+    (note,) = notes()
+    assert "column 'w'" in note
+    rows.select(col("w").round(2).sum()).collect(mr.Inline())
+    (note,) = notes()
+    assert "wide numbers" in note and "cast(float)" in note
+    rows.select(col("w").cast(float).round(2).sum(), exact=col("w").sum()).collect(mr.Inline())
+    assert notes() == []

@@ -113,7 +113,9 @@ _MODULE = {
     "Series": "mrcore has no series: write mr.from_dict({'column': [1, 2]})",
     "LazyFrame": "each dataset is lazy: write mr.from_dict({'column': [1, 2]})",
     "parallelize from_records": "write mr.from_items([...])",
-    "range int_range arange date_range datetime_range": "write mr.from_items(range(10)).named(i=int)",
+    "range int_range arange date_range datetime_range": (
+        "write mr.from_items(range(10)).named(i=int); to number the rows of groups, mr.lit(1).cum_count().over('key')"
+    ),
     "text_file read_lines scan_lines": "write mr.read_text(path)",
     "read_table read_tsv": "write mr.read_csv(path), which detects the delimiter",
     "read_feather": "write mr.read_ipc(path)",
@@ -196,6 +198,7 @@ NAMES = {
         "eval filter": "call dataset.explode('column'), and compute with the elements as rows",
         **_OTHER_METHOD,
     },
+    ".struct": {"unnest": "write dataset.unnest('column')", "*": "write field('name')"},
 }
 """By what messages call an object, the remedies for its attributes."""
 
@@ -207,18 +210,17 @@ ARGUMENTS = {
     "drop.columns drop.labels": "write drop('a', 'b')",
     "drop_nulls.how drop_nulls.thresh": "a row with any null is dropped: write other conditions with filter()",
     "group_by_dynamic.period group_by_dynamic.offset": "write with_time('ts').window(mr.Sliding('1h', '10m'))",
-    "shift.fill_value": "continue with fill_null(value)",
+    "forward_fill.limit backward_fill.limit": "write mr.coalesce(v, v.shift(1), v.shift(2)), or backward -1 and -2",
     "sample.frac": "write fraction=",
     "sample.random_state": "write seed=",
     "sample.shuffle sample.with_replacement": "a sample has each row at most once, in input order: leave it out",
     "join.suffixes join.rsuffix": "write suffix='_right'",
     "join.nulls_equal join.join_nulls": "a null key matches nothing: call fill_null() on the keys first",
     "join.validate": "mrcore does not check keys: compare size() with unique('key').size()",
-    "join.maintain_order": "call with_row_index() before the join, and sort('index') after it",
     "collect.engine collect.streaming": "each job streams: leave it out",
     "show.truncate show.vertical": "write show(count)",
     "round.decimals round.mode": "write round(2), whose ties go to even",
-    "fill_null.strategy": "write with_columns(mr.col('column').fill_null(strategy='mean'))",
+    "fill_null.strategy": "pass it to the expression, as in with_columns(mr.col('column').fill_null(strategy='mean'))",
     "separator sep delimiter": "write_csv() writes commas, and write_tsv() tabs",
     "index": "rows have no index: leave it out",
     "header include_header": "CSV output always has a header: leave it out",

@@ -32,6 +32,7 @@ from mrcore.dataflow.expr.placeholders import (
     Reshaped,
     WindowOptions,
     aggregated,
+    is_one_value,
     is_pattern,
     misplaced,
     placeholders_in,
@@ -68,6 +69,9 @@ if TYPE_CHECKING:
 
 VALUES_MAX, VALUES_BYTES_MAX = 1_000_000, 32 << 20  # of is_in(); each task gets them all
 _DIGITS = "a decimal literal has at most 18 digits and no exponent: to compare with a wider one, pass it as a str"
+_ROW_NUMBER = Ordered("the number of the row", "row_number", (), WindowOptions())
+_COUNT_REPEATS = ("sum", "count", "len", "null_count", "std", "var", "implode")
+"""The aggregates whose result changes if a value is repeated."""
 
 
 @explains_methods
@@ -537,7 +541,7 @@ class Expr(NumberMethods, Operand):
 
         def change(leaf: Col | Lit) -> Expression:
             if isinstance(leaf, Reshaped):
-                raise UsageError(f"over() does not apply to {leaf.name}: use group_by(), or sort() on the dataset")
+                raise UsageError(f"{leaf.name} does not work within groups: first call {leaf.method}() on the dataset")
             if not isinstance(leaf, Aggregated):
                 return leaf
             # A window that has keys of its own divides each group further, and sorts what is in the outer order.
@@ -564,12 +568,16 @@ class Expr(NumberMethods, Operand):
     def _among_equals(self, shown: str, method: str, *, is_reversed: bool = False) -> Expr:
         """Returns a function that counts the rows with the same value."""
         name = f"{show(self._calls)}.{shown}()"
-        return self._like(Ordered(name, method, (), WindowOptions(is_reversed), (self.unresolved,)), self._name)
+        keys = self._own_keys() or (self.unresolved,)
+        return self._like(Ordered(name, method, (), WindowOptions(is_reversed), keys), self._name)
 
     # ---- in the order of rows --------------------------------------------------------------------
 
-    def shift(self, n: int = 1) -> Expr:
-        """The value ``n`` rows earlier, or later if ``n`` is negative; null if there is no such row."""
+    def shift(self, n: int = 1, *, fill_value: Any = None) -> Expr:
+        """The value ``n`` rows earlier, or later if ``n`` is negative; ``fill_value`` if there is no such row."""
+        if fill_value is not None:
+            has_row = self.is_null().shift(n).is_not_null()
+            return self._like(call("choose", has_row, self.shift(n), fill_value)._calls, self._name)
         count = _row_count(abs(n) if type(n) is int else n, 0, "shift")
         return self._ordered("shift", WindowOptions(n < 0, count))
 
@@ -674,11 +682,15 @@ class Expr(NumberMethods, Operand):
         min_count = min(whole_number(min_samples, 0, "min_samples"), INT_MAX)
         options = WindowOptions(min_count=min_count, period=_frame_length(window_size), closed=closed)
         name = f"{show(self._calls)}.{method}_by()"
-        return self._like(Ordered(name, method, (self.unresolved, *times), options), self._name)
+        return self._like(Ordered(name, method, (self.unresolved, *times), options, self._own_keys()), self._name)
 
     def _ordered(self, shown: str, options: WindowOptions, method: str = "") -> Expr:
         name = f"{show(self._calls)}.{shown}()"
-        return self._like(Ordered(name, method or shown, (self.unresolved,), options), self._name)
+        return self._like(Ordered(name, method or shown, (self.unresolved,), options, self._own_keys()), self._name)
+
+    def _own_keys(self) -> tuple[Expression, ...]:
+        """Returns the keys of a window of this. An aggregate is one value, so each of its repeats is a partition."""
+        return (_ROW_NUMBER,) if is_one_value(self._calls) else ()
 
     # ---- as the only column of select() ----------------------------------------------------------
 
@@ -716,7 +728,10 @@ class Expr(NumberMethods, Operand):
         return like._like(Call(operation, tuple([one._calls for one in given])), name, given)
 
     def _aggregate(self, method: str, option: Any = None) -> Expr:
-        return Expr(aggregated(method, self._calls, option), self._name)
+        values = self._calls
+        if method in _COUNT_REPEATS and is_one_value(values):
+            values = self.filter(Expr(_ROW_NUMBER) == 1)._calls
+        return Expr(aggregated(method, values, option), self._name)
 
     # ---- namespaces ------------------------------------------------------------------------------
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.engine.expr.expressions import Call, Col, Lit, compact, fold, show
+from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in, compact, fold, show
 from mrcore.errors import UsageError
 from mrcore.tuples import NamedTuple
 
@@ -130,6 +130,13 @@ def aggregated(method: str, values: Expression, option: Any = None) -> Aggregate
     """Returns the placeholder of a method of some values."""
     arguments = values.arguments if isinstance(values, Filtered) else (compact(values),)
     return Aggregated(f"{show(arguments[0])}.{method}()", method, arguments, option)
+
+
+def is_one_value(expression: Expression) -> bool:
+    """Whether an expression has aggregates, and nothing that has a value for each row."""
+    placeholders = placeholders_in(expression)
+    are_aggregates = all(isinstance(one, Aggregated) and not one.is_window for one in placeholders)
+    return bool(placeholders) and are_aggregates and not columns_in(expression)
 
 
 def misplaced(found: Placeholder) -> UsageError:

@@ -45,6 +45,8 @@ if TYPE_CHECKING:
 
     Rows = Dataset[Any]
 
+_OF_ROWS_REMEDY = "use it in with_columns(), or aggregate it, as implode() does to a list"
+
 
 def aggregates_in(expression: Any) -> list[Aggregated]:
     """Returns the aggregates of an expression; a UDF has none."""
@@ -72,7 +74,7 @@ def aggregate(
         for one in [one for one in placeholders_in(result) if not isinstance(one, Aggregated)]:
             raise misplaced(one)
         for one in [one for one in aggregates_in(result) if one.is_window]:
-            raise UsageError(f"{name}: {one.name} has a value for each row: use it in with_columns(), or aggregate it")
+            raise UsageError(f"{name}: {one.name} has a value for each row: {_OF_ROWS_REMEDY}")
     rows, results = _with_inner(rows, keys, results, is_whole=is_whole)
     parts = _Parts(rows, [*keys, *results])
     made = {name: parts.result_of(name, result) for name, result in results.items()}
@@ -236,6 +238,8 @@ class _Parts:
                 return call("list.if_present", self._of(method, values), has_value.then(0))
             case "implode":
                 flags, filled = apart_from_nulls(unfiltered, kind or "")
+                if kind == "json" and not self._is_valid(filled):  # no nested value can stand in for a null
+                    filled = unfiltered
                 for condition in map(Expr, found.arguments[1:]):
                     flags, filled = when(condition).then(flags), when(condition).then(filled)
                 return call("list.with_nulls", self._of("collect", filled), self._of("collect", flags))

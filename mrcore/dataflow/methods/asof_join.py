@@ -10,7 +10,7 @@ from typing import Any
 from mrcore.dataflow.expr.operands import call
 from mrcore.dataflow.expr.selection import plain_names
 from mrcore.dataflow.methods.column_checks import check_keys_of
-from mrcore.dataflow.methods.operand_columns import OperandColumns, as_timestamps
+from mrcore.dataflow.methods.operand_columns import OperandColumns, as_timestamps, parsed_times
 from mrcore.dataflow.methods.row_methods import column
 from mrcore.engine.analytic.steps import Asof, SingleJoin
 from mrcore.errors import UsageError
@@ -20,7 +20,6 @@ from mrcore.kernels.values.cell_types import scale_of
 from mrcore.plan import nodes
 from mrcore.plan.coercion import fit_join_keys
 from mrcore.plan.schemas import DAYS, SECONDS, TIMEDELTA
-from mrcore.plan.text_times import begins_with_time
 from mrcore.windowing.times import DAY, UNITS, parse_duration
 
 TYPE_CHECKING = False
@@ -28,7 +27,6 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.dataflow.dataset import Dataset
-    from mrcore.dataflow.expr.expressions import Expr
 
     Rows = Dataset[Any]
     Sides = Sequence[OperandColumns]
@@ -104,20 +102,13 @@ def _equal_keys(sides: Sides, names: Sequence[str]) -> list[str]:
 
 def _times(sides: Sides, names: Sequence[str]) -> list[str]:
     """Returns a column of each side, in which the values of these are searched."""
-    columns = [side.sort_key(_parsed(side, name)) for side, name in zip(sides, names, strict=True)]
+    columns = [side.sort_key(parsed_times(side, name)) for side, name in zip(sides, names, strict=True)]
     types = {side.field(name).column.type for side, name in zip(sides, columns, strict=True)}
     if wide := types.intersection(WIDE_TYPES):
         raise UsageError(f"join_asof() cannot search by {names[0]!r}, of type {min(wide)}: convert it with cast(float)")
     if types == {"date", "timestamp"}:
         columns = [as_timestamps(side, name) for side, name in zip(sides, columns, strict=True)]
     return _of_one_type(sides, columns, names)
-
-
-def _parsed(side: OperandColumns, name: str) -> Expr:
-    """Times in text may sort rightly within each side, and still differ between the sides in format or offset."""
-    stored = side.field(name).column
-    has_times = stored.type == "string" and not stored.numbers and begins_with_time(side.rows.plan, name)
-    return column(name).timestamp() if has_times else column(name)
 
 
 def _of_one_type(sides: Sides, columns: list[str], shown: Sequence[str]) -> list[str]:

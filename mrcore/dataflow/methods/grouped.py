@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 
 DatasetT = TypeVar("DatasetT")
 
+_CARRYING = ("first", "last", "collect")  # aggregates that pass values on without looking at them
 _NUMERIC = (*NUMBERS, *DECIMALS, *WIDE_DECIMALS, "uint64")
 
 
@@ -244,7 +245,7 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
     for made, given in zip(aggregates, results.values(), strict=True):
         for column in [name for name in made.columns if not name.startswith(PARSED)]:
             is_key = made.definition.takes == "any"
-            is_carried = made.function == "count" or (made.function in ("first", "last") and plan.is_bounded)
+            is_carried = made.function == "count" or (made.function in _CARRYING and plan.is_bounded)
             if not is_carried:
                 refuse_arrow_value(plan, column)
             if made.function in ("var", "corr") and is_timedelta(plan, column):
@@ -255,6 +256,8 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
             if types is not None and made.definition.takes == "numbers" and types[column] not in _NUMERIC:
                 why = why_text_in(plan, column)
                 remedy = why or f"read it as numbers {_as_floats(column)}; in Parquet, convert it with cast(float)"
+                if types[column] in ("date", "timestamp"):
+                    remedy = "dt.epoch() makes numbers of times"
                 raise UsageError(f"{made.name}={given!r} needs a numeric column: {remedy}")
     return plan, aggregates
 

@@ -13,6 +13,7 @@ from mrcore.plan.nodes import Select
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS, unused_name
 from mrcore.plan.text_numbers import sort_key_of
+from mrcore.plan.text_times import begins_with_time
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -89,3 +90,10 @@ class OperandColumns:
 def as_timestamps(operands: OperandColumns, name: str) -> str:
     """Returns the column of a sort key, with timestamps in place of dates."""
     return operands.of(column(name).timestamp()) if operands.field(name).column.type == "date" else name
+
+
+def parsed_times(operands: OperandColumns, name: str) -> Expr:
+    """Returns a column, with timestamps in place of times in text. Texts may sort rightly, but have no distances."""
+    stored = operands.field(name).column
+    has_times = stored.type == "string" and not stored.numbers and begins_with_time(operands.rows.plan, name)
+    return column(name).timestamp() if has_times else column(name)

@@ -22,7 +22,7 @@ from mrcore.dataflow.expr.placeholders import (
     with_leaves,
 )
 from mrcore.dataflow.expr.selection import is_bool
-from mrcore.dataflow.methods.operand_columns import OperandColumns, as_timestamps
+from mrcore.dataflow.methods.operand_columns import OperandColumns, as_timestamps, parsed_times
 from mrcore.dataflow.methods.row_methods import as_read, column
 from mrcore.engine.analytic.steps import Over, SingleJoin, SortKey, WindowFunction
 from mrcore.engine.expr.expressions import TIMES, Col
@@ -203,7 +203,8 @@ class _Windows:
     def _with_time_frame(self, function: WindowFunction, window: Ordered) -> WindowFunction:
         operands = self._operands
         period = window.option.period
-        times = as_timestamps(operands, operands.sort_key(Expr(window.arguments[1])))
+        times = operands.of(Expr(window.arguments[1]))
+        times = as_timestamps(operands, operands.sort_key(parsed_times(operands, times)))
         field = operands.field(times)
         function = replace(function, times=times, order=(SortKey(times),), closed=window.option.closed)
         wanted = "int" if isinstance(period, int) else "timestamp"

@@ -16,6 +16,7 @@ from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import ON_CELLS, Call, Lit, Operation, function_of_call, show
 from mrcore.engine.expr.list_operations import GIVE_FIELD
 from mrcore.engine.expr.wide_values import WIDEN
+from mrcore.findings import PYTHON_ROWS, report
 from mrcore.formats.json.json_text import exact_text, field_text, row_text
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.kernels.expr import list_functions
@@ -141,6 +142,7 @@ def _in_python(call: Call) -> Callable[..., Any]:
     prefix = f"{show(call)}: "
 
     def compute_row(*values: Any) -> Any:
+        report(PYTHON_ROWS)
         try:
             return compute(values)
         except OverflowError as error:
@@ -250,6 +252,10 @@ def _of_members(members: list[bytes], kind: str) -> Any:
     return decoder_of(kind)(len(members).to_bytes(4, "little") + b"".join(members))
 
 
+def _unpickled(value: bytes | list[bytes], _: str) -> Any:
+    return list(map(pickle.loads, value)) if isinstance(value, list) else pickle.loads(value)
+
+
 def _operation(compute: Callable[..., Any], columns: int = 1, options: int = 1, *, native: bool = True) -> Operation:
     return Operation(("any",) * (columns + options), "any", compute, native=native, options=options, typed=_typed)
 
@@ -265,6 +271,6 @@ OPERATIONS = {
     "member": _operation(_member, columns=2, options=2),  # an element of a list, which is bytes even if it is null
     "of_members": _operation(_of_members),
     "pickled": _operation(lambda value, _: pickle.dumps(value), native=False),  # for objects that groups only carry
-    "unpickled": _operation(lambda value, _: pickle.loads(value), native=False),
+    "unpickled": _operation(_unpickled, native=False),
     "text": _operation(lambda value, style, _: _TEXTS[style](value), options=2),  # only native writers use it
 }

@@ -364,10 +364,13 @@ def _remedy(found: str, wanted: str) -> str:
     if found == "binary" and wanted in ("string", "time", "plain"):
         return ": convert it with cast(str)"
     if found in ("string", "bool") and wanted in ("number", "float", "int"):
-        return f": convert it with cast({'int' if wanted == 'int' else 'float'})"
+        of_times = ", or a time with str.to_datetime()" * (found == "string" and wanted == "number")
+        return f": convert it with cast({'int' if wanted == 'int' else 'float'}){of_times}"
     if found != "json" and wanted in ("string", "long"):
         return ": convert it with cast(str)"
-    return ": state the type of the column where it is read" if found == "json" else ""
+    if found != "json":
+        return ""
+    return ": take a value from it with .list or .struct, or state the type of the column where it is read"
 
 
 def common(types: list[str]) -> str | None:

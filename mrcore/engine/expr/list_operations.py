@@ -182,7 +182,13 @@ def _slice(values: Any, offset: int, length: int, kind: str) -> list[Any]:
 
 
 def _with_nulls(values: list[Any], flags: list[int]) -> list[Any]:
-    """Returns a list with a null at each place whose flag is set: ``mr.collect`` alone leaves nulls out."""
+    """Returns a list with a null at each place whose flag is set: ``mr.collect`` alone leaves nulls out.
+
+    The values have a stand-in at each of these places, unless they are nested values of Arrow.
+    """
+    if len(values) < len(flags):
+        present = iter(values)
+        return [None if flag else next(present) for flag in flags]
     return [None if flag else value for value, flag in zip(values, flags, strict=True)]
 
 

@@ -8,6 +8,7 @@ from mrcore.engine.expr.expressions import Call, Lit, is_native, show
 from mrcore.engine.operators.builtins import Builtin
 from mrcore.engine.row_spec import Select, Where
 from mrcore.formats.row_form import JsonLines, is_native_type
+from mrcore.kernels.values.cell_types import is_wide_cell
 from mrcore.plan.physical.fusion import native_map, native_reduce, scanned
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.scans import LeftRows, Rows, Shuffled, Text
@@ -50,8 +51,15 @@ def planned_cause(stage: Stage) -> Cause | None:
 
 def fallback_cause(stage: Stage) -> Cause:
     """Returns why rows of a stage without functions of the user's went through Python, as planned or at run time."""
-    if (cause := planned_cause(stage)) is not None:
-        return next(filter(None, map(_unsupported_input, stage.sources)), cause)
+    cause = planned_cause(stage)
+    if cause is not None and (of_input := next(filter(None, map(_unsupported_input, stage.sources)), None)):
+        return of_input
+    scans = [scanned(source) for source in stage.sources if isinstance(source.read, Rows | LeftRows)]
+    has_wide_numbers = any(is_wide_cell(column.type) for scan in scans for column in scan.columns)
+    if has_wide_numbers and (cause is None or stage.is_fused):
+        return Cause("native code only compares, adds and multiplies wide numbers", "convert them with cast(float)")
+    if cause is not None:
+        return cause
     if any(map(reads_unknown_keys, stage.sources)):
         remedy = "state their types with types=, or select the columns that you need"
         return Cause("lines of JSON have keys that schema inference did not see", remedy)
@@ -73,9 +81,6 @@ def _unsupported_input(source: Source) -> Cause | None:
     """Returns the column or the expression of a source that the kernels cannot take."""
     if not isinstance(source.read, Rows | LeftRows):
         return None
-    for column in scanned(source).columns:
-        if not is_native_type(column.type):
-            return Cause(f"column {column.name!r} is of type {column.type}", "drop or cast it if you can")
     expressions = [operator.condition for operator in source.operators if isinstance(operator, Where)]
     selects = [operator for operator in source.operators if isinstance(operator, Select)]
     expressions += [value for select in selects for _, value in select.columns]
@@ -84,6 +89,10 @@ def _unsupported_input(source: Source) -> Cause | None:
             kind = expression.arguments[1]
             assert isinstance(kind, Lit)
             return Cause(f"column {show(expression)!r} is of type {kind.value}", "drop or cast it if you can")
+    for column in scanned(source).columns:
+        if not is_native_type(column.type):
+            return Cause(f"column {column.name!r} is of type {column.type}", "drop or cast it if you can")
+    for expression in expressions:
         if not is_native(expression):
             return Cause(f"only Python computes {show(expression)}", _FILTER_FIRST)
     return None

@@ -12,8 +12,11 @@ from mrcore.engine.expr.expressions import Call, Col, Lit, compact, fold
 from mrcore.engine.row_spec import RowAggregate
 from mrcore.formats.row_form import PLAIN_TYPES
 from mrcore.kernels.values.cell_types import (
+    Layout,
     is_cell,
+    is_nested,
     is_wide_cell,
+    layout_in,
     list_layout,
     logical_type,
     nested_type,
@@ -53,6 +56,8 @@ def can_aggregate(groups: GroupBy, types: Mapping[str, str]) -> bool:
             functions: tuple[str, ...] = _OF_ANY_CELLS
             if is_wide_cell(kind):
                 functions += _OF_WIDE_KEYS if logical_type(kind) == "uuid" else _OF_WIDE_KEYS + _OF_LIMBS
+            elif is_nested(kind):
+                functions += ("collect",)
             if aggregate.function not in functions:
                 return False
     return True
@@ -79,7 +84,8 @@ def null_flags(groups: GroupBy, readers: Sequence[Node], types: Mapping[str, str
         others.add(fold(value, lambda leaf: leaf.name if isinstance(leaf, Col) else "", of_call))
     collected = {one.name: types[one.column] for one in groups.aggregates if one.function == "collect"}
     uses = Counter([name for pair in pairs for name in pair])
-    free = {name for name, kind in collected.items() if kind in PLAIN_TYPES and uses[name] == 1} - others
+    native = [name for name, kind in collected.items() if kind in PLAIN_TYPES or is_nested(kind)]
+    free = {name for name in native if uses[name] == 1} - others
     return {values: flags for values, flags in pairs if values in free and flags in free}
 
 
@@ -124,7 +130,12 @@ def aggregate_cells(groups: GroupBy, types: Mapping[str, str], flags: Mapping[st
         kind = types[column] if column else ""
         if aggregate.name in flags.values():
             continue
-        if aggregate.name in flags:
+        if aggregate.function == "collect" and is_nested(kind):
+            member = _nested_member(column, kind, columns.get(flags.get(aggregate.name, "")))
+            aggregates[aggregate.name] = replace(aggregate, column=hidden("member", aggregate.name, member))
+            lists = nested_type(Layout("list", children=(layout_in(kind),)))
+            after[aggregate.name] = Call("cells.of_members", (Col(aggregate.name), Lit(lists)))
+        elif aggregate.name in flags:
             member = Call("cells.member", (Col(column), Col(columns[flags[aggregate.name]]), Lit(kind), Lit("binary")))
             aggregates[aggregate.name] = replace(aggregate, column=hidden("member", aggregate.name, member))
             after[aggregate.name] = Call("cells.of_members", (Col(aggregate.name), Lit(nested_type(list_layout(kind)))))
@@ -146,6 +157,15 @@ def aggregate_cells(groups: GroupBy, types: Mapping[str, str], flags: Mapping[st
             after[aggregate.name] = Col(aggregate.name) if is_count else from_bytes(aggregate.name, kind)
     rows = Select(groups.input, tuple(before.items()), keeps=True)
     return Select(replace(groups, input=rows, aggregates=tuple(aggregates.values()), columns=()), tuple(after.items()))
+
+
+def _nested_member(name: str, kind: str, null_flag: str | None) -> Expression:
+    """Returns the cells of a column as members of a list. Without a column of flags, a null stays null."""
+    cell = to_bytes(name, kind)
+    if null_flag is None:
+        return Call("cells.member", (cell, Lit(0), Lit("binary"), Lit("binary")))
+    filled = Call("choose", (Call("is_null", (cell,)), Lit("", "binary"), cell))
+    return Call("cells.member", (filled, Col(null_flag), Lit("binary"), Lit("binary")))
 
 
 def _total(sums: list[Col], kind: str) -> Expression:

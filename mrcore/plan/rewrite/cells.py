@@ -270,13 +270,14 @@ class _Rewriter:
             rows = _with_objects(rows, {name: types[name] for name in used if is_cell(types[name])})
             types = _types(rows)
         groups = replace(node, input=rows, columns=())
-        if self._has_list_cells(node) and all(is_native_type(types[name]) for name in used):
+        gathers_cells = any(one.function == "collect" and is_cell(types[one.column]) for one in node.aggregates)
+        if (gathers_cells or self._has_list_cells(node)) and all(is_native_type(types[name]) for name in used):
             aggregates = [replace(one, as_cells=one.definition.returns == "list") for one in node.aggregates]
             groups = replace(groups, aggregates=tuple(aggregates))
             if not isinstance(rows, nodes.InWindows | nodes.InSessions):  # no projection may follow these
                 self._null_flags[node] = null_flags(node, self._readers[node], types)
         flags = self._null_flags.get(node, {})
-        pickled = [name for name in used if name not in node.by and _is_of_arrow(node.input, name)]
+        pickled = [name for name in used if name not in node.by and _needs_pickles(node, name)]
         if not flags and not any(is_cell(types[name]) for name in used):
             return key_first_and_last(groups, pickled)
         projection = aggregate_cells(groups, types, flags)
@@ -503,11 +504,12 @@ def _cells(rows: Node) -> dict[str, str]:
     return {column.name: column.type for column in columns_of(rows) or () if is_cell(column.type)}
 
 
-def _is_of_arrow(rows: Node, name: str) -> bool:
-    """Whether a column has nested values, or times of day, from Parquet or Arrow."""
-    field = (schema_of(rows) or NO_COLUMNS).field(name)
+def _needs_pickles(groups: nodes.GroupBy, name: str) -> bool:
+    """Whether keys of JSON cannot stand for the objects of a column: those of Parquet or Arrow, and those in lists."""
+    field = (schema_of(groups.input) or NO_COLUMNS).field(name)
+    is_collected = any(one.function == "collect" and one.column == name for one in groups.aggregates)
     is_object = field.column.type == "json" and field.logical.unit != TIMEDELTA
-    return is_object and any(origin.column.arrow for origin in field.lineage.origins)
+    return is_object and (is_collected or any(origin.column.arrow for origin in field.lineage.origins))
 
 
 def _inner_columns(rows: Node, names: Iterable[str]) -> list[Column]:

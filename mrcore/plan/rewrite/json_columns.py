@@ -136,8 +136,10 @@ def _groups(node: GroupBy, pickled: Collection[str] = (), *, spares_first_and_la
     spared = ("first", "last") if spares_first_and_last else ()
     keyed = [
         one for one in node.aggregates
-        if one.function != "count"
-        and ((one.definition.takes == "any" and one.function not in spared) or _is_timedelta(node.input, one.column))
+        if one.function != "count" and (
+            (one.definition.takes == "any" and one.function not in spared) or one.column in pickled
+            or _is_timedelta(node.input, one.column)
+        )
     ]  # fmt: skip
     names = _of_json(node.input, (*node.by, *[one.column for one in keyed]))
     if not names:

@@ -229,3 +229,42 @@ def test_json_values_are_ranked_and_added_as_numbers(tmp_path):
     assert rows.head(2).select(col("v").rank()).collect(HERE) == [{"v": 2}, {"v": 1}]
     with pytest.raises(mr.BadRecordError, match=r"rows\.jsonl, line 3"):
         rows.with_columns(total=col("v").sum()).collect(HERE)
+
+
+OF_AGGREGATES = {
+    "cum_sum": lambda total: total.cum_sum(),
+    "cum_count": lambda total: total.cum_count(),
+    "shift": lambda total: total.shift(),
+    "rank": lambda total: total.rank(),
+    "rolling_sum": lambda total: total.rolling_sum(2, min_samples=1),
+    "is_duplicated": lambda total: total.is_duplicated(),
+    "is_last_distinct": lambda total: total.is_last_distinct(),
+    "sum": lambda total: (total + 1).sum(),
+    "count": lambda total: total.count(),
+    "len": lambda total: total.len(),
+    "std": lambda total: total.std(),
+    "max": lambda total: total.max(),
+}
+
+
+@pytest.mark.parametrize("name", OF_AGGREGATES)
+def test_an_aggregate_is_one_value_for_a_further_function(path, name):
+    def added(module, rows):
+        result = OF_AGGREGATES[name](module.col("n").sum())
+        return rows.select("k", of_key=result.over("k"), of_all=result)
+
+    assert added(mr, mr.read_parquet(path)).collect(HERE) == added(polars, polars.read_parquet(path)).to_dicts()
+
+
+@pytest.mark.parametrize("distance", [2, -1, 0])
+def test_shift_fills_only_the_rows_that_it_adds(path, distance):
+    def shifted(module, rows):
+        return rows.select(module.col("n").shift(distance, fill_value=0).over("k"))
+
+    assert shifted(mr, mr.read_parquet(path)).collect(HERE) == shifted(polars, polars.read_parquet(path)).to_dicts()
+
+
+def test_a_frame_of_time_takes_times_in_text(tmp_path):
+    (tmp_path / "rows.csv").write_text("t,v\n2024-01-01T01:00:00,1\n2024-01-01T02:00:00,2\n2024-01-01T05:00:00,3\n")
+    totals = mr.read_csv(tmp_path / "rows.csv").select(col("v").rolling_sum_by("t", "2h"))
+    assert [row["v"] for row in totals.collect(HERE)] == [1, 3, 3]
