@@ -1,35 +1,33 @@
 """Measures a question's processor time in a started process, for the scripts that ask it.
 
-A first answer, which is not timed, loads the engine's modules and starts its threads or workers. Every later one is
-planned and computed anew from the files.
+The first two answers, which are not timed, load the engine's modules and start its threads or workers. Every later one
+is planned and computed anew from the files. The engines take turns, so that a change of the machine's speed hits all.
 """
 
 import functools
-import json
 import os
 import resource
+import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
 
-RUNS, REPORT = "STARTED_RUNS", "STARTED_REPORT"  # variables of the environment
+REPEATS = "STARTED_REPEATS"  # a variable of the environment
 PROCESS_CLOCK = 2  # CPUCLOCK_SCHED of Linux, in the low bits of the id of a process's clock
 
 
 def answer_as_asked(answer: Callable[[str], None], output: str) -> None:
     """Calls a function that writes the answer to a path.
 
-    If the environment names a report, it calls it several times more, and writes their processor times there as JSON.
+    If the environment asks for it, it does so again for each line of standard input, and prints the processor time.
     """
     answer(output)
-    if REPORT not in os.environ:
+    if REPEATS not in os.environ:
         return
     path = Path(output)
-    seconds = []
-    for run in range(int(os.environ[RUNS])):
+    for run, _ in enumerate(sys.stdin):
         target = str(path.with_name(f"{run}-{path.name}"))
-        seconds.append(cpu_s_of(functools.partial(answer, target)))
-    Path(os.environ[REPORT]).write_text(json.dumps(seconds))
+        print(cpu_s_of(functools.partial(answer, target)), flush=True)
 
 
 def cpu_s_of(work: Callable[[], object]) -> float:

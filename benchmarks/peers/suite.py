@@ -9,19 +9,19 @@ named with its error, and counts in no mean.
 With --started, each engine also answers several times in one process; see started.py.
 """
 
-import json
 import shutil
 import statistics
 import subprocess
+import tempfile
 from collections.abc import Callable, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
-import started
 from answers import Answer, parts, run_program
 from bench import Bench, Corpus, print_header, print_row
 from measure import HERE, Run, Subject, SubjectError
+from turns import time_in_turns
 
 from mrcore.bench.measure import files_in, prepare
 
@@ -120,7 +120,7 @@ class Contest:
                 self.runs[OURS] += more.a
                 self.runs[best] += more.b
             if self.bench.options.started:
-                self.started_cpu_s = {name: self._time_started(name) for name in self.runs if name != "pyspark"}
+                self.started_cpu_s = self._time_started()
         finally:
             self._right.unlink(missing_ok=True)
         ratios = [f"{ratio:.2f}" for ratio in self.ratios()] or [""] * (3 if self.bench.options.started else 2)
@@ -148,14 +148,11 @@ class Contest:
         measured = {"ratios": self.ratios(), "runs": runs, "started_cpu_s": self.started_cpu_s}
         return {"question": self.question.name, **measured, "errors": self.errors}
 
-    def _time_started(self, name: str) -> float:
-        room = self.bench.laboratory
-        report = room.work / "started.json"
-        variables = [f"{started.RUNS}={self.bench.options.started}", f"{started.REPORT}={report}"]
-        whole = self._subject(name)
-        room.run(replace(whole, command=lambda output: ["env", *variables, *whole.command(output)], read=None))
-        seconds: list[float] = json.loads(report.read_text())
-        return statistics.median(seconds)
+    def _time_started(self) -> dict[str, float]:
+        with tempfile.TemporaryDirectory(dir=self.bench.laboratory.work) as folder:
+            outputs = {name: Path(folder, name + self.question.ending) for name in self.runs if name != "pyspark"}
+            commands = {name: self._subject(name).command(output) for name, output in outputs.items()}
+            return time_in_turns(commands, self.bench.options.started)
 
     def _best(self) -> str:
         return min((name for name in self.runs if name != OURS), key=lambda name: self.runs[name][0].seconds)
