@@ -36,8 +36,9 @@ def test_all_plans_give_the_recorded_answers(family, tmp_path):
 
 
 def test_each_deliberate_change_shows_in_its_example(tmp_path):
-    outcomes = {outcome.name: outcome for outcome in compare(tmp_path, [change.example for change in DELIBERATE])}
-    for change in DELIBERATE:
+    recorded = [change for change in DELIBERATE if change.example]
+    outcomes = {outcome.name: outcome for outcome in compare(tmp_path, [change.example for change in recorded])}
+    for change in recorded:
         assert change.reason in outcomes[change.example].reasons
 
 

@@ -305,6 +305,9 @@ def test_wide_values_are_keys(name, table, path, written):
     assert written(rows.join(rows.unique(name), on=name)).num_rows == len(values)
 
 
-def test_an_operation_without_a_kernel_leaves_its_stage_native(table, path, written):
+def test_an_operation_without_a_kernel_leaves_its_stage_native(table, path, tmp_path):
     rows = mr.read_parquet(path).filter(col("amount") > 0).select("ints", rounded=col("amount").round(2))
-    assert written(rows).to_pylist() == collected(rows.filter(lambda row: True))
+    sink = rows.write_parquet(tmp_path / "out.parquet", single=True, run=False)
+    assert "python" not in sink.explain()
+    rows.write_parquet(tmp_path / "out.parquet", single=True, executor=mr.Inline())
+    assert pq.read_table(tmp_path / "out.parquet").to_pylist() == collected(rows.filter(lambda row: True))

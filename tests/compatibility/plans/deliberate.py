@@ -11,7 +11,8 @@ class Change(NamedTuple):
     """A kind of difference. It explains those in which all of its regular expressions are found.
 
     Attributes:
-        example: a recorded plan that differs in this way. A test checks that it still does.
+        example: a recorded plan that differs in this way. A test checks that it still does. Empty if only plans
+            of other seeds show it.
         program: in the text of the plan, where a dot also matches a line end.
         aspect: in the name of the aspect that differs.
         earlier, today: in its two values.
@@ -36,7 +37,7 @@ DELIBERATE = [
     Change(
         "a join counts the intermediate rows of one side as input beside the other's scan, and a sort decides on these",
         example="functions-14",
-        program=r"\.join\(mr\.read_files\('[^']*'\)\.sort\(",
+        program=r"\.join\(mr\.read_files\('[^']*'\)\.sort\(|\.sort(_by)?\(.*\.join\(",
         aspect="^counter (records_in|bytes_in)$",
     ),
     Change(
@@ -132,6 +133,39 @@ DELIBERATE = [
         "nested columns that a batch function leaves alone keep their type, and were text",
         example="functions-3",
         program=r"read_files\('events\..*map_batches\(lambda batch: batch\.append_column",
-        aspect="^(schema|elements|content|counter bytes_out)",
+        aspect=r"^(schema|elements|content|counter bytes_out|bytes )|_manifest.json \.parts\.\d+\.(bytes|xxh3)",
+    ),
+    Change(
+        "part files behind a cross join or a slice from the end are in order, and follow the splits or reducers=",
+        example="",
+        program=r"(how='cross'|\.(tail|reverse)\(|\.slice\(-|head\(-).*(reducers|split)=",
+        aspect=r"^(files|outputs|counter bytes_out)$|_manifest.json \.(parts\.|job\.reducers)|^content .*part-",
+    ),
+    Change(
+        "a join whose right side needs no sort, or follows a corpus step, may be broadcast, and has no reduce tasks",
+        example="",
+        program=r"\.join\([^\n]*\.sort\([^\n]*how='(semi|anti)'|\.dedup\(.*\.join\(",
+        aspect="^counter (reduce_tasks|merge_passes|merged_bytes|fetched_bytes)$",
+        today="absent",
+    ),
+    Change(
+        "windows need no join, and lists in agg() no Python stage, so they lack the counters of these",
+        example="",
+        program=rf"{WINDOWS}|\.implode\(",
+        aspect="^counter (adaptive_broadcasts|map_pairs)$",
+        today="absent",
+    ),
+    Change(
+        "malformed records before a corpus step are counted and listed",
+        example="",
+        program=r"skip_bad.*malformed.*\.(dedup|quality|decontaminate|shuffle)\(",
+        aspect="^(files|skipped|counter records_skipped|content .*_skipped.jsonl)$",
+    ),
+    Change(
+        "the decimals in lists of agg() have one precision in a table, which was inferred from the values",
+        example="",
+        program=r"\.implode\(.*to_arrow",
+        aspect="^arrow schema",
+        today=r"list<item: decimal",
     ),
 ]

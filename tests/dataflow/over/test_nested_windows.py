@@ -41,5 +41,5 @@ def test_an_inner_window_stays_within_the_outer_group(path, line):
 
 @pytest.mark.parametrize("method", ["sort", "unique", "head"])
 def test_over_refuses_a_method_that_it_cannot_apply_to_each_group(method):
-    with pytest.raises(mr.UsageError, match=rf"over\(\) does not apply to v.{method}\(\)"):
+    with pytest.raises(mr.UsageError, match=rf"v.{method}\(\) does not work within groups"):
         getattr(mr.col("v"), method)().over("year")
