@@ -127,7 +127,7 @@ def summary_of(figures: list[dict[str, Any]]) -> Iterator[str]:
         for figure in of_group:
             factors.setdefault(figure["case"], []).append(figure["mrcore_s"] / figure["polars_s"])
         slow = [
-            f"`{name}` {'/'.join(f'{factor:.0f}' for factor in of_case)}"
+            f"`{name}` {'/'.join(f'{factor:.{int(factor < 1)}f}' for factor in of_case)}"
             for name, of_case in sorted(factors.items(), key=lambda item: -max(item[1])) if max(of_case) > SLOW_RATIO
         ]  # fmt: skip
         yield f"| {group} | {len(factors)} | {' | '.join(medians)} | {', '.join(slow)} |"

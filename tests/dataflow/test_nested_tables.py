@@ -81,3 +81,10 @@ def test_groups_gather_values_of_json(tmp_path):
     assert json.loads((tmp_path / "groups.jsonl").read_text()) == {"k": 1, "v": values}
     words = mr.from_dict({"k": [1, 1], "text": ["a b", None]}).group_by("k").agg(col("text").str.split(" "))
     assert words.collect(mr.Inline()) == [{"k": 1, "text": [["a", "b"], None]}]
+
+
+def test_a_field_of_extracted_groups_is_text():
+    groups = col("text").str.extract_groups(r"(?P<word>[a-z]+)-(\d)?")
+    rows = mr.from_dict({"text": ["ab-1", "c-", "none", None]}).select(groups.struct["word"], groups.struct["2"])
+    assert dict(rows.schema) == {"word": "string", "2": "string"}
+    assert [tuple(row.values()) for row in rows.collect()] == [("ab", "1"), ("c", None), (None, None), (None, None)]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NoReturn
 
 from mrcore.dataflow.namespaces import Namespace
+from mrcore.engine.expr.expressions import Call, Lit
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
@@ -21,6 +22,8 @@ class StructMethods(Namespace):
         """The field with this name, which is also the name of the result. Of a null it is null."""
         if not isinstance(name, str):
             raise UsageError(f"struct.field({name!r}): pass the name of one field; unnest() makes columns of all")
+        if (group := _extracted_group(self._values, name)) is not None:
+            return group.alias(name)
         return self._call("list.struct_field", name, False, "").alias(name)  # the plan fills in the type
 
     def __getitem__(self, name: str) -> Expr:
@@ -28,3 +31,16 @@ class StructMethods(Namespace):
 
     def __iter__(self) -> NoReturn:
         raise UsageError("an expression has no fields until a job runs: unnest() gives a column for each")
+
+
+def _extracted_group(values: Expr, name: str) -> Expr | None:
+    """Returns a field of ``str.extract_groups()`` as ``str.extract()``, which has a type and makes no object."""
+    call = values.unresolved
+    if not isinstance(call, Call) or call.operation != "regex.extract_groups":
+        return None
+    from mrcore.engine.expr.regex_operations import group_keys
+
+    text, pattern = call.arguments
+    assert isinstance(pattern, Lit) and isinstance(pattern.value, str)
+    keys = group_keys(pattern.value)
+    return values._like(text, name).str.extract(pattern.value, keys.index(name) + 1) if name in keys else None

@@ -28,7 +28,7 @@ def bind_call(call: Any) -> MatchFunction:
         groups, template = _replacement(pattern, rest[0])
         return MatchFunction(matcher_of(pattern, groups, rest[1]), name, template)
     if name == "extract_groups":
-        keys = [b"%c%b:" % (b"{,"[at > 0], msgspec.json.encode(key)) for at, key in enumerate(_keys(pattern))]
+        keys = [b"%c%b:" % (b"{,"[at > 0], msgspec.json.encode(key)) for at, key in enumerate(group_keys(pattern))]
         template = [*[(key, at) for at, key in enumerate(keys)], (b"}", -1)]
         return MatchFunction(matcher_of(pattern, range(1, len(keys) + 1)), "object", template)
     result, groups, limit = {
@@ -53,7 +53,8 @@ def _replacement(pattern: str, value: str) -> tuple[tuple[int, ...], Template]:
     return groups, [(text.encode(), number if number < 0 else groups.index(number)) for text, number in parts]
 
 
-def _keys(pattern: str) -> list[str]:
+def group_keys(pattern: str) -> list[str]:
+    """Returns the keys of the object that ``extract_groups`` makes: the name of each group, or else its number."""
     return [name or str(number) for number, name in enumerate(polars_pattern(pattern).names)][1:]
 
 
@@ -78,7 +79,7 @@ def _extract_all(value: str, pattern: str) -> list[str | None]:
 
 
 def _extract_groups(value: str, pattern: str) -> dict[str, str | None]:
-    keys = _keys(pattern)
+    keys = group_keys(pattern)
     data, found = spans_in(value, pattern, tuple(range(1, len(keys) + 1)))
     return {key: _text(data, found[0][at]) if found else None for at, key in enumerate(keys)}
 
