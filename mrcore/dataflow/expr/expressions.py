@@ -24,6 +24,7 @@ from mrcore.dataflow.expr.numbers import NumberMethods, cast_operation
 from mrcore.dataflow.expr.operands import Operand, call
 from mrcore.dataflow.expr.placeholders import (
     EACH,
+    ROW_IN_GROUP,
     Aggregated,
     Columns,
     Filtered,
@@ -69,7 +70,6 @@ if TYPE_CHECKING:
 
 VALUES_MAX, VALUES_BYTES_MAX = 1_000_000, 32 << 20  # of is_in(); each task gets them all
 _DIGITS = "a decimal literal has at most 18 digits and no exponent: to compare with a wider one, pass it as a str"
-_ROW_NUMBER = Ordered("the number of the row", "row_number", (), WindowOptions())
 _COUNT_REPEATS = ("sum", "count", "len", "null_count", "std", "var", "implode")
 """The aggregates whose result changes if a value is repeated."""
 
@@ -690,7 +690,7 @@ class Expr(NumberMethods, Operand):
 
     def _own_keys(self) -> tuple[Expression, ...]:
         """Returns the keys of a window of this. An aggregate is one value, so each of its repeats is a partition."""
-        return (_ROW_NUMBER,) if is_one_value(self._calls) else ()
+        return (ROW_IN_GROUP,) if is_one_value(self._calls) else ()
 
     # ---- as the only column of select() ----------------------------------------------------------
 
@@ -730,7 +730,7 @@ class Expr(NumberMethods, Operand):
     def _aggregate(self, method: str, option: Any = None) -> Expr:
         values = self._calls
         if method in _COUNT_REPEATS and is_one_value(values):
-            values = self.filter(Expr(_ROW_NUMBER) == 1)._calls
+            values = self.filter(Expr(ROW_IN_GROUP) == 1)._calls
         return Expr(aggregated(method, values, option), self._name)
 
     # ---- namespaces ------------------------------------------------------------------------------

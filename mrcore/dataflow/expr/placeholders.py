@@ -114,6 +114,10 @@ class Ordered(Aggregated, frozen=True):
     """
 
 
+ROW_IN_GROUP = Ordered("the number of the row", "row_number", (), WindowOptions())
+"""As the key of a window, it makes each row a partition of its own."""
+
+
 class Filtered(Applied, frozen=True):
     """``col("v").filter(condition)``, which is an aggregate's argument or the only column of ``select()``."""
 
@@ -133,9 +137,11 @@ def aggregated(method: str, values: Expression, option: Any = None) -> Aggregate
 
 
 def is_one_value(expression: Expression) -> bool:
-    """Whether an expression has aggregates, and nothing that has a value for each row."""
+    """Whether an expression has aggregates or windows of them, and nothing that has a value for each row."""
     placeholders = placeholders_in(expression)
-    are_aggregates = all(isinstance(one, Aggregated) and not one.is_window for one in placeholders)
+    are_aggregates = all(
+        isinstance(one, Aggregated) and (not one.is_window or one.keys == (ROW_IN_GROUP,)) for one in placeholders
+    )
     return bool(placeholders) and are_aggregates and not columns_in(expression)
 
 

@@ -244,6 +244,8 @@ OF_AGGREGATES = {
     "len": lambda total: total.len(),
     "std": lambda total: total.std(),
     "max": lambda total: total.max(),
+    "window of a window": lambda total: total.cum_sum().cum_sum(),
+    "sum of a window": lambda total: total.cum_sum().sum(),
 }
 
 
