@@ -184,7 +184,7 @@ def _slice(values: Any, offset: int, length: int, kind: str) -> list[Any]:
 def _with_nulls(values: list[Any], flags: list[int]) -> list[Any]:
     """Returns a list with a null at each place whose flag is set: ``mr.collect`` alone leaves nulls out.
 
-    The values have a stand-in at each of these places, unless they are nested values of Arrow.
+    The values have a stand-in at each of these places, unless they are nested, and so have none.
     """
     if len(values) < len(flags):
         present = iter(values)
