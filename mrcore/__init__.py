@@ -71,7 +71,7 @@ _DEFINED_IN = {
         (
             "MrcoreError", "UsageError", "InputError", "BadRecordError", "OutputExistsError", "BudgetError",
             "DiskFullError", "UserCodeError", "SerializationError", "CorruptionError", "WorkerLostError",
-            "JobCancelledError", "ProtocolError", "AuthenticationError",
+            "JobCancelledError", "ProtocolError", "AuthenticationError", "StoreUnavailableError",
         ),
         "mrcore.errors",
     ),
@@ -229,6 +229,7 @@ if TYPE_CHECKING:
     from mrcore.errors import OutputExistsError as OutputExistsError
     from mrcore.errors import ProtocolError as ProtocolError
     from mrcore.errors import SerializationError as SerializationError
+    from mrcore.errors import StoreUnavailableError as StoreUnavailableError
     from mrcore.errors import UsageError as UsageError
     from mrcore.errors import UserCodeError as UserCodeError
     from mrcore.errors import WorkerLostError as WorkerLostError

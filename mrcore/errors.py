@@ -18,12 +18,14 @@ if TYPE_CHECKING:
     from typing import Any, TypeVar
 
     F = TypeVar("F", bound=Callable[..., Any])
+    E = TypeVar("E", bound="MrcoreError")
 
 
 class MrcoreError(Exception):
     """Base class of all errors of mrcore. An error of this class itself means that the job failed."""
 
     exit_code = 1
+    _is_local = False  # another machine may not meet it
 
     def __str__(self) -> str:
         return escape_controls(super().__str__())  # it may quote data, and a traceback goes to a terminal
@@ -59,6 +61,22 @@ class OutputExistsError(MrcoreError):
 
     exit_code = 4
     is_final = False  # another attempt of a task would meet it, too
+
+
+class StoreUnavailableError(MrcoreError):
+    """A store has not answered for longer than its ``retry_timeout``, or its credentials have expired.
+
+    The finished tasks of the job stay, so it can be resumed. The error is also an :class:`InputError` or an
+    :class:`OutputExistsError`, and has the exit status of that class.
+    """
+
+
+class InputUnavailableError(StoreUnavailableError, InputError):
+    """The store of an input is unavailable."""
+
+
+class OutputUnavailableError(StoreUnavailableError, OutputExistsError):
+    """The store of an output is unavailable."""
 
 
 class BudgetError(MrcoreError):
@@ -123,6 +141,23 @@ class AuthenticationError(MrcoreError):
     _is_transient = False  # the handshake was interrupted, so a retry may succeed
 
 
+class suppress_unless_outage:  # noqa: N801 - it is used as contextlib.suppress is
+    """Suppresses errors as ``contextlib.suppress`` does, except a :class:`StoreUnavailableError`.
+
+    Planning does without what it cannot read, and leaves the report to a task. But a store may be back by then, and the
+    job would succeed with a plan that depends on the outage.
+    """
+
+    def __init__(self, *kinds: type[BaseException]) -> None:
+        self._kinds = kinds
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: object) -> bool:
+        return isinstance(error, self._kinds) and not isinstance(error, StoreUnavailableError)
+
+
 def short_tracebacks(public: F) -> F:
     """Decorates a function whose errors reach the user without the frames of mrcore."""
     import functools
@@ -166,6 +201,12 @@ def _is_users(frame: FrameType) -> bool:
 
 def _package_of(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__")).partition(".")[0]
+
+
+def local_fault(error: E) -> E:
+    """Marks an error as one that another machine may not meet, so that a cluster tries the task there."""
+    error._is_local = True
+    return error
 
 
 def class_name(error: BaseException) -> str:

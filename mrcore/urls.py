@@ -17,12 +17,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 _URL = r"(?s)((?:[A-Za-z][A-Za-z0-9+.-]*::)*[A-Za-z][A-Za-z0-9+.-]*)://(.*)"  # fsspec chains schemes with ::
-_FOLDED = r"^(s3a?|gs|gcs|az|abfss?|hdfs|hf|https?|file):/(?!/)"  # pathlib makes one slash of two
+_FOLDED = r"^(s3a?|gs|gcs|az|abfss?|wasbs?|hdfs|hf|https?|file):/(?!/)"  # pathlib makes one slash of two
 _HTTP_USER = r"(?:(?<=http://)|(?<=https://))(?!\d{1,4}@)[^/@?#\s]+@"  # may be a token; a number is ours
 _PASSWORD = rf"(?:(?<=://)[^/@\s]*:[^/\s]*@|{_HTTP_USER})"
 _SIGNATURE = r"(?:[^\s'\"]*&)?[\w-]*(?:sig|signature|token|secret|password|key)="  # behind the question mark
 _QUERY = rf"(?i)(\bhttps?://[^?\s]*|://[^?\s]*(?=\?{_SIGNATURE}))\?[^\s'\"]+(?<!:)"
-_ALIASES = {"s3a": "s3", "gcs": "gs", "azure": "az", "abfs": "az", "abfss": "az"}
+_ALIASES = {"s3a": "s3", "gcs": "gs", "azure": "az", "abfs": "az", "abfss": "az", "wasb": "az", "wasbs": "az"}
 OBJECT = b"\0\0"
 """Begins the reference of an object, and no other path."""
 stop_checks: dict[int, Callable[[], None]] = {}

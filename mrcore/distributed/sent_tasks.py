@@ -18,7 +18,7 @@ import struct
 import msgspec
 
 from mrcore.distributed.sent_modules import SentModule
-from mrcore.errors import CorruptionError, InputError, reason, shown
+from mrcore.errors import CorruptionError, InputError, local_fault, reason, shown
 from mrcore.ids import Trace
 from mrcore.storage.inputs.mapped import SAMPLED_BYTES, open_input, prefix_checksum, state_of
 
@@ -182,7 +182,7 @@ def placed(span: Span, sent: SentInput | None, host: str, folder: bytes, nearer:
     if sent.remote or sent.blob:
         copy = nearer(sent.remote) if sent.remote else os.path.join(folder, name_here(sent))
         return msgspec.structs.replace(span, copy=copy, state=None)
-    raise no_such_input(sent, host)
+    raise local_fault(no_such_input(sent, host))
 
 
 def no_such_input(sent: SentInput, host: str) -> InputError:

@@ -70,6 +70,7 @@ class Outcome(NamedTuple):
     record: RecordPosition | None = None
     lost_inputs: tuple[tuple[str, LossReason], ...] = ()
     output_digest: bytes = b""
+    is_local_fault: bool = False
 
 
 class Runner:
@@ -230,6 +231,7 @@ class Runner:
             traceback=_traceback(),
             record=None if record is None else RecordPosition(record[0][:PATH_BYTES_MAX], record[1]),
             lost_inputs=lost,
+            is_local_fault=not lost and is_local_fault(error),
         )
 
 
@@ -244,6 +246,11 @@ def class_of(error: MrcoreError) -> FailureClass:
     if isinstance(error, _FINAL) or (isinstance(error, OutputExistsError) and error.is_final):
         return FailureClass.BAD_INPUT
     return FailureClass.DEFECT
+
+
+def is_local_fault(error: MrcoreError) -> bool:
+    """Whether an error that would end the job may be that of this machine alone: of a mount, a library or a store."""
+    return class_of(error) is FailureClass.BAD_INPUT and (error._is_local or isinstance(error.__cause__, ImportError))
 
 
 def _move(output: bytes, place: tuple[bytes, bytes, bytes]) -> tuple[int, int] | None:

@@ -38,7 +38,7 @@ ROW_STAGES = (
     *FUNCTIONS, "engine.functions.operator_functions", "engine.scan.column_rows", "engine.rows.grouped_merge",
     "engine.rows.join_tasks", "engine.shuffle.least_keys", "engine.aggregates.column_fallbacks",
 )  # fmt: skip
-STORES = ("engine.store_tasks", "storage.stores.cloud", "storage.stores.aws_credentials")  # which start no thread
+STORES = ("engine.store_tasks", "storage.stores.s3")  # which start no thread
 PROGRAMS = ("engine.udf.job_file", "engine.udf.module_files")
 
 

@@ -13,7 +13,7 @@ import msgspec
 
 from mrcore.engine.expr.expressions import Col, Lit, literal_of
 from mrcore.engine.expr.pruning import UNKNOWN, may_be_true, may_fail, substituted
-from mrcore.errors import InputError, UsageError, shown
+from mrcore.errors import InputError, StoreUnavailableError, UsageError, shown
 from mrcore.formats.discovery.folders import columns_in, value_of
 from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST
 from mrcore.formats.discovery.paths import options_of
@@ -158,6 +158,8 @@ def _partition_columns(manifest: bytes) -> list[Column]:
         with open_input(manifest) as fd:
             listed = json.loads(read_at(fd, min(size_of(fd), _MANIFEST_BYTES), 0))["job"]["partition_by"]
         columns = [Column(str(one["name"]), str(one["type"]), arrow=str(one.get("arrow", ""))) for one in listed]
+    except StoreUnavailableError:
+        raise
     except (InputError, OSError, ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return []  # another program's, or that of a release that did not record them
     return [column for column in columns if column.type in PLAIN_TYPES and column.type != "binary"]

@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from mrcore.engine.expr.expressions import INT_MAX
-from mrcore.errors import MrcoreError
+from mrcore.errors import MrcoreError, suppress_unless_outage
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import LIST_OF, changed, common_type, has_own_type, output_type, type_of_array
 from mrcore.formats.row_form import PLAIN_TYPES, JsonLines
@@ -164,7 +164,7 @@ def _of_json_files(table: Node) -> Shape:
     decode = json_decoder(table.form.nulls)
     rows: list[Any] = []
     nested = {(column.path or (column.name,))[0] for column in table.columns if column.type == "json"}
-    with contextlib.suppress(MrcoreError):
+    with suppress_unless_outage(MrcoreError):
         inputs = sampled(find_inputs(table.paths, raw=table.raw, look=True), from_start=True)
         for source in sorted(inputs, key=lambda source: source.path)[:FILES_MAX]:
             for line in first_lines(source)[0].split(b"\n"):

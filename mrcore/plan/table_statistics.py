@@ -6,7 +6,7 @@ result: the files are a sample, and may change before they are read.
 
 from __future__ import annotations
 
-from mrcore.errors import InputError
+from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.row_form import Parquet
 from mrcore.kernels.values.value import DECIMALS
@@ -51,6 +51,8 @@ class TableStatistics:
         if column.name not in self._bounds:
             try:
                 self._bounds[column.name] = self._find_bounds(column) if column.type in _COUNTED else None
+            except StoreUnavailableError:
+                raise
             except InputError:  # the job reports the damage, if it reads that part
                 self._bounds[column.name] = None
         return self._bounds[column.name]
@@ -75,6 +77,8 @@ def statistics_of_table(table: Table) -> TableStatistics:
         return TableStatistics(None if table.size is None else table.size / (VALUE_BYTES * max(1, len(table.columns))))
     try:
         return statistics_of_files(find_inputs(table.paths), table.form)
+    except StoreUnavailableError:
+        raise
     except InputError:  # the job reports it
         return TableStatistics(None)
 
@@ -93,6 +97,8 @@ def statistics_of_files(inputs: Sequence[Input], form: RowForm) -> TableStatisti
                 with open_input(source.path) as fd, reading(source.path):
                     footers.append(open_footer(fd, source.path, form))
         rows = sum(group.rows for footer in footers for group in footer.row_groups)
+    except StoreUnavailableError:
+        raise
     except InputError:
         return TableStatistics(None)
     sampled_bytes = sum(source.bytes for source in sample)

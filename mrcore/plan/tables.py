@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 
 import msgspec
 
-from mrcore.errors import InputError, UsageError, shown
+from mrcore.errors import InputError, StoreUnavailableError, UsageError, shown, suppress_unless_outage
 from mrcore.formats.discovery.content import check_rows_are_text
 from mrcore.formats.discovery.growing import without_incomplete_lines
 from mrcore.formats.discovery.inputs import EXPANSION, find_inputs, sampled
@@ -56,6 +55,8 @@ def csv_table(
         options = options._replace(header=tuple([column.name for column in stated]))
     try:
         inputs = _find(paths, raw=raw, may_grow=may_grow) if options.detect or not stated else []
+    except StoreUnavailableError:
+        raise
     except InputError:
         if not stated:
             raise
@@ -213,7 +214,7 @@ def columnar_table(
     if stated := _stated(schema, types or {}, is_json=True, is_wide=True):
         found, is_sample = tuple[Column, ...](), False
         if not may_grow:
-            with contextlib.suppress(InputError):  # a job says so, if it reads the file
+            with suppress_unless_outage(InputError):  # a job says so, if it reads the file
                 some = sampled(inputs := find_inputs(paths))
                 found, is_sample = find(some, form, stated), len(some) < len(inputs)
         if is_sample:  # the other objects may have wider types, and lack any column

@@ -6,14 +6,13 @@ CSV and JSON files and of partition folders are sampled, and those that have the
 
 from __future__ import annotations
 
-import contextlib
 import itertools
 import re
 
 import msgspec
 
 from mrcore.engine.expr.expressions import TIME_PARTS, Call, Col, Lit, compact, fold, literal_of
-from mrcore.errors import InputError, UsageError
+from mrcore.errors import InputError, StoreUnavailableError, UsageError, suppress_unless_outage
 from mrcore.formats.discovery.growing import without_incomplete_lines
 from mrcore.formats.discovery.inputs import find_inputs, sampled
 from mrcore.formats.row_form import Csv, JsonLines
@@ -266,7 +265,7 @@ def _sample(origins: Sequence[tuple[Table, Column]]) -> _Sample:
     known, key = _samples_of(origins[0][0]), tuple([(table.digest, column.name) for table, column in origins])
     if key not in known:
         known[key] = sample = _Sample()
-        with contextlib.suppress(InputError):  # the job says so, or the files are there by then
+        with suppress_unless_outage(InputError):  # the job says so, or the files are there by then
             for batches in _files(origins, sample):
                 for (texts,) in batches:
                     sample.take(texts)
@@ -279,7 +278,7 @@ def _sample(origins: Sequence[tuple[Table, Column]]) -> _Sample:
 
 def first_texts_of_files(table: Table, column: Column) -> Iterator[str]:
     """Yields the first values of a text column in each of the first files, without markers of missing ones."""
-    with contextlib.suppress(InputError):
+    with suppress_unless_outage(InputError):
         for batches in _files([(table, column)], _Sample()):
             for (texts,) in itertools.islice(batches, 1):
                 yield from filter(_is_value, map(str.strip, dict.fromkeys(texts)))
@@ -319,6 +318,8 @@ def _folder_texts(table: Table, name: str) -> list[str]:
     if name not in known:
         try:
             known[name] = folder_texts(find_inputs(table.paths, raw=True), name)
+        except StoreUnavailableError:
+            raise
         except InputError:  # the job says so, or the files are there by then
             known[name] = []
     return known[name]
@@ -344,7 +345,7 @@ def _first_texts(table: Node) -> dict[str, str]:
 
     assert isinstance(table, Table)
     columns = [column for column in (*table.columns, *table.inner) if column.type == "string" and not column.in_path]
-    with contextlib.suppress(InputError):
+    with suppress_unless_outage(InputError):
         for source, form in _files_of(table)[:1]:
             for batch in texts_of(source, form, columns, 1):
                 firsts = [[*dict.fromkeys(filter(_is_value, map(str.strip, texts[:8])))] for texts in batch]

@@ -82,6 +82,10 @@ def run_ends(
     uploads = any(sink is not None and sink.is_resumable and sink.is_final for sink in sinks)
     options = _with_skips_of_cuts(graph, options)._replace(uploads=uploads)
     with control.heeded(), contextlib.ExitStack() as stack:
+        if any(os.fsencode(path).startswith(b"hf://") for files in graph.inputs for path in files.paths):
+            from mrcore.storage.stores.hub_commits import one_commit
+
+            stack.enter_context(one_commit())
         skipped_file = None
         if options.skipped is not None:
             from mrcore.runtime.sinks.skipped_file import SkippedFile

@@ -1,7 +1,7 @@
 """Sets up what surrounds the steps of every job, and cleans it up: work directory, disk budget, history and executor.
 
-A job that writes to a directory and has worker processes leaves its work directory behind when it is interrupted, so
-that a later run can resume it. Success, failure and cancellation remove the work directory.
+A job that writes to a directory and has worker processes leaves its work directory behind when it is interrupted, also
+by the outage of a store, so that a later run can resume it. Success, other failures and cancellation remove it.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import msgspec
 
 from mrcore.config import SMALL_INPUT
 from mrcore.engine.interruption import uninterrupted
-from mrcore.errors import InputError, JobCancelledError, MrcoreError, UsageError, shown
+from mrcore.errors import InputError, JobCancelledError, MrcoreError, StoreUnavailableError, UsageError, shown
 from mrcore.gc_pause import PausedGC
 from mrcore.notes import note
 from mrcore.plan.options import ClusterPlace, EnginePlace
@@ -464,14 +464,21 @@ class JobScope:
             self._sinks.keep(begun=self._has_run)
             if error is not None and not isinstance(error, Exception):
                 error.add_note(f": {shown(self._output)}: continue with --resume")
+            elif isinstance(error, StoreUnavailableError) and self._has_run and not self._sinks.is_half_committed:
+                assert self._sinks.main is not None
+                error.args = (f"{error}; then continue the job with {self._sinks.main.spelling.resume}",)
 
     def _is_kept(self, kind: type[BaseException]) -> bool:
-        """Whether to leave the work for a run that resumes it: not if this run has begun and then failed."""
+        """Whether to leave the work for a run that resumes it: not if this run has begun and then failed.
+
+        The outage of a store says nothing against the job, so it counts as an interruption.
+        """
         if self._sinks.is_half_committed:
             return True
         if self.control.record is not None and self.control.record.cancel_wanted():  # it may end the job by a signal
             return False
-        return self._durable and (not self._has_run or not issubclass(kind, Exception))
+        is_interruption = issubclass(kind, StoreUnavailableError) or not issubclass(kind, Exception)
+        return self._durable and (is_interruption or not self._has_run)
 
 
 def earlier_identity(sinks: SinkGroup, options: Options) -> Identity | None:

@@ -119,3 +119,11 @@ class EndJob(Action, frozen=True):
     outcome: str  # a final state of the job's table
     error: str = ""
     attempt: AttemptId | None = None  # the one whose failure ended it; None after a recovery
+
+
+class InterruptJob(Action, frozen=True):
+    """Tell those who wait for a job that no worker can go on with it now. It rests until it is submitted again."""
+
+    job: str
+    error: str
+    attempt: AttemptId  # the last one that has failed

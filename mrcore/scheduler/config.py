@@ -26,6 +26,10 @@ class SchedulerConfig(msgspec.Struct, frozen=True):
     """A worker gets no work for a time after so many failures in a row, if they are of two or more tasks."""
     avoid_ns: int = 30 * _S
     """How long such a worker gets no work the first time; doubled each time it happens again, up to 16 times this."""
+    exclude_ns: int = 120 * _S
+    """How long a worker with a local fault, such as a lost mount, gets no tasks of the stage that has met it."""
+    recomputations_max: int = 10
+    """A job fails if one output is lost more often while it is needed."""
     speculation_interval_ns: int = _S
     """Time between two looks for slow attempts."""
     speculation_done_min: int = 3

@@ -109,6 +109,7 @@ class AttemptFailed(Event, frozen=True):
     failure: FailureClass
     text: str = ""
     record: bytes = b""  # if a user's function failed on one: its name, the same in each attempt
+    is_local_fault: bool = False  # another machine may succeed: see mrcore.scheduler.local_faults
 
 
 class FetchFailed(Event, frozen=True):

@@ -8,7 +8,7 @@ LOST_WORKER          yes                 a record that fails twice is skipped, i
 OUT_OF_MEMORY        yes                 the same
 TIMEOUT, DEFECT      yes
 DISK_FULL            yes                 the task moves to a worker with another disk, or the job ends
-BAD_INPUT            ends the job        another attempt would read the same
+BAD_INPUT            ends the job        another attempt would read the same, unless the fault is local
 CORRUPT_INPUT        no                  the output that it names is made again
 CANCELLED            no                  the attempt stopped though nobody had asked it to
 ===================  ==================  ================================================
@@ -18,7 +18,7 @@ about the task. After each failure that counts, the task waits, twice as long ea
 for the time of a lease more. Skipping is that of section 4.6 of the MapReduce paper (Dean and Ghemawat, OSDI 2004).
 
 If several attempts in a row fail on a worker, and they are of different tasks, the scheduler avoids that worker for a
-time, provided that there is another one.
+time, provided that there is another one. For local faults, see :mod:`mrcore.scheduler.local_faults`.
 """
 
 from __future__ import annotations

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler.core import Core
     from mrcore.scheduler.events import JobCancelled, JobSubmitted, OutputPublished
     from mrcore.scheduler.ledger import JobLedger
-    from mrcore.scheduler.spec import StageSpec
+    from mrcore.scheduler.spec import JobOptions, StageSpec
 
 
 def submit(core: Core, event: JobSubmitted) -> None:
@@ -37,15 +37,19 @@ def submit(core: Core, event: JobSubmitted) -> None:
     elif known.outcome:
         core.actions.append(EndJob(event.job, known.outcome, known.error))
     elif event.options != known.options and not check_job(known.specs, event.options):
-        core.journal(OptionsChanged(event.job, event.options))
-        core.has_new_pending = True
-        job = core.jobs[event.job]
-        _leave_builds(core, job)
-        for stage in job.stages:
-            if stage.vanished and stage.is_needed():  # the job is no longer held, so all its outputs are wanted
-                _want_all(core, stage)
-                reopen(core, stage)
-        _finish(core, job)
+        change_options(core, core.jobs[event.job], event.options)
+
+
+def change_options(core: Core, job: Job, options: JobOptions) -> None:
+    """Gives a running job other options."""
+    core.journal(OptionsChanged(job.ledger.name, options))
+    core.has_new_pending = True
+    _leave_builds(core, job)
+    for stage in job.stages:
+        if stage.vanished and stage.is_needed():  # the job is no longer held, so all its outputs are wanted
+            _want_all(core, stage)
+            reopen(core, stage)
+    _finish(core, job)
 
 
 def _leave_builds(core: Core, job: Job) -> None:

@@ -171,7 +171,7 @@ def fits(stage: Stage, worker: Worker) -> bool:
     )
 
 
-def _is_large_enough(worker: Worker, stage: Stage) -> bool:
+def is_large_enough(worker: Worker, stage: Stage) -> bool:
     """Whether a worker could take a task of a stage if it ran nothing else."""
     spec, build = stage.spec, stage.job.ledger.options.build
     is_large = worker.memory_bytes >= spec.memory_bytes and worker.cpu_milli >= spec.cpu_milli
@@ -184,6 +184,8 @@ def _pick(core: Core, stage: Stage, worker: Worker) -> int:
     Other queues may still have an entry for the task, which is stale then.
     """
     tasks, requeued = stage.tasks, stage.requeued
+    if stage.excluded and _is_excluded(core, stage, worker.name):
+        return -1
     if stage.checks and (task := take(stage, worker)) >= 0:
         return task
     for _ in range(min(len(requeued), LOOKS_MAX)):
@@ -207,10 +209,16 @@ def _pick(core: Core, stage: Stage, worker: Worker) -> int:
     return take_over(core, stage, worker) if task < 0 and stage.checks else task
 
 
+def _is_excluded(core: Core, stage: Stage, worker: str) -> bool:
+    """Whether a worker has had a local fault in a stage not long ago; see :mod:`mrcore.scheduler.local_faults`."""
+    return stage.excluded.get(worker, 0) > core.now_ns
+
+
 def _hosts_for(core: Core, stage: Stage) -> set[str]:
     """Returns the hosts with live workers that could take a task of a stage."""
     live = [worker for worker in core.workers.values() if worker.state == workers_of.LIVE]
-    return {worker.host for worker in live if _is_large_enough(worker, stage)}
+    able = [worker for worker in live if is_large_enough(worker, stage) and not _is_excluded(core, stage, worker.name)]
+    return {worker.host for worker in able}
 
 
 def _pick_far(core: Core, stage: Stage, worker: Worker) -> int:
@@ -232,14 +240,14 @@ def is_barred(core: Core, stage: Stage, task: int, worker: Worker) -> bool:
     That is if it failed there not long ago, and another worker could take it, or if the worker has answered it already.
     """
     failed_on = stage.failed_on.get(task)
-    if task in stage.ledger.answers and not may_run(stage, task, worker):
+    if _is_excluded(core, stage, worker.name) or (task in stage.ledger.answers and not may_run(stage, task, worker)):
         return True
     if not failed_on or failed_on.get(worker.name, 0) <= core.now_ns:
         return False
     memory, build = stage.spec.memory_bytes, stage.job.ledger.options.build
     return any(
         other.state == workers_of.LIVE and other.memory_bytes >= memory and failed_on.get(name, 0) <= core.now_ns
-        and (not build or build == other.build)
+        and (not build or build == other.build) and not _is_excluded(core, stage, name)
         for name, other in core.workers.items()
     )  # fmt: skip
 
@@ -343,5 +351,5 @@ def _waiting_attempts(stages: Iterable[Stage], starved: Stage) -> list[Attempt]:
         if stage.state == stages_of.FETCHING
         for attempts in stage.running.values()
         for attempt in attempts
-        if _is_large_enough(attempt.worker, starved)
+        if is_large_enough(attempt.worker, starved)
     ]

@@ -27,6 +27,7 @@ from mrcore.scheduler import (
     failures,
     leases,
     lifecycle,
+    local_faults,
     losses,
     placement,
     speculation,
@@ -297,6 +298,8 @@ def _commit(core: Core, attempt: Attempt, event: of.AttemptFinished) -> None:
                 core.cancel(twin, CancelReason.TWIN_COMMITTED)
     if worker.failures:  # only failures in a row count against a worker
         worker.failures.clear()
+    if stage.excluded:
+        stage.excluded.pop(worker.name, None)
     stage.failed_on.pop(task, None)
     stage.committed += 1
     stage.log.append(task)
@@ -328,7 +331,9 @@ def _fail(core: Core, event: of.AttemptFailed) -> None:
     was_running = attempt.state == attempts_of.RUN
     attempt.state = core.attempt.step(attempt.state, attempts_of.FAILED)
     core.release(attempt)
-    if was_running:
+    if was_running and event.is_local_fault:
+        local_faults.fail(core, attempt, event.text)
+    elif was_running:
         failures.fail(core, attempt, event.failure, event.text, event.record)
 
 

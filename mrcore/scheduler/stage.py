@@ -16,6 +16,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.scheduler.attempt import Attempt
     from mrcore.scheduler.job import Job
+    from mrcore.scheduler.losses import Loss
     from mrcore.scheduler.spec import StageSpec
     from mrcore.scheduler.stage_ledger import StageLedger
 
@@ -70,6 +71,9 @@ class Stage:
         inputs_sent: length of the sources' logs when attempts were last told of inputs.
         durations: of the attempts that finished last, in ns.
         failed_on: by task, the workers that it should not run on, and until when.
+        excluded: by worker with a local fault since its last commit here, until when it gets no tasks of the stage.
+        slow_faults: by task, the workers on which it has met such a fault after a long time.
+        losses: by task, how its output was lost each time that it had to run again.
         checks: by worker, the pending tasks that wait for it because others have answered them; with an empty name,
             those that nobody may run now.
         starved_ns: when it was first seen to have pending tasks and no room for them; 0: it has room.
@@ -80,6 +84,7 @@ class Stage:
         "committed",
         "cursor",
         "durations",
+        "excluded",
         "failed_on",
         "gone",
         "index",
@@ -89,12 +94,14 @@ class Stage:
         "ledger",
         "local",
         "log",
+        "losses",
         "numbers",
         "opened_ns",
         "pending",
         "readers",
         "requeued",
         "running",
+        "slow_faults",
         "sources",
         "spec",
         "starved_ns",
@@ -130,6 +137,9 @@ class Stage:
         self.cursor = self.opened_ns = self.inputs_sent = self.starved_ns = self.vanished = 0
         self.durations: deque[int] = deque(maxlen=DURATIONS_MAX)
         self.failed_on: dict[int, dict[str, int]] = {}
+        self.excluded: dict[str, int] = {}
+        self.slow_faults: dict[int, set[str]] = {}
+        self.losses: dict[int, list[Loss]] = {}
         self.checks: dict[str, deque[int]] = {}
         for task in ledger.answers if self.pending else ():
             if self.tasks[task] == tasks_of.PENDING:

@@ -170,6 +170,7 @@ class AttemptFailed(_AttemptMessage, frozen=True, tag="attempt_failed"):
     spans: Spans = ()
     fetches: Fetches = ()
     pid: Count = 0
+    is_local_fault: bool = False  # this machine lacks something, such as the input, and another one may succeed
 
 
 class OutputLost(_Message, frozen=True, tag="output_lost"):

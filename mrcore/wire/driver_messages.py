@@ -149,8 +149,12 @@ class OutputAt(_Message, frozen=True, tag="output_at"):
     key: JobKey | None
 
 
+INTERRUPTED = "interrupted"
+"""The outcome of a step that rests with its outputs, until its driver submits it again or ends it."""
+
+
 class StepEnded(_Message, frozen=True, tag="step_ended"):
-    """The scheduler has given a step up, or it was ended."""
+    """The scheduler has given a step up or interrupted it, or it was ended."""
 
     step: Name
     outcome: str

@@ -81,9 +81,9 @@ class Versions(NamedTuple):
         return newest if newest >= max(self.oldest, other.oldest) else None
 
 
-SPOKEN = Versions(Version(2, 0), Version(2, 2))
+SPOKEN = Versions(Version(2, 0), Version(2, 3))
 """The versions that this release speaks. Up to version 1.1, messages had no stamps. Since 2.1 there are several
-coordinators, and since 2.2 there are spans and metrics."""
+coordinators, since 2.2 there are spans and metrics, and since 2.3 local faults."""
 
 
 class Hello(NamedTuple):

@@ -47,6 +47,8 @@ def say_action(action: actions.Action, scheduler: Scheduler, generations: Mappin
             return f"discard {attempt}{_say_holder(holder)}"
         case actions.EndJob(job, outcome, error, attempt):
             return f"end {job}: {outcome}{_say_error(error if attempt is None else f'{attempt}: {error}')}"
+        case actions.InterruptJob(job, error, attempt):
+            return f"interrupt {job}{_say_error(f'{attempt}: {error}')}"
     raise AssertionError(f"no words for {action}")
 
 

@@ -97,6 +97,10 @@ def is_upload(request):
     return request.method == "PUT" and len(name) == 36 and name.endswith(".tmp")
 
 
+def is_delete(request):
+    return request.method == "DELETE" or "delete" in request.query
+
+
 def is_copy(request):
     return request.copy_source is not None
 

@@ -15,6 +15,7 @@ from tests.stores.store_jobs import (
     QUICK_LEASE,
     Running,
     is_copy,
+    is_delete,
     is_upload,
     local,
     puts,
@@ -165,7 +166,7 @@ def test_an_old_part_of_the_same_size_does_not_stand_for_a_lost_one(job):
 @pytest.mark.usefixtures("inline")
 def test_readers_refuse_a_half_replaced_output_also_after_another_job_has_failed(job):
     job.begin(has_old=True)
-    job.signalled(signal.SIGKILL, "--overwrite", moment="after", when=lambda one: one.method in ("DELETE", "POST"))
+    job.signalled(signal.SIGKILL, "--overwrite", moment="after", when=is_delete, skip=1)  # the first tries the right
     assert "_SUCCESS" not in job.output()
     rule = job.proxy.answer(403, "AccessDenied", when=is_upload, times=None)
     assert job.run("--overwrite").failed(4, "403")

@@ -8,7 +8,7 @@ import types
 import pytest
 
 import mrcore as mr
-from mrcore.storage.stores import access, fsspec_store
+from mrcore.storage.stores import access, hub_commits
 from tests.conftest import count_lines, make_text
 from tests.net.ports import reserved_port
 from tests.stores.store_jobs import succeed
@@ -168,12 +168,13 @@ def test_the_hub_is_read_at_the_commit_of_the_listing(monkeypatch):
             raise refusals.pop()
         return types.SimpleNamespace(sha=branch[-1])
 
-    def get(method, url, headers, timeout):
+    def get(url, headers, timeout):
         first, last = map(int, headers["Range"].removeprefix("bytes=").split("-"))
-        return types.SimpleNamespace(status_code=206, content=commits[url][first : last + 1])
+        return types.SimpleNamespace(status_code=206, headers={}, content=commits[url][first : last + 1])
 
     hub = types.SimpleNamespace(
-        HfApi=lambda **how: types.SimpleNamespace(repo_info=repo_info, **how), http_backoff=get,
+        HfApi=lambda **how: types.SimpleNamespace(repo_info=repo_info, **how),
+        get_session=lambda: types.SimpleNamespace(get=get),
         hf_hub_url=lambda *_, revision, **how: revision, build_hf_headers=lambda token: {},
     )  # fmt: skip
     monkeypatch.setitem(sys.modules, "huggingface_hub", hub)
@@ -183,5 +184,7 @@ def test_the_hub_is_read_at_the_commit_of_the_listing(monkeypatch):
     (one,) = access.list_folder("hf://datasets/me/data/", deep=True)
     branch.append("2" * 40)
     assert (refusals, access.head(one.url), access.read_range(one, 1, 3)) == ([], one, b"ld")
-    monkeypatch.setattr(fsspec_store, "PIN_S", 0)
+    with hub_commits.one_commit():  # however long a job takes
+        monkeypatch.setattr(hub_commits, "PIN_S", 0)
+        assert access.head(one.url) == one
     assert access.read_small(access.head(one.url), 100) == b"new text\n"

@@ -274,16 +274,15 @@ def test_a_narrow_pattern_does_not_list_its_folder(minio, proxy, shell):
     put_all(server, {name: f"{name}\n".encode() for name in ("k09", "k1", "k10", "k1/x", "k2")})
     assert lines(shell, f"{server.url}/k1?") == ["k10"]
     listings = [request.query for request in proxy.requests if "list-type" in request.query]
-    assert 0 < len(listings) <= 2 and all("start-after" in query for query in listings)
+    assert 0 < len(listings) <= 2 and all(query["prefix"].endswith(("k1", "_")) for query in listings)
 
 
 def test_a_narrow_pattern_loses_nothing_in_an_unsorted_listing(rclone_s3, shell):
-    """rclone lists by time. The first page, made short here, is in order by chance."""
+    """rclone lists by time."""
     server = rclone_s3.fresh()
     for key in ("a1", "b1", "b2", "b3", "a2"):
         server.put(key, f"{key}\n".encode())
-    script = f"""import mrcore.formats.discovery.inputs as inputs, mrcore.storage.stores.cloud as cloud
-cloud.PAGE = 2
+    script = f"""import mrcore.formats.discovery.inputs as inputs
 print(*[one.path[-2:].decode() for one in inputs.find_inputs(["{server.url}/a*"], raw=True)])"""
     shell.env |= server.env
     assert python(shell, script)[:3] == (0, b"a1 a2\n", b"")

@@ -105,16 +105,20 @@ def length(line):
 for how in (mr.Local(workers=1), mr.Inline()):
     lines = mr.read_text(url)
     print(lines.distinct().map(length).union(lines.limit(1).map(length)).collect(how), flush=True)
-if not os.fork():
-    try:
-        mr.read_text(url).size(mr.Inline())
-    except mr.UsageError as error:
-        print(error, flush=True)
-    os._exit(0)
-os.wait()
-print(mr.read_text(url).size(mr.Inline()))"""
-    first, second, refusal, after = python(shell, bucket, script).splitlines()
-    assert (first, second, after) == ("[5, 5, 5, 5]", "[5, 5, 5, 5]", "60000")
+def in_a_fork():
+    if not os.fork():
+        try:
+            print(mr.read_text(url).size(mr.Inline()), flush=True)
+        except mr.UsageError as error:
+            print(error, flush=True)
+        os._exit(0)
+    os.wait()
+in_a_fork()
+mr.configure_store("s3://", options={"disable_tagging": True})  # which only obstore knows
+print(mr.read_text(url).size(mr.Inline()), flush=True)
+in_a_fork()"""
+    first, second, forked, by_obstore, refusal = python(shell, bucket, script).splitlines()
+    assert (first, second, forked, by_obstore) == ("[5, 5, 5, 5]", "[5, 5, 5, 5]", "60000", "60000")
     assert "forked after a request" in refusal and "'spawn'" in refusal
 
 

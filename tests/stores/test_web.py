@@ -138,7 +138,7 @@ def test_tasks_count_a_file_until_it_is_replaced(shell, site, validator, has_ran
     assert output_of(shell, "wordcount", *SPLIT, f"{site.url}/a.txt") == COUNTED
     site.requests.clear()
     other = TEXT.upper() + b" and more" * (validator is None)  # without a validator, only the size tells
-    site.before = lambda: site.files.update({"/a.txt": other} if len(site.requests) > 3 - has_ranges else {})
+    site.before = lambda: site.files.update({"/a.txt": other} if len(site.requests) > 1 + has_ranges else {})
     assert shell.run("wordcount", *SPLIT, f"{site.url}/a.txt").failed(3, "input changed", "/a.txt", "replaced")
 
 
@@ -191,9 +191,10 @@ def test_content_encodings(shell, site):
     assert shell.run("wordcount", f"{site.url}/a.txt").failed(3, "/a.txt", "Content-Encoding br", "curl")
 
 
-@pytest.mark.parametrize("has_ranges", [True, False])
-def test_an_answer_without_a_length_is_refused(shell, site, has_ranges):
-    site.is_chunked, site.has_ranges = True, has_ranges
+def test_an_answer_without_a_length_is_refused_unless_it_is_a_range(shell, site):
+    site.is_chunked = True
+    assert output_of(shell, "wordcount", *SPLIT, f"{site.url}/a.txt") == COUNTED
+    site.has_ranges = False
     assert shell.run("wordcount", f"{site.url}/a.txt").failed(3, "/a.txt", "does not tell the size", "curl")
 
 

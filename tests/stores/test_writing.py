@@ -195,7 +195,7 @@ def test_a_failed_job_leaves_the_earlier_output_and_nothing_else(sh, server):
 
 IN_PYTHON = """\
 import sys, mrcore as mr
-from mrcore.storage.stores.cloud import S3
+from mrcore.storage.stores.s3 import S3
 S3.copy_bytes_max = 100
 url, rows, how = sys.argv[1], mr.read_csv("in.csv"), {"run": False}
 counts = rows.group_by("k").agg(n=mr.count())

@@ -58,8 +58,7 @@ class StoreChecks:
         return f"{self._configured}: {', '.join([*words, *[f'option {name}' for name in options]]) or 'none'}"
 
     def _credentials(self) -> str:
-        is_obstore = access.BUILT_IN.get(self._scheme, "").startswith(("cloud.", "web."))
-        if is_obstore and self._scheme not in configured()["schemes"]:  # a job would try for half a minute
+        if self._scheme in access.BUILT_IN and self._scheme not in configured()["schemes"]:  # a job tries for a minute
             impatient = self._settings._replace(options={"max_retries": 1, **self._settings.options})
             configure_store(self._prefix, **impatient._asdict())
         access.refresh()
@@ -68,7 +67,7 @@ class StoreChecks:
 
     def _address(self) -> str:
         store = access.store_of(self.url)
-        region = getattr(store, "config", {}).get("region")
+        region = getattr(store, "region", None)
         return f"{type(store).__name__} at {self._endpoint()}" + (f", region {region}" if region else "")
 
     def _endpoint(self) -> str:
@@ -89,7 +88,7 @@ class StoreChecks:
             try:
                 listed = access.list_folder(self._folder, deep=True, most=LISTED_MAX)
             except InputError as error:
-                if not self._found or not _is_denied(error):
+                if not self._found or not access.is_denied(error):
                     raise
                 return "denied", ["jobs can read only objects that they name: for patterns, ask for the right to list"]
         self._found += listed
@@ -115,7 +114,7 @@ class StoreChecks:
                     if not access.put_new(probe, b"first"):
                         raise MrcoreError(f"the store says that a new key exists: {probe}: write to another store")
                 except MrcoreError as error:
-                    if not (is_denied := _is_denied(error)):
+                    if not (is_denied := access.is_denied(error)):
                         raise
                     return "access is read-only", [f"jobs cannot write to {self._folder}: for that, ask for the right"]
                 if not access.put_new(probe, b"second"):
@@ -137,7 +136,7 @@ class StoreChecks:
             yield
         except MrcoreError as error:
             store, text = access.store_of(self.url), re.sub(_SEE_DOCTOR, "", str(error))
-            if _is_denied(error):
+            if access.is_denied(error):
                 names = _KEYS.get(type(store).__name__) if "environment" in store.credentials else None
                 how = f"correct {names}" if names else "correct the credentials"
                 how = "remove anonymous and set credentials" if self._settings.anonymous else how
@@ -145,7 +144,3 @@ class StoreChecks:
             elif not self._found and error.__context__ is not None and hasattr(store, "endpoint"):
                 text += f"; requests go to {self._endpoint()}: name another with --store {self._prefix},endpoint=URL"
             raise type(error)(text) from None
-
-
-def _is_denied(error: MrcoreError) -> bool:
-    return isinstance(error.__context__, PermissionError)

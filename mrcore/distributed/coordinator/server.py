@@ -253,6 +253,10 @@ class ClusterServer:
         self._task_source.forget(job)
         self.tell(job, told.StepEnded(job, outcome, clipped(error, TEXT_MAX), attempt))
 
+    def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
+        """Tells the driver of a step that no worker can go on with it."""
+        self.tell(job, told.StepEnded(job, told.INTERRUPTED, clipped(error, TEXT_MAX), attempt))
+
     def tell(self, step: str, message: told.ToDriver) -> None:
         """Tells the driver of a step something, if the job is known."""
         if (driver_session := self.driver_sessions.get(job_of_step(step))) is not None:

@@ -20,7 +20,7 @@ from mrcore.distributed.driver.arriving_outputs import ArrivingOutputs
 from mrcore.distributed.driver.checked_jobs import hear_checks
 from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.engine.spec import OTHER_VERSION
-from mrcore.errors import MrcoreError, ProtocolError
+from mrcore.errors import InputUnavailableError, MrcoreError, ProtocolError
 from mrcore.executors.base import error_of
 from mrcore.executors.job_events import Noted, WorkerBegan
 from mrcore.executors.local.attempt_reports import AttemptReports
@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler.records import Record
 
 WARNINGS_MAX = 100
+FAULTS_TOLD_MAX = 5
 
 
 class Cluster(NamedTuple):
@@ -116,7 +117,8 @@ class DriverJob:
         self._outdated: dict[str, None] = {}  # steps of whose records some may have come while there was no connection
         self._reports = AttemptReports(watcher, self._tasks, shown_attempt)
         self._warned: set[str] = set()  # workers' notes of libraries
-        self._workers: set[str] = set()
+        self._workers: dict[str, str] = {}  # their hosts
+        self._faulty: set[str] = set()  # workers of whose local faults the user was told
         self._latest: dict[tuple[str, int, int], AttemptId] = {}  # by task, the attempt that began last
         self._blobs: dict[str, bytes] = {}  # by name, the path of the file
         self._wanted: dict[AttemptId, list[Callable[[], None]]] = {}  # outputs, and who waits for them
@@ -176,12 +178,13 @@ class DriverJob:
         self._latest = {task: attempt for task, attempt in self._latest.items() if task[0] != step}
         self._arriving.forget(step)
 
-    def leave(self, keeping: wire.Keeping) -> None:
+    def leave(self, keeping: wire.Keeping, *, rests: bool) -> None:
         """Leaves the job. ``left`` is set when the coordinator has taken note, and no worker runs a task of it.
 
-        If the job is to wait, steps that are not complete rest, until a later run submits them again.
+        Args:
+            rests: steps that are not complete run no tasks, until a later run submits them again.
         """
-        if keeping is wire.Keeping.WAITING:
+        if rests:
             for name, step in list(self._steps.items()):
                 if name not in self._ledgers:
                     self.end(name)
@@ -246,7 +249,7 @@ class DriverJob:
                 self._apply(decode_record(message.record))
             case wire.AttemptStarted():
                 if message.worker not in self._workers:
-                    self._workers.add(message.worker)
+                    self._workers[message.worker] = message.host
                     self._watcher.say(WorkerBegan(message.worker, 0, message.host))
                 task = message.attempt[:3]
                 if not message.is_speculative and task in self._latest:
@@ -266,9 +269,14 @@ class DriverJob:
 
     def _take_end(self, message: wire.StepEnded | wire.Refused | wire.JobWaits) -> None:
         step = self._steps.get(message.step)
-        if step is None:
+        if isinstance(message, wire.StepEnded) and message.outcome == wire.INTERRUPTED:
+            # Later steps would wait for it forever. It may be that of an earlier run, which has to repeat a task.
+            if step is not None:
+                step.tasks.end_job(message.error, message.attempt)
+            self.stuck((step and step.tasks.error) or InputUnavailableError(message.error.partition("\n")[0]))
+        elif step is None:
             return
-        if isinstance(message, wire.Refused):
+        elif isinstance(message, wire.Refused):
             step.tasks.inbox.put(("failed", error_of(message.error, message.text, "")))
         elif isinstance(message, wire.JobWaits):
             self._note_wait(message.step, message.reason)
@@ -292,9 +300,18 @@ class DriverJob:
             case said.AttemptFailed() | said.AttemptFinished():
                 was_stopped = isinstance(message, said.AttemptFailed) and message.failure is FailureClass.CANCELLED
                 self._reports.end(message, stamp, was_stopped=was_stopped)
+                if isinstance(message, said.AttemptFailed) and message.is_local_fault:
+                    self._warn_of_fault(message, worker)
             case said.Heartbeat():
                 for one in message.running:
                     self._reports.count(one.attempt, one.progress_bytes)
+
+    def _warn_of_fault(self, failure: said.AttemptFailed, worker: str) -> None:
+        """Says once for each worker, and for a few of them, why the job does without it."""
+        if worker not in self._faulty and len(self._faulty) < FAULTS_TOLD_MAX:
+            self._faulty.add(worker)
+            host = f" on {self._workers[worker]}" if self._workers.get(worker) else ""
+            self._watcher.say(Noted("log", f"avoiding worker {worker}{host}: {failure.text}"))
 
     def _warn_of_library(self, note: said.AttemptNoted, worker: str, stamp: int) -> None:
         """Warns once for each other version of a library, and names the first worker that has it."""

@@ -24,7 +24,7 @@ from mrcore.distributed.driver.opening import LEAVE_S, await_workers, wait_until
 from mrcore.distributed.driver.second_half import SecondHalf
 from mrcore.distributed.driver.submissions import Payload, Submission
 from mrcore.distributed.driver.task_packer import TaskPacker
-from mrcore.errors import JobCancelledError, JobDetached, MrcoreError
+from mrcore.errors import JobCancelledError, JobDetached, MrcoreError, StoreUnavailableError
 from mrcore.executors.base import NOBODY, Step, WatcherRelay
 from mrcore.executors.job_events import Noted, StageBegan, Watcher
 from mrcore.executors.local.executor import job_options
@@ -101,7 +101,7 @@ class ClusterExecutor:
                 workers = await_workers(self._cluster, found.workers)
                 self._opener.say(Noted("log", told_cost(self._cluster.verify_tasks, workers)))
         except MrcoreError:
-            self._leave(Keeping.WAITING)
+            self._leave(Keeping.WAITING, rests=True)
             raise
         self.slots, self.workers = found.slots, max(1, found.slots)
         self._runs.learn(found)
@@ -110,16 +110,20 @@ class ClusterExecutor:
 
     def __exit__(self, *error: object) -> None:
         kind = error[0]
-        if kind is None or isinstance(error[1], Exception) or not self._place.durable:  # no later run goes on with it
-            self._leave(Keeping.ENDED)
+        if self._place.durable and isinstance(error[1], StoreUnavailableError):  # an outage may last for hours
+            self._leave(Keeping.DETACHED, rests=True)
+        elif kind is None or isinstance(error[1], Exception) or not self._place.durable:  # no later run goes on with it
+            self._leave(Keeping.ENDED, rests=False)
+        elif kind is JobDetached:
+            self._leave(Keeping.DETACHED, rests=False)
         else:
-            self._leave(Keeping.DETACHED if kind is JobDetached else Keeping.WAITING)
+            self._leave(Keeping.WAITING, rests=True)
 
-    def _leave(self, keeping: Keeping) -> None:
-        self._loop.call(lambda: self._job.leave(keeping))
+    def _leave(self, keeping: Keeping, *, rests: bool) -> None:
+        self._loop.call(lambda: self._job.leave(keeping, rests=rests))
         self._job.left.wait(LEAVE_S)
         self._loop.call(self._job.close)
-        if keeping is not Keeping.DETACHED:  # else workers still look for the mark of the folder
+        if rests or keeping is Keeping.ENDED:  # else workers still look for the mark of the folder
             self._packer.clear()
 
     # ---- steps ----------------------------------------------------------------------------------

@@ -88,7 +88,7 @@ def end_job(cluster: Cluster, name: str) -> bool:
     job = DriverJob(name, cluster, b"", loop, NOBODY, opened)  # it fetches nothing, so it needs no folder
     try:
         answer = wait_until_open(opened)
-        loop.soon(lambda: job.leave(Keeping.ENDED))
+        loop.soon(lambda: job.leave(Keeping.ENDED, rests=False))
         job.left.wait(LEAVE_S)
         return bool(answer.steps)
     finally:

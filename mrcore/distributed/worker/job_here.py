@@ -25,7 +25,7 @@ from mrcore.engine.environment import name_apart, slice_name, traceparent_of
 from mrcore.engine.needs import inputs_of, with_inputs, with_modules
 from mrcore.engine.spec import encode_spec
 from mrcore.errors import MrcoreError, class_name
-from mrcore.executors.attempt_runner import class_of
+from mrcore.executors.attempt_runner import class_of, is_local_fault
 from mrcore.executors.local.pool import ProcessEnvironment
 from mrcore.executors.worker_process import environment
 from mrcore.ids import AttemptId, FailureClass, parse_attempt
@@ -347,7 +347,9 @@ class JobHere:
             self._fail(attempt, class_of(error), error)
 
     def _fail(self, attempt: AttemptId, failure: FailureClass, error: MrcoreError) -> None:
-        self._report(wire.AttemptFailed(attempt, 1, failure, class_name(error), clipped(str(error), TEXT_MAX)))
+        text = clipped(str(error), TEXT_MAX)
+        is_local = is_local_fault(error)
+        self._report(wire.AttemptFailed(attempt, 1, failure, class_name(error), text, is_local_fault=is_local))
 
     def _report(self, message: wire.FromWorker) -> None:
         """Passes on what an attempt came to, and removes what only it needed."""

@@ -14,7 +14,7 @@ import contextlib
 
 from mrcore.engine.text.combiner import TokenTooLong
 from mrcore.engine.text.keys import KeyFeed, table_keys
-from mrcore.errors import InputError
+from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.formats.codecs.compressed import HEAD_BYTES, large_window, packing_of
 from mrcore.formats.codecs.decompression import open_text
 from mrcore.formats.discovery.inputs import LOOK_BYTES
@@ -162,6 +162,8 @@ def _decompressed_head(source: Input, fd: int, size: int) -> bytes | None:
         with open_text(source, "") as read:
             while filled < size and (count := read(head[filled:])):
                 filled += count
+    except StoreUnavailableError:
+        raise
     except InputError:
         return b""
     return bytes(head[:filled])

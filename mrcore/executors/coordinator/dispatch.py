@@ -71,6 +71,9 @@ class Jobs(Protocol):
             attempt: the attempt that ended the job, if one did.
         """
 
+    def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
+        """Reports that no worker can go on with a job now. It rests with its outputs until it is submitted again."""
+
 
 class TellAddresses(actions.Action, frozen=True):
     """Tell attempts that read outputs of a worker where it is now."""
@@ -203,6 +206,8 @@ class Dispatcher:
                 self._jobs.end_job(action.job, action.outcome, action.error, action.attempt)
                 for worker in self.holdings.end(action.job):
                     self._forget(worker, action.job)
+            case actions.InterruptJob():
+                self._jobs.interrupt_job(action.job, action.error, action.attempt)
             case AnswerFiles():
                 self._answer_files(action)
             case TellAddresses():

@@ -98,6 +98,7 @@ def event_of(message: wire.FromWorker, worker: str) -> events.Event | None:
                 message.failure,
                 _text(message),
                 record_name(message.record),
+                message.is_local_fault,
             )
         case wire.OutputLost():
             return events.FetchFailed(worker, message.generation, parse_output_name(message.name), message.reason)

@@ -17,12 +17,13 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
-from mrcore.errors import CorruptionError, InputError, MrcoreError, WorkerLostError
+from mrcore.errors import CorruptionError, InputError, MrcoreError, StoreUnavailableError, WorkerLostError
 from mrcore.executors.base import NOBODY, WatcherRelay
 from mrcore.executors.coordinator.file_log import FileLog
 from mrcore.executors.coordinator.settings import Settings
 from mrcore.executors.job_events import StageBegan, Watcher
 from mrcore.executors.local.job import LocalJob
+from mrcore.executors.local.local_supply import STOP_S
 from mrcore.executors.local.outputs import SharedFolder
 from mrcore.executors.local.pool import ProcessEnvironment, worker_pool
 from mrcore.executors.local.step_tasks import StepTasks
@@ -153,7 +154,11 @@ class LocalExecutor:
 
     def __exit__(self, *error: object) -> None:
         try:
-            self._leave(kill=error[0] is not None)
+            try:
+                if error[0] is not None and self._place.urls:
+                    self._stop_attempts()
+            finally:
+                self._leave(kill=error[0] is not None)
         except Exception:
             if error[0] is None:  # else the first error says more
                 raise
@@ -198,6 +203,8 @@ class LocalExecutor:
             try:
                 yield from self._run(number, step, watcher)
                 return
+            except StoreUnavailableError:
+                raise
             except (CorruptionError, InputError):  # perhaps an output of an earlier step is damaged or gone
                 if repair == REPAIRS_MAX or not self._repair(step, watcher):
                     raise
@@ -245,6 +252,8 @@ class LocalExecutor:
                     raise what
                 left -= 1
                 yield what
+        except StoreUnavailableError:  # a later run goes on with the step
+            raise
         except (CorruptionError, InputError):
             self._call(lambda job: job.end(tasks, give_up=True))  # so that it can begin anew
             raise
@@ -335,6 +344,15 @@ class LocalExecutor:
             elif not is_as_written(path, size, check):
                 lost.append((attempt, LossReason.CORRUPT))
         return lost
+
+    def _stop_attempts(self) -> None:
+        """Lets attempts abort their uploads before their processes are killed. The store would bill the parts."""
+        if self._job is None or not self._pool.loop.is_alive:
+            return
+        until = time.monotonic() + STOP_S
+        self._call(lambda job: job.stop_attempts())
+        while time.monotonic() < until and self._call(lambda job: job.runs_attempts):
+            time.sleep(0.01)
 
     def _leave(self, *, kill: bool) -> None:
         """Ends the job's processes or gives them back to the pool, and waits for that."""

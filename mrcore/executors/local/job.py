@@ -10,6 +10,8 @@ from __future__ import annotations
 
 import time
 
+import msgspec
+
 from mrcore.errors import JobCancelledError, MrcoreError
 from mrcore.executors.base import error_of
 from mrcore.executors.coordinator.coordinator import Coordinator
@@ -22,6 +24,7 @@ from mrcore.ids import parse_step, step_name
 from mrcore.net.write_thread import journal_writer
 from mrcore.scheduler import actions
 from mrcore.scheduler.records import AttemptCommitted
+from mrcore.scheduler.spec import NO_BUILD
 from mrcore.wire import cluster_messages as wire
 
 TYPE_CHECKING = False
@@ -145,6 +148,18 @@ class LocalJob(Observer):
             if any(attempt < 0 for attempt in job.stages[-1].attempts):  # it has tasks to run
                 self.coordinator.cancel(name, now_ns)
 
+    def stop_attempts(self) -> None:
+        """Tells all attempts to stop, and starts no others. What is done stays done."""
+        for name, job in list(self._ledger.jobs.items()):
+            if not job.outcome and not self._is_over:
+                resting = msgspec.structs.replace(job.options, build=NO_BUILD)
+                self.coordinator.submit(name, job.specs, resting, b"", time.monotonic_ns())
+
+    @property
+    def runs_attempts(self) -> bool:
+        """Whether a process is still at an attempt, and this job would hear of its end."""
+        return not self._is_over and self.coordinator.scheduler.runs(lambda step: True)
+
     def end(self, tasks: StepTasks, *, give_up: bool = False) -> None:
         """Forgets a step that is done; with ``give_up`` it has failed, and is cancelled."""
         if give_up:
@@ -178,6 +193,10 @@ class LocalJob(Observer):
         """Ends a step that the scheduler has given up."""
         if (tasks := self._steps.get(job)) is not None:
             tasks.end_job(error, attempt)
+
+    def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
+        """Gives the step its error. The journal keeps what is done."""
+        self.end_job(job, "", error, attempt)
 
     # ---- observer: what the coordinator does ------------------------------------------------
 

@@ -8,11 +8,10 @@ compare them with what they find.
 
 from __future__ import annotations
 
-import contextlib
 import os
 import struct
 
-from mrcore.errors import InputError
+from mrcore.errors import InputError, suppress_unless_outage
 from mrcore.formats.codecs.compressed import HEAD_BYTES, kind_of, unicode_of
 from mrcore.formats.codecs.decompression import Decompressor, open_packed, reader_of
 from mrcore.tuples import NamedTuple
@@ -62,7 +61,7 @@ def _is_recoded(fd: int, source: Input) -> bool:
     """Whether the text is in UTF-16 or UTF-32, so that the sizes of blocks are not those of what tasks read."""
     text, head = Decompressor(reader_of(fd), source.packing, source.path, looks=False), bytearray(HEAD_BYTES)
     size = 0
-    with contextlib.suppress(InputError):  # the task that reads it says so
+    with suppress_unless_outage(InputError):  # the task that reads it says so
         while size < len(head) and (count := text.readinto(memoryview(head)[size:])):
             size += count
     return bool(unicode_of(bytes(head[:size])))

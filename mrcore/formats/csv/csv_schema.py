@@ -6,14 +6,13 @@ It reads these beginnings, leaves the decisions to :mod:`mrcore.formats.csv.csv_
 
 from __future__ import annotations
 
-import contextlib
 import os
 import re
 import shlex
 
 import msgspec
 
-from mrcore.errors import InputError, shown
+from mrcore.errors import InputError, shown, suppress_unless_outage
 from mrcore.formats.codecs.decompression import CR_LINES, expect_heads, open_head, open_start
 from mrcore.formats.csv.csv_dialect import (
     CsvOptions,
@@ -222,7 +221,8 @@ def _are_own_parts(paths: Sequence[bytes]) -> bool:
 def _is_output_of_rows(manifest: bytes) -> bool:
     if not is_beside_output(manifest):
         return False
-    with contextlib.suppress(InputError), open_input(manifest) as fd, reading(manifest):  # the rights may not reach it
+    # The rights may not reach it.
+    with suppress_unless_outage(InputError), open_input(manifest) as fd, reading(manifest):
         return re.search(_OF_LINES, read_at(fd, _MANIFEST_HEAD_BYTES, 0)) is None
     return True
 

@@ -20,7 +20,7 @@ import functools
 import os
 import stat
 
-from mrcore.errors import InputError, MrcoreError, shown
+from mrcore.errors import InputError, MrcoreError, StoreUnavailableError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE, compression_of, has_packed_name, packing_of
 from mrcore.formats.codecs.compressed import RECODED as RECODED
 from mrcore.formats.discovery.content import TABLES, check_content, check_mostly_text, content_of, has_binary_name
@@ -129,6 +129,8 @@ class Found(NamedTuple):
                 return {one.path: one.state for one in find_inputs(objects, raw=True)} == objects
             now = find_inputs(self.paths, raw=self.raw)
             return [(one.path, one.state) for one in now] == [(one.path, one.state) for one in self.inputs]
+        except StoreUnavailableError:
+            raise
         except InputError:
             return False
 

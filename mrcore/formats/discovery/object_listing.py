@@ -7,17 +7,17 @@ object costs a request, because a listing may show the marker ``d/`` of a folder
 
 from __future__ import annotations
 
-import contextlib
 import fnmatch
 import glob
 import re
 
-from mrcore.errors import InputError, shown
+from mrcore.errors import InputError, StoreUnavailableError, shown, suppress_unless_outage
 from mrcore.formats.discovery.skipping import INCLUDE, TABLE_LOGS, format_by_log, tell_versioned
 from mrcore.storage.inputs.remote_files import remember_object
 from mrcore.storage.stores import access
 from mrcore.storage.stores.base import Store
 from mrcore.storage.stores.lease import NAME as LEASE
+from mrcore.storage.stores.lease import leases_in
 from mrcore.storage.stores.request_threads import in_parallel
 from mrcore.urls import StoredObject, split_url
 
@@ -29,7 +29,8 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.skipping import Skipping
 
 _OF_WORK = rf"{LEASE}|[0-9a-f]{{32}}/|\..*\.mrcore"
-_FOLDERS_MAX = 32  # in which the log of a table is looked for
+_ODD_KEY = r"/\.{0,2}(?:/|$)|[\0-\x1f\x7f]"
+_FOLDERS_MAX = 32  # in which the log of a table, or the lease of a job, is looked for
 _LOG_NAMES = 1000  # one request
 
 
@@ -55,9 +56,9 @@ class ObjectListing:
         def head(url: str) -> StoredObject | InputError | None:
             try:
                 return access.head(url)
+            except StoreUnavailableError:
+                raise
             except InputError as error:
-                if isinstance(error.__context__, ConnectionError):
-                    raise
                 return error  # the rights may allow a listing, whose answer also explains more
 
         wanted = [url for url in dict.fromkeys(urls) if url not in self._heads and _may_be_object(url)]
@@ -69,7 +70,7 @@ class ObjectListing:
         if not isinstance(found := self._heads.get(url), StoredObject):
             return None
         if not found.size and access.store_of(url).can_list:
-            with contextlib.suppress(InputError):  # the rights may allow no listing
+            with suppress_unless_outage(InputError):  # the rights may allow no listing
                 self._load([f"{url}/"], deep=True)
         return None if not found.size and self._levels.get(f"{url}/") else found
 
@@ -94,6 +95,9 @@ class ObjectListing:
             is_folder = bool(self._levels.get(folder))
             if can_list and is_pattern and not is_folder:
                 found = dict.fromkeys(self._matches(url, skipping))
+        _check_keys(found)
+        if can_list:
+            self._check_finished(found)
         self.look_up([one.url for one in found if not one.size])
         if (objects := [one for one in found if one.size or self._heads[one.url]]) or is_folder:
             return sorted(objects)
@@ -106,6 +110,18 @@ class ObjectListing:
             raise InputError(f"cannot read: {shown(url)}: no such object or prefix: check the URL")
         but = f" except those skipped as not data: add {INCLUDE}" * (skipping.count > before)
         raise InputError(f"no input: {shown(url)}: no object matches{but}")
+
+    def _check_finished(self, objects: Iterable[StoredObject]) -> None:
+        """Refuses objects in partitions of an unfinished output, whose own folder the user may not have named."""
+        outputs: dict[str, None] = {}
+        for folder in {one.url.rpartition("/")[0] for one in objects}:
+            while "=" in split_url(folder)[1].rpartition("/")[2]:  # an output may be named like a partition, too
+                folder = folder.rpartition("/")[0]
+                outputs[f"{folder}/"] = None
+        unseen = sorted([folder for folder in outputs if folder not in self._levels], key=len)[:_FOLDERS_MAX]
+        for folder, has_lease in zip(unseen, in_parallel(_has_lease, unseen), strict=True):
+            if has_lease and access.head(f"{folder}_SUCCESS") is None:
+                raise _unfinished(folder)
 
     def check_named(self, url: str, skipping: Skipping) -> None:
         """See :meth:`mrcore.formats.discovery.skipping.Skipping.check_named`."""
@@ -202,8 +218,7 @@ class ObjectListing:
             self._load([f"{folder}_work/"], deep=False)
             names = self._levels[f"{folder}_work/"]
             if any(re.fullmatch(LEASE, name) for name in names):
-                how = "wait for the job, or continue it with --resume"
-                raise InputError(f"output of an unfinished job: {shown(folder)}: it has no _SUCCESS: {how}")
+                raise _unfinished(folder)
             hidden = {"_work"} if all(re.fullmatch(_OF_WORK, name) for name in names) else hidden
         for name, one in level.items():
             is_marker = not one.size and f"{name}/" in level
@@ -219,7 +234,7 @@ class ObjectListing:
         """Returns the names of a folder's objects that begin with ``_``, which every listing of the folder has."""
         url = folder.decode()
         if url not in self._levels and access.store_of(url).can_list:
-            with contextlib.suppress(InputError):  # the rights may allow no listing
+            with suppress_unless_outage(InputError):  # the rights may allow no listing
                 self._load_stem(url, "_")
                 self._load([url], deep=False, stem="_")
         level = self._levels.get(url, {})
@@ -273,12 +288,33 @@ class ObjectListing:
                 one = StoredObject(folder, 0, "")
 
 
+def _has_lease(folder: str) -> bool:
+    """Whether a job has claimed a folder for its output."""
+    with suppress_unless_outage(InputError):  # the rights may not reach above the input
+        work = f"{folder}_work/"
+        return bool(leases_in(work, access.list_folder(work, deep=False)))
+    return False
+
+
+def _unfinished(folder: str) -> InputError:
+    how = "wait for the job, or continue it with --resume"
+    return InputError(f"output of an unfinished job: {shown(folder)}: it has no _SUCCESS: {how}")
+
+
+def _check_keys(objects: Iterable[StoredObject]) -> None:
+    """Refuses an input whose key is no path. Proxies and servers would read another object in its place."""
+    for one in objects:
+        if re.search(_ODD_KEY, "/" + split_url(one.url)[1]):
+            what = f"unsupported key, with //, . or .. or a control character: {shown(one.url)}"
+            raise InputError(f"{what}: rename it, or choose a prefix or a pattern without it")
+
+
 def _may_be_object(url: str) -> bool:
     return not access.store_of(url).can_list or bool(split_url(url)[1] and not url.endswith("/"))
 
 
 def _first_names(folder: str) -> list[bytes]:
-    with contextlib.suppress(InputError):  # the rights may not reach above the input
+    with suppress_unless_outage(InputError):  # the rights may not reach above the input
         found = access.list_folder(f"{folder}/", deep=True, most=_LOG_NAMES)
         return [one.url[len(folder) + 1 :].encode() for one in found]
     return []

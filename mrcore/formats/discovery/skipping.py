@@ -16,7 +16,7 @@ import itertools
 import os
 import re
 
-from mrcore.errors import InputError, shown
+from mrcore.errors import InputError, shown, suppress_unless_outage
 from mrcore.formats.codecs.compressed import has_packed_name
 from mrcore.formats.registry import SUFFIXES
 from mrcore.storage.filesystem.files import reading
@@ -109,7 +109,7 @@ class Skipping:
     def check_named(self, path: bytes) -> None:
         """Has a note given if a file that the user names is uncommitted. Only Databricks' names are worth a listing."""
         if b"tid-" in path and not self._paths.all_files:
-            with contextlib.suppress(InputError):  # naming the files is the remedy for a damaged marker
+            with suppress_unless_outage(InputError):  # naming the files is the remedy for a damaged marker
                 if self._is_uncommitted(path):
                     self._uncommitted_but_read.append(path)
 

@@ -17,7 +17,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.errors import BadRecordError, InputError, MrcoreError, shown
+from mrcore.errors import BadRecordError, InputError, MrcoreError, StoreUnavailableError, shown
 from mrcore.formats.codecs.decompression import expect_heads, open_head, open_start
 from mrcore.formats.csv.csv_header import utf_16
 from mrcore.formats.csv.csv_schema import FILES_MAX, SAMPLE_BYTES
@@ -144,6 +144,8 @@ def names_documents(paths: Iterable[str | bytes], *, raw: bool) -> bool:
     try:
         inputs = find_inputs(paths, raw=raw, look=True)
         return any(source.is_stream and source.path != STDIN for source in inputs) or _has_documents(sampled(inputs))
+    except StoreUnavailableError:
+        raise
     except MrcoreError:  # the job says so
         return False
 

@@ -6,10 +6,9 @@ reports a finding.
 
 from __future__ import annotations
 
-import contextlib
 import re
 
-from mrcore.errors import MrcoreError, shown
+from mrcore.errors import MrcoreError, shown, suppress_unless_outage
 from mrcore.findings import Kind, report
 from mrcore.notes import note
 from mrcore.storage.inputs.mapped import STDIN, shown_name
@@ -40,7 +39,7 @@ def note_json_inputs(inputs: Sequence[Input]) -> None:
     from mrcore.formats.codecs.decompression import open_start  # every job loads this module, but only text comes here
 
     head = bytearray(HEAD_BYTES)
-    with contextlib.suppress(MrcoreError), open_start(first, HEAD_BYTES) as read:  # its task will say what is wrong
+    with suppress_unless_outage(MrcoreError), open_start(first, HEAD_BYTES) as read:  # its task will say what is wrong
         read(memoryview(head))
     if _is_json(head):
         _note(first.path)

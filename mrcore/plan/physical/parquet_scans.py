@@ -5,10 +5,8 @@ Tasks decide again for each row group, so a wrong forecast costs only time or me
 
 from __future__ import annotations
 
-import contextlib
-
 from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
-from mrcore.errors import InputError
+from mrcore.errors import InputError, suppress_unless_outage
 from mrcore.formats.discovery.inputs import sampled
 from mrcore.formats.parquet.parquet_footer import expect_footers, open_footer
 from mrcore.formats.parquet.parquet_schema import BYTE_ARRAY
@@ -82,7 +80,8 @@ def plan_scan(source: Source, inputs: Sequence[Input], *, is_fused: bool) -> Par
     most = footer_bytes = rows = value_bytes = 0
     with expect_footers(some := sampled(inputs)):
         for file in some:
-            with contextlib.suppress(InputError), open_input(file.path) as fd, reading(file.path):  # a task reports it
+            # A task reports the error.
+            with suppress_unless_outage(InputError), open_input(file.path) as fd, reading(file.path):
                 footer = open_footer(fd, file.path, read.form)
                 bytes_or_reason = _bytes_of(footer, columns)
                 footer_bytes = max(footer_bytes, footer.size)

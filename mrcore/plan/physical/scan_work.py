@@ -8,7 +8,7 @@ time, and the number of a result's part files never follows from it.
 from __future__ import annotations
 
 from mrcore.engine.scan.parquet_splits import Pruner, leaves_under
-from mrcore.errors import InputError
+from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.formats.parquet.parquet_footer import open_footer
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input
@@ -45,6 +45,8 @@ def scan_work(
             with open_input(file.path) as fd, reading(file.path):
                 footer = open_footer(fd, file.path, form)
                 work += _work_of_file(footer, columns, pruner, GROUPS_SAMPLED // len(files))
+        except StoreUnavailableError:
+            raise
         except InputError:  # a task reports it
             return None
     return work * sum([file.bytes for file in inputs]) // max(1, sum([file.bytes for file in files]))

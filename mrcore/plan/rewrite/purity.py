@@ -18,7 +18,7 @@ from mrcore.engine.expr.expression_types import type_of_leaf, typed_call
 from mrcore.engine.expr.expressions import INT_MAX, TIME_PARTS, Call, Col, Lit, columns_in, fold, function_of, is_native
 from mrcore.engine.expr.pruning import operation_may_fail
 from mrcore.engine.row_spec import TypesOf
-from mrcore.errors import InputError
+from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.findings import Findings
 from mrcore.formats.row_form import Parquet
 from mrcore.kernels.values.value import DECIMALS
@@ -184,6 +184,8 @@ def _bounds_in_files(table: nodes.Table, name: str) -> Bounds:
                 with open_input(source.path) as fd, reading(source.path):
                     footer = open_footer(fd, source.path, table.form)
                     ranges += [footer.ranges(group, [column]).get(name, Range()) for group in footer.row_groups]
+    except StoreUnavailableError:
+        raise
     except InputError:  # the job reports it, if it reads that file
         return None
     return _hull([None if known.least is None else (known.least, known.most) for known in ranges if known.has_values])

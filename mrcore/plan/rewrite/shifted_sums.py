@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import INT_MAX, Call, Col, Lit
 from mrcore.engine.row_spec import RowAggregate, columns_used
-from mrcore.errors import InputError
+from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.formats.discovery.inputs import find_inputs, sampled
 from mrcore.formats.row_form import Parquet
 from mrcore.plan import nodes
@@ -114,6 +114,8 @@ def _rows_in_footers(table: nodes.Table) -> int | None:
             for source in inputs:
                 with open_input(source.path) as fd, reading(source.path):
                     count += sum(group.rows for group in open_footer(fd, source.path, table.form).row_groups)
+    except StoreUnavailableError:
+        raise
     except InputError:  # the job reports it
         return None
     return max(1, count)

@@ -24,7 +24,7 @@ from xxhash import xxh3_64_hexdigest
 from mrcore.engine.interruption import interruptible
 from mrcore.engine.spec import TaskResult
 from mrcore.engine.store_tasks import upload_part
-from mrcore.errors import MrcoreError, OutputExistsError, reason, shown
+from mrcore.errors import MrcoreError, OutputExistsError, StoreUnavailableError, reason, shown
 from mrcore.formats.discovery.inputs import OUTPUT_SIGNS
 from mrcore.notes import note
 from mrcore.runtime.sinks.directory import BESIDE, check_flags, files_beside
@@ -64,7 +64,6 @@ _BESIDE = tuple([name.decode() for name in BESIDE])
 _STAGED = r"_work/[0-9a-f]{32}/(?:[0-9a-f]{32}|job|manifest)\.tmp"
 _HALF_PUT = r"(?:.*/)?\.[^/]+\.[0-9a-f]{16}\.mrcore"  # what a killed writer leaves in a store that renames
 _ID = "result-id"
-_ABSENT = StoredObject("", 0, "")
 
 
 class StoreSink:
@@ -149,7 +148,7 @@ class StoreSink:
             access.check_writable(self._url)
             guard_url(self.path, claims=False)
             self._check_free(self._list())
-            if split_url(self._url)[1] and (access.head(self._url[:-1], writes=True) or _ABSENT).size:
+            if self._is_object():
                 how = f"add {self.spelling.single} {self.spelling.overwrite} to replace it, or {self._elsewhere}"
                 raise OutputExistsError(f"output is an object, not a prefix: {shown(self.path)}: {how}")
         work = self._begin(tmp)
@@ -161,6 +160,13 @@ class StoreSink:
             (work.keep if may_keep and (self.resumed or not self.upload) else work.remove)()
             raise
         return work
+
+    def _is_object(self) -> bool:
+        """Whether an object has the name of the prefix. That key is outside rights which cover only the prefix."""
+        with access.suppress_denial():
+            named = access.head(self._url[:-1], writes=True) if split_url(self._url)[1] else None
+            return named is not None and named.size > 0
+        return False
 
     def _begin(self, tmp: bytes) -> _Work:
         self._work = _Work(*self._lock_work(self.work_path(tmp)), self._leave)
@@ -178,7 +184,8 @@ class StoreSink:
         present = self._list()  # another job may have come and gone since the first look
         of_leases = rf"{WORK}(?:{LEASE}|\.lease-.*\.mrcore)"  # the latter is that of a rival who is losing
         self._check_free({key: one for key, one in present.items() if not re.fullmatch(of_leases, key)}, again=True)
-        self._known(present)
+        if self._known(present) or SUCCESS in present:  # the commit has to delete these, which needs a right of its own
+            access.delete([f"{self._url}{WORK}{name}/{os.urandom(16).hex()}.tmp"])
         guard_url(self.path, claims=True)
         self.upload, self.resumed = f"{self._url}{WORK}{name}/", f"{WORK}{name}/{MARKER}" in present
         if self.resumed:
@@ -303,20 +310,23 @@ class StoreSink:
         self._lease.check()
         self.has_begun_commit = True
         for names in filter(None, ([SUCCESS] if SUCCESS in present else [], old)):
-            access.delete([self._url + name for name in names])
+            access.delete([self._url + name for name in names], guard=self._lease.check)
             self._lease.check()
-        access.put(self.upload + COMING, beside[MANIFEST])
+        access.put(self.upload + COMING, beside[MANIFEST], guard=self._lease.check)
         self._move(moves)
         self._await_copies(named)
         for name, content in {**beside, SUCCESS: b""}.items():
             self._lease.check()
-            access.put(self._url + name, content)
+            access.put(self._url + name, content, guard=self._lease.check)
 
     def _is_taken_over(self) -> bool:
         request = Request(self._lease.is_held)
-        with contextlib.suppress(OutputExistsError):
+        try:
             return request.wait(CLEAN_S) and not request.result()
-        return False
+        except (OutputExistsError, StoreUnavailableError):
+            return False
+        finally:
+            request.cancel()
 
     def _moves(self, named: Mapping[str, TaskResult], present: Mapping[str, StoredObject]) -> dict[str, StoredObject]:
         """Returns the staged object of each part, unless an interrupted commit has renamed it."""
@@ -334,10 +344,10 @@ class StoreSink:
     def _move(self, moves: Mapping[str, StoredObject]) -> None:
         def move(name: str) -> None:
             if limit is None or moves[name].size <= limit:
-                access.move(moves[name].url, self._url + name)
+                access.move(moves[name].url, self._url + name, guard=self._lease.check)
                 return
             with open_file(moves[name]) as file:
-                access.put(self._url + name, file)
+                access.put(self._url + name, file, guard=self._lease.check)
 
         names, limit = [*moves], access.store_of(self._url).copy_bytes_max
         count = 1 if limit is not None and any(one.size > limit for one in moves.values()) else THREADS_MAX - 1
@@ -393,6 +403,7 @@ class StoreSink:
             if self._is_committed:
                 note(f"the output is complete, but {shown(self._url + WORK)} could not be removed: {error}")
         finally:
+            request.cancel()  # a late retry could meet the next job
             self._lease.stop()
 
     def _remove_staged(self, present: Collection[str], *, keeps_coming: bool) -> None:

@@ -47,15 +47,17 @@ class ObjectSink(FileSink):
         return super().open(tmp)
 
     def create(self) -> None:
-        """Checks the URL, and makes the local file."""
+        """Checks the URL and the right to write there, and makes the local file."""
         with interruptible():
             access.refresh()
             access.check_writable(self._url)
             guard_url(self.path, claims=False)
-            if access.list_folder(f"{self._url}/", deep=True, most=1, writes=True):  # it also finds an absent bucket
-                how = f"choose another name, or write parts to {shown(self._url)}/"
-                raise OutputExistsError(f"output is a prefix of other objects: {shown(self._url)}: {how}")
+            with access.suppress_denial():  # the rights may cover this key alone
+                if access.list_folder(f"{self._url}/", deep=True, most=1, writes=True):
+                    how = f"choose another name, or write parts to {shown(self._url)}/"
+                    raise OutputExistsError(f"output is a prefix of other objects: {shown(self._url)}: {how}")
             self._check_absent()
+            access.check_put(self._url)
         self._folder = temporary(self._tmp or default_tmp())
         self._temporary = self._folder.file("result")
         try:

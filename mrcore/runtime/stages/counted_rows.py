@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from mrcore.engine.spec import PartWrite, RowSource, TaskSpec, WriteRows
-from mrcore.errors import InputError
+from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles, Parquet
 from mrcore.kernels.values.cell_types import is_cell
@@ -117,6 +117,8 @@ def _in_parquet(splits: Splits, read: Rows) -> CountedRows | None:
                 footer = open_footer(fd, span.path, read.form)
                 texts = leaves_under(footer, [column for column in read.columns if _is_text(column)])
                 raw_bytes += sum(footer.size_of(group, texts) for group in footer.row_groups)
+        except StoreUnavailableError:
+            raise
         except InputError:
             return None
         rows = sum(group.rows for group in footer.row_groups)

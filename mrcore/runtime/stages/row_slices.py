@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Select
 from mrcore.engine.spec import PartWrite, RowSource, TaskSpec, WriteRows
-from mrcore.errors import InputError
+from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles, Parquet
 from mrcore.plan.physical.scans import LeftRows, Rows
@@ -168,6 +168,8 @@ def _rows_in_parquet(spans: Sequence[Span], form: Parquet) -> list[range] | None
             try:
                 with open_input(path, span.state) as fd, reading(path):
                     groups = open_footer(fd, path, form).row_groups
+            except StoreUnavailableError:
+                raise
             except InputError:
                 return None
         owned = owned_groups(groups, span)

@@ -7,11 +7,10 @@ that turns out to be slow says so (:mod:`mrcore.engine.python.record_progress`).
 
 from __future__ import annotations
 
-import contextlib
 import os
 
 from mrcore import config
-from mrcore.errors import BudgetError, InputError
+from mrcore.errors import BudgetError, InputError, suppress_unless_outage
 from mrcore.formats.discovery.inputs import STREAM
 from mrcore.formats.row_form import Columnar
 from mrcore.storage.inputs.mapped import sample
@@ -76,7 +75,7 @@ def _sampled_text_bytes(source: Input) -> int:
         packed_bytes += count
         return count
 
-    with contextlib.suppress(InputError, BudgetError):  # the task that reads the file reports it
+    with suppress_unless_outage(InputError, BudgetError):  # the task that reads the file reports it
         packed = sample(source.path, 0, SAMPLE_BYTES)
         text = Decompressor(read, source.packing, source.path, may_grow=True)
         buffer = memoryview(bytearray(config.MIB))

@@ -13,7 +13,16 @@ import stat
 import threading
 import time
 
-from mrcore.errors import BudgetError, DiskFullError, InputError, MrcoreError, OutputExistsError, reason, shown
+from mrcore.errors import (
+    BudgetError,
+    DiskFullError,
+    InputError,
+    MrcoreError,
+    OutputExistsError,
+    local_fault,
+    reason,
+    shown,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -85,7 +94,7 @@ def read_error(path: bytes, error: OSError) -> MrcoreError:
         return _too_many(path)
     if error.errno == errno.ENOMEM:  # no addresses are left for a mapping
         return BudgetError(f"out of memory: cannot read {shown(path)}: lower -j, or raise the limit (ulimit -v)")
-    return InputError(f"cannot read: {shown(path)}: {reason(error)}")
+    return local_fault(InputError(f"cannot read: {shown(path)}: {reason(error)}"))
 
 
 @contextlib.contextmanager

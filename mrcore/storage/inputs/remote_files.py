@@ -19,7 +19,7 @@ import os
 import re
 from typing import Protocol, TypeAlias
 
-from mrcore.errors import InputError, shown
+from mrcore.errors import InputError, shown, suppress_unless_outage
 from mrcore.tuples import NamedTuple
 from mrcore.urls import OBJECT, StoredObject, is_url, refuse_folded
 
@@ -223,7 +223,7 @@ def is_beside_output(path: bytes) -> bool:
         return os.path.isfile(path)
     from mrcore.storage.stores.access import head
 
-    with contextlib.suppress(InputError):  # the rights may not reach so far
+    with suppress_unless_outage(InputError):  # the rights may not reach so far
         return (found := head(path.decode())) is not None and bool(remember_object(found))
     return False
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import importlib
 import io
 import os
@@ -10,12 +12,25 @@ import threading
 import time
 from typing import TypeVar
 
-from mrcore.errors import InputError, MrcoreError, OutputExistsError, UsageError, reason, shown
+from mrcore.errors import (
+    InputError,
+    InputUnavailableError,
+    MrcoreError,
+    OutputExistsError,
+    OutputUnavailableError,
+    StoreUnavailableError,
+    UsageError,
+    local_fault,
+    reason,
+    shown,
+)
 from mrcore.extras import install_advice
 from mrcore.notes import note
 from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.storage.stores.base import UNVERSIONED, Store
 from mrcore.storage.stores.request_threads import Request, call
+from mrcore.storage.stores.retries import before_each_retry
+from mrcore.storage.stores.service_errors import ExpiredCredentialsError
 from mrcore.storage.stores.settings import (
     configured,
     encode_settings,
@@ -26,28 +41,34 @@ from mrcore.urls import StoredObject, is_http, split_url, without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
     from typing import BinaryIO
 
     from typing_extensions import Buffer
 
-    from mrcore.storage.stores.base import ObjectInfo
+    from mrcore.storage.stores.base import ObjectInfo, StoreSettings
+    from mrcore.storage.stores.retries import TransientError
     from mrcore.storage.stores.settings import Factory
 
 T = TypeVar("T")
 
 BUILT_IN = {
-    **dict.fromkeys(("s3", "s3a"), "cloud.S3"), **dict.fromkeys(("gs", "gcs"), "cloud.Gcs"),
-    **dict.fromkeys(("az", "azure", "abfs", "abfss"), "cloud.Azure"), **dict.fromkeys(("http", "https"), "web.Web"),
+    **dict.fromkeys(("s3", "s3a"), "s3.open_bucket"),
+    **dict.fromkeys(("gs", "gcs"), "obstore_clouds.Gcs"),
+    **dict.fromkeys(("az", "azure", "abfs", "abfss", "wasb", "wasbs"), "obstore_clouds.Azure"),
+    **dict.fromkeys(("http", "https"), "web.Web"),
     "hdfs": "hdfs.Hdfs",
-}  # fmt: skip
-"""The module of this package and the class for each scheme. fsspec reads all others."""
+}
+"""The module of this package and the factory for each scheme. fsspec reads all others."""
 STALE_S = 5.0  # a store that is refused access is made again if it is older, because its credentials may be renewed
 TELL_S = 5.0  # between notes about a long listing
+OUTAGE_TELL_S = 10.0  # of failures, after which the user is told; again after a minute at the earliest
+GUARD_S = 1.0  # of failures, after which a request is repeated only if its guard still allows it
 
 _lock = threading.Lock()
 _stores: dict[str, tuple[Store, float]] = {}  # by prefix, each with the time at which it was made
 _made_in: tuple[int, dict[str, str]] = 0, {}  # the process and its environment
+_outage_told_at: dict[str, float] = {}  # by root
 
 
 def refresh() -> None:
@@ -67,7 +88,7 @@ def store_of(url: str) -> Store:
         UsageError: the scheme is unknown, a library is missing, or a setting is invalid.
         InputError: there are no credentials.
     """
-    return _ask(url, lambda store, key: store)
+    return _ask(url, lambda store, key: store, is_request=False)
 
 
 def _store(url: str, *, renew: bool = False) -> tuple[Store, float]:
@@ -84,7 +105,8 @@ def _store(url: str, *, renew: bool = False) -> tuple[Store, float]:
                 package = (error.name or "it").partition(".")[0]
                 is_ours = package in ("obstore", "botocore", "hdfs_native")
                 remedy = install_advice("stores") if is_ours else f"pip install {package}"
-                raise UsageError(f"{shown(url)} needs a library: {error.name or error}: {remedy}") from None
+                missing = UsageError(f"{shown(url)} needs a library: {error.name or error}: {remedy}")
+                raise local_fault(missing) from None
         return found
 
 
@@ -101,23 +123,53 @@ def _factory_of(url: str) -> Factory:
     return getattr(importlib.import_module(f"{__package__}.{module}"), name)  # type: ignore[no-any-return]
 
 
-def _ask(url: str, work: Callable[[Store, str], T], *, writes: bool = False) -> T:
+def _ask(
+    url: str, work: Callable[[Store, str], T], *, writes: bool = False, is_request: bool = True,
+    is_known: bool = False, guard: Callable[[], None] | None = None,
+) -> T:  # fmt: skip
+    """Calls a function with the store and the key of a URL, under the store's retry policy.
+
+    Args:
+        is_request: it may go to the server.
+        is_known: the store has answered some process of this job, so its address is right.
+        guard: raises an error if the request may no longer be repeated.
+    """
+
+    def with_retries(store: Store, key: str) -> T:
+        if store._retries is None or not is_request:
+            return work(store, key)
+        store._retries.has_answered |= is_known
+        with before_each_retry(functools.partial(_before_retry, url, guard, tells=not is_known)):
+            return store._retries.run(lambda: work(store, key))
+
     def ask() -> T:
         key = split_url(url)[1]
         try:
             store, made = _store(url)
             try:
-                return work(store, key)
+                return with_retries(store, key)
             except PermissionError:
                 if time.monotonic() - made <= STALE_S:
                     raise
-            return work(_store(url, renew=True)[0], key)
+            return with_retries(_store(url, renew=True)[0], key)
         except (MrcoreError, MemoryError):
             raise
         except Exception as error:
             raise _error(url, error, writes=writes) from None  # the text of a library's error may have a secret
 
     return call(ask)
+
+
+def _before_retry(
+    url: str, guard: Callable[[], None] | None, failure: TransientError, failing_s: float, *, tells: bool
+) -> None:
+    """Only listings and HEADs tell of an outage: the driver makes these, and each worker would repeat the note."""
+    root = split_url(url)[0]
+    if tells and failing_s >= OUTAGE_TELL_S and time.monotonic() - _outage_told_at.get(root, -60.0) >= 60:
+        _outage_told_at[root] = time.monotonic()
+        note(f"{shown(root)}: {failure.what}, for {failing_s:.0f} s: trying again")
+    if guard is not None and failing_s >= GUARD_S:
+        guard()
 
 
 def _error(url: str, error: Exception, *, writes: bool) -> MrcoreError:
@@ -127,11 +179,29 @@ def _error(url: str, error: Exception, *, writes: bool) -> MrcoreError:
         folder = url[: url.rfind("/") + 1] if split_url(url)[1] else url
         why = why.replace("mrcore doctor URL", f"mrcore doctor {shlex.quote(shown(folder))}")
     url = url.removesuffix("/")  # a listing has added it to what may be the name of an object
-    if not writes:
-        return InputError(f"cannot read: {shown(url)}: {why}")
-    found = OutputExistsError(f"cannot write: {shown(url)}: {why}")
-    found.is_final = True  # the store has retried
-    return found
+    is_outage = isinstance(error, ConnectionError | ExpiredCredentialsError)
+    failure: MrcoreError
+    if writes:
+        failure = (OutputUnavailableError if is_outage else OutputExistsError)(f"cannot write: {shown(url)}: {why}")
+        failure.is_final = True  # the store has retried
+    else:
+        failure = (InputUnavailableError if is_outage else InputError)(f"cannot read: {shown(url)}: {why}")
+    return local_fault(failure) if is_outage or isinstance(error, PermissionError) else failure
+
+
+def is_denied(error: MrcoreError) -> bool:
+    """Whether an error of this module says that the credentials lack a right, or are wrong."""
+    return isinstance(error.__context__, PermissionError)
+
+
+@contextlib.contextmanager
+def suppress_denial() -> Iterator[None]:
+    """Lets a job do without a request that its rights do not cover."""
+    try:
+        yield
+    except MrcoreError as error:
+        if not is_denied(error) or isinstance(error, StoreUnavailableError):
+            raise
 
 
 # ---- reading ------------------------------------------------------------------------------------
@@ -174,9 +244,13 @@ def list_folder(
         _ask(url, work, writes=writes)
         return found
     request, seconds = Request(lambda: _ask(url, work, writes=writes)), TELL_S
-    while not request.wait(seconds):
-        note(f"still listing {shown(url)}" + f": {len(found):,} objects so far" * bool(found))
-        seconds *= 2
+    try:
+        while not request.wait(seconds):
+            note(f"still listing {shown(url)}" + f": {len(found):,} objects so far" * bool(found))
+            seconds *= 2
+    except BaseException:
+        request.cancel()
+        raise
     request.result()
     return found
 
@@ -190,7 +264,7 @@ def read_range(one: StoredObject, start: int, stop: int, buffer: Buffer | None =
         return store.read_into(key, one.version, start, memoryview(buffer)[: stop - start])
 
     try:
-        data = memoryview(_ask(one.url, read))
+        data = memoryview(_ask(one.url, read, is_known=True))
     except InputError as error:
         if one.url in str(error) or shown(one.url) in str(error):
             raise
@@ -212,21 +286,30 @@ def read_small(one: StoredObject, most: int) -> bytes:
 
 def check_writable(url: str) -> None:
     """Raises UsageError if the store of a URL is read-only."""
-    if type(_ask(url, lambda store, key: store, writes=True)).put is Store.put:
+    if type(_ask(url, lambda store, key: store, writes=True, is_request=False)).put is Store.put:
         scheme = url.partition("://")[0]
         how = "write to s3://, gs://, az://, hdfs:// or a local path"
         raise UsageError(f"output is in a read-only store: {shown(url)}: mrcore only reads {scheme}://: {how}")
 
 
-def put(url: str, source: BinaryIO | bytes) -> None:
-    """Creates or replaces an object."""
+def check_put(url: str) -> None:
+    """Raises OutputExistsError if the rights do not allow an object at a URL. Nothing is written there."""
+    _ask(url, lambda store, key: store.check_put(key), writes=True)
+
+
+def put(url: str, source: BinaryIO | bytes, *, guard: Callable[[], None] | None = None) -> None:
+    """Creates or replaces an object.
+
+    Args:
+        guard: is called before the request is repeated after a while, and raises an error if it must not be.
+    """
     file = io.BytesIO(source) if isinstance(source, bytes) else source
 
     def work(store: Store, key: str) -> None:
         file.seek(0)
         store.put(key, file)
 
-    _ask(url, work, writes=True)
+    _ask(url, work, writes=True, is_known=True, guard=guard)
 
 
 def put_new(url: str, data: bytes) -> bool:
@@ -239,19 +322,21 @@ def put_new(url: str, data: bytes) -> bool:
     try:
         found = head(url, writes=True)
         return found is not None and found.size == len(data) and read_small(found, len(data)) == data
+    except StoreUnavailableError:
+        raise
     except InputError:  # its owner has replaced it meanwhile
         return False
 
 
-def move(url: str, to: str) -> None:
-    """Gives an object another URL in its store; the old one may stay."""
-    _ask(to, lambda store, key: store.move(split_url(url)[1], key), writes=True)
+def move(url: str, to: str, *, guard: Callable[[], None] | None = None) -> None:
+    """Gives an object another URL in its store; the old one may stay. For ``guard``, see :func:`put`."""
+    _ask(to, lambda store, key: store.move(split_url(url)[1], key), writes=True, guard=guard)
 
 
-def delete(urls: Sequence[str]) -> None:
-    """Deletes objects under one prefix, if they exist."""
+def delete(urls: Sequence[str], *, guard: Callable[[], None] | None = None) -> None:
+    """Deletes objects under one prefix, if they exist. For ``guard``, see :func:`put`."""
     if urls:
-        _ask(urls[0], lambda store, key: store.delete([split_url(url)[1] for url in urls]), writes=True)
+        _ask(urls[0], lambda store, key: store.delete([split_url(url)[1] for url in urls]), writes=True, guard=guard)
 
 
 # ---- other machines -----------------------------------------------------------------------------
@@ -269,8 +354,12 @@ def variable_for_workers(urls: Iterable[str]) -> dict[str, str]:
     prefixes, schemes, registered = {}, {}, configured()["schemes"]
     for url in urls:
         (prefix, settings), scheme = settings_of(url), url.partition("://")[0]
-        shared = _ask(url, lambda store, key, settings=settings: store.settings_for_workers(settings))  # type: ignore[misc]
+        shared = _ask(url, functools.partial(_settings_for_workers, settings), is_request=False)
         prefixes[prefix] = encode_settings(shared)
         if scheme in registered:
             schemes[scheme] = registered[scheme]
     return {STORES_VARIABLE: json.dumps({"prefixes": prefixes, "schemes": schemes}, sort_keys=True)}
+
+
+def _settings_for_workers(settings: StoreSettings, store: Store, key: str) -> StoreSettings:
+    return store.settings_for_workers(settings)

@@ -1,7 +1,6 @@
 """Finds the credentials, region and endpoint for S3: in the settings, in the environment, or by botocore's chain.
 
-obstore knows neither profiles nor ``AWS_EC2_METADATA_DISABLED``. botocore takes 0.2 s to load, so it is asked only for
-what the other two leave open.
+botocore takes 0.2 s to load, so it is asked only for what the other two leave open.
 """
 
 from __future__ import annotations
@@ -15,6 +14,7 @@ import time
 from typing import Any
 
 from mrcore.errors import UsageError, shown
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,6 +27,23 @@ _NONE = (
     "no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; for a public bucket add "
     "--store PREFIX,anonymous (anonymous=True); to send the driver's to workers, forward (forward=True)"
 )
+
+
+class Keys(NamedTuple):
+    """The credentials with which requests are signed, under the names of their options."""
+
+    access_key_id: str | None
+    secret_access_key: str | None
+    session_token: str | None
+
+    def __repr__(self) -> str:
+        return "Keys(...)"
+
+
+def take_access_options(options: dict[str, Any]) -> tuple[Keys, str | None, str | None]:
+    """Removes the keys, the endpoint and the region from the options of a store, and returns them."""
+    keys = Keys(_take(options, _KEYS[0]), _take(options, _KEYS[1]), _take(options, _KEYS[2], "token"))
+    return keys, _take(options, "endpoint", "endpoint_url"), _take(options, "region", "default_region")
 
 
 def _take(options: dict[str, Any], *names: str) -> str | None:
@@ -51,11 +68,11 @@ class AwsAccess:
 
     def __init__(self, settings: StoreSettings, options: dict[str, Any]) -> None:
         self._profile, get = settings.profile, os.environ.get
-        keys = [_take(options, _KEYS[0]), _take(options, _KEYS[1]), _take(options, _KEYS[2], "token")]
-        endpoint, region = _take(options, "endpoint", "endpoint_url"), _take(options, "region", "default_region")
+        keys, endpoint, region = take_access_options(options)
         self.source = "the options"
         if not any(keys) and not settings.profile:
-            keys, self.source = [get(f"AWS_{name.upper()}", "").strip() or None for name in _KEYS], "the environment"
+            keys = Keys(*[get(f"AWS_{name.upper()}", "").strip() or None for name in _KEYS])
+            self.source = "the environment"
         if not all(key.isprintable() for key in keys if key):
             raise UsageError(f"a key or the session token in {self.source} has a control character: copy it again")
         if bool(keys[0]) != bool(keys[1]) and not settings.anonymous:
@@ -96,28 +113,46 @@ class AwsAccess:
         from botocore.credentials import RefreshableCredentials
 
         session = self._session
+        if "mfa_serial" in (profile := session.get_scoped_config()) and "role_arn" in profile:
+            what = f"profile {session.profile or 'default'} asks for an MFA code, which workers cannot do"
+            raise PermissionError(f"{what}: set its keys with aws configure export-credentials --format env")
         try:
             found = session.get_credentials()
             frozen = None if found is None else found.get_frozen_credentials()
         except Exception as error:  # whose text may have what a credential process has printed
             what = f"cannot get the credentials of profile {session.profile or 'default'}: {type(error).__name__}"
+            if type(error).__name__ == "MissingDependencyException":  # aws login signs with the AWS Common Runtime
+                how = "pip install 'botocore[crt]'"
+                raise PermissionError(f"{what}: this kind of credential needs a library: {how}") from None
             raise PermissionError(f"{what}: check them with aws sts get-caller-identity, or log in again") from None
         if frozen is None:
             raise PermissionError(_NONE)
-        self._keys, self._asked_at = [frozen.access_key, frozen.secret_key, frozen.token], time.monotonic()
+        self._keys = Keys(frozen.access_key, frozen.secret_key, frozen.token)
+        self._asked_at = time.monotonic()
         self._renewable = found if isinstance(found, RefreshableCredentials) else None
         self.source = f"{found.method} (profile {session.profile or 'default'})"
 
-    def credentials(self) -> dict[str, Any]:
-        """Returns the current keys, as obstore's credential providers do."""
+    def keys(self) -> Keys:
+        """Returns the current keys."""
         with self._lock:
             if self._renewable is not None and time.monotonic() - self._asked_at > ASK_S:
                 try:
                     frozen = self._renewable.get_frozen_credentials()
-                    self._keys = [frozen.access_key, frozen.secret_key, frozen.token]
+                    self._keys = Keys(frozen.access_key, frozen.secret_key, frozen.token)
                 except Exception:  # the store says so if the old ones have expired
                     pass
                 self._asked_at = time.monotonic()
-            key, secret, token = self._keys
+            return self._keys
+
+    def credentials_for_obstore(self) -> dict[str, Any]:
+        """Returns the current keys, as obstore's credential providers do."""
+        key, secret, token = self.keys()
         until = self._renewable and datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=ASK_S)
         return {"access_key_id": key, "secret_access_key": secret, "token": token, "expires_at": until}
+
+    def settings_for_workers(self, shared: StoreSettings, region: str | None) -> StoreSettings:
+        """Adds the endpoint and the region that this process has found, and with ``forward`` its current keys."""
+        shared = shared._replace(endpoint=self.endpoint, region=region)
+        if not shared.forward or shared.anonymous:
+            return shared
+        return shared._replace(options={**shared.options, **self.keys()._asdict()})

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
+import io
+import os
 import re
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Any
 
+from mrcore.errors import UsageError
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -16,9 +20,27 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
+    from mrcore.storage.stores.retries import RetryPolicy
+
 UNVERSIONED = "?"
 """Begins the version of an object whose store reports none. The rest is random, so no two listings agree on it."""
-_SECRET = r"(?i)key|secret|token|pass|sas|auth|header|credential|proxy|cookie|connection|service_account|query"
+MODIFIED = "modified "
+"""Begins the version of an object without an ETag."""
+PART_BYTES = 5 << 20  # S3 takes no smaller parts of an upload
+PARTS_MAX = 9000  # and at most 10,000
+
+# Options of plug-ins have any name, so everything that sounds like a credential counts as one, with these exceptions.
+_CREDENTIAL = r"(?i)key|secret|token|pass|sas|auth|header|credential|proxy|cookie|connection|service_account|query"
+_SETTING = (
+    r"(?i).*(kms.key.(id|name)|bucket.key.enabled|authority_(host|id)|key\.provider\.(path|uri)|\.authentication"
+    r"|\.failover\.proxy\.provider\..*|\.connection\.[\w.]+)"
+)
+# These belong to the credentials or the network of one machine, but tell nothing that opens a store.
+_PUBLIC_CREDENTIAL = (
+    r"(?i).*(access_key_id|_file|_filename|_path|keytab|_uri|credential_type|application_credentials|service_account"
+    r"|look_for_keys|proxy_(url|excludes|ca_certificate))"
+)
+_STORAGE_HEADERS = ("x-amz-", "x-goog-", "x-ms-")  # which choose the encryption, the storage class and so on
 
 
 class ObjectInfo(NamedTuple):
@@ -50,9 +72,21 @@ class StoreSettings(NamedTuple):
         return f"StoreSettings(endpoint={self.endpoint!r}, region={self.region!r}, options={list(self.options)})"
 
 
-def is_secret_option(name: str) -> bool:
-    """Whether the value of an option may be a secret, judging by its name."""
-    return re.search(_SECRET, name) is not None
+def is_secret_option(name: str, value: object = "") -> bool:
+    """Whether an option may be a secret, judging by its name. An address is one if it has a user or a query."""
+    if not _is_credential(name):
+        return False
+    return re.fullmatch(_PUBLIC_CREDENTIAL, name) is None or re.search(r"[@?{]", str(value)) is not None
+
+
+def _is_credential(name: str) -> bool:
+    """Whether an option belongs to the credentials of one machine, which workers get only with ``forward``."""
+    return re.search(_CREDENTIAL, name) is not None and re.fullmatch(_SETTING, name) is None
+
+
+def part_bytes_for(size: int) -> int | None:
+    """Returns the size of the parts in which an object is uploaded; None if it takes one request."""
+    return None if size <= 2 * PART_BYTES else max(PART_BYTES, -(-size // PARTS_MAX))
 
 
 class Store:
@@ -61,8 +95,8 @@ class Store:
     A read-only store implements :meth:`list`, :meth:`head` and :meth:`read`; a writable one also :meth:`put`,
     :meth:`put_new`, :meth:`copy` and :meth:`delete`. Several threads call the methods at once. A method retries what is
     worth retrying, and then raises an ``OSError`` whose text has the reason and a remedy, and no secret; mrcore adds
-    the URL. Register a subclass with :func:`mrcore.register_store`, and test it with
-    :class:`mrcore.testing.StoreContract`.
+    the URL. A ``ConnectionError`` means an outage, after which the job can be resumed. Register a subclass with
+    :func:`mrcore.register_store`, and test it with :class:`mrcore.testing.StoreContract`.
 
     Attributes:
         copy_bytes_max: the largest object that :meth:`copy` takes; None: any.
@@ -73,6 +107,7 @@ class Store:
     copy_bytes_max: int | None = None
     can_list = True
     credentials = ""
+    _retries: RetryPolicy | None = None  # with which mrcore repeats the operations of its own stores
 
     def list(self, prefix: str, deep: bool) -> Iterable[ObjectInfo]:
         """Returns the objects in a folder, in any order; none if it does not exist.
@@ -115,6 +150,13 @@ class Store:
         """Optional: does what :meth:`read` does for ``len(buffer)`` bytes, and may return the buffer, filled."""
         return self.read(key, version, start, start + len(buffer))
 
+    def check_put(self, key: str) -> None:
+        """Optional: raises what :meth:`put` would for lack of rights, but leaves the object as it is."""
+        probe = f"{key[: key.rfind('/') + 1]}.probe.{os.urandom(8).hex()}.mrcore"  # readers skip hidden names
+        self.put(probe, io.BytesIO())
+        with contextlib.suppress(PermissionError):  # the result itself needs no right to delete
+            self.delete([probe])
+
     def move(self, key: str, to: str) -> None:
         """Optional: does what :meth:`copy` does, and may remove the source. Override it if the store can rename."""
         self.copy(key, to)
@@ -125,8 +167,17 @@ class Store:
 
     def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
         """Optional: returns the settings with which other machines reach this store. Only ``forward`` adds secrets."""
+        if settings.forward:
+            return settings._replace(profile=None, options=dict(settings.options))
         options = {
             name: value for name, value in settings.options.items()
-            if settings.forward or not (is_secret_option(name) or isinstance(value, dict | list))
+            if not (_is_credential(name) or isinstance(value, dict | list))
         }  # fmt: skip
+        headers = settings.options.get("default_headers")
+        if isinstance(headers, dict):
+            storage_headers = [name for name in headers if name.lower().startswith(_STORAGE_HEADERS)]
+            if any(re.search("(?i)(customer|encryption)-key$", name) for name in storage_headers):
+                raise UsageError("workers need the encryption key in default_headers: add forward (forward=True)")
+            if public := {name: headers[name] for name in storage_headers if not _is_credential(name)}:
+                options["default_headers"] = public
         return settings._replace(profile=None, options=options)

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 import sys
 import threading
-import time
 from typing import Any, TypeVar
 
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.extras import install_advice
 from mrcore.storage.stores.base import UNVERSIONED, ObjectInfo, Store
+from mrcore.storage.stores.retries import OPTIONS as RETRY_OPTIONS
+from mrcore.storage.stores.retries import RetryPolicy, TransientError
 from mrcore.storage.stores.settings import read_timeout
 
 TYPE_CHECKING = False
@@ -28,14 +28,12 @@ REFUSED = (
     "filecache", "generic", "git", "libarchive", "local", "memory", "reference", "simplecache", "tar", "zip",
 )  # fmt: skip
 """They reach this machine's files or memory, or wrap another file system."""
-PIN_S = 60.0  # how long listings use the commit that a branch was found at
 _SIGNS_OF_CHANGE = (
     "ETag", "etag", "sha", "xet_hash", "content_hash", "md5Checksum", "mtime", "modify", "modified",
     "modificationTime", "last_modified", "LastModified", "timeModified",
 )  # fmt: skip
 """fsspec has no standard name for a version. The first of these that a file system reports is used."""
 _KNOWN_HOSTS = "~/.ssh/known_hosts", "/etc/ssh/ssh_known_hosts"
-_LIMITED_TRIES = 5  # of a request that is answered with 429
 
 
 def open_store(root: str, settings: StoreSettings) -> Store:
@@ -62,6 +60,8 @@ def open_store(root: str, settings: StoreSettings) -> Store:
         name = (getattr(error.__cause__, "name", None) or "").partition(".")[0]
         raise UsageError(f"{shown(root)} needs a library: {error.args[0] or f'install {name}'}") from None
     if scheme == "hf" and root != "hf://buckets":
+        from mrcore.storage.stores.hub import Hub
+
         return Hub(root, settings, kind)
     return (Sftp if scheme in ("sftp", "ssh") else FsspecStore)(root, settings, kind)
 
@@ -73,6 +73,9 @@ class FsspecStore(Store):
 
     def __init__(self, root: str, settings: StoreSettings, kind: Any) -> None:
         self.root, self.options, self._is_async = root, dict(settings.options), kind.async_impl
+        # A plug-in may have an option max_retries of its own.
+        names = ("retry_timeout",) if type(self) is FsspecStore else RETRY_OPTIONS
+        self._retries = RetryPolicy({name: self.options.pop(name) for name in names if name in self.options})
         self._lock = contextlib.nullcontext() if self._is_async else threading.Lock()
         self._system: Any = None
         self._top = ""  # the path of the root
@@ -108,7 +111,8 @@ class FsspecStore(Store):
                 return work(system)
             except (ConnectionError, TimeoutError, EOFError) as error:
                 why = getattr(error, "strerror", None) or str(error) or "timed out"
-                raise ConnectionError(f"no answer from {self.root}: {why}: check the address and the network") from None
+                how = "check the address and the network"
+                raise TransientError(f"no answer from {self.root}: {why}", how, is_unreachable=True) from None
 
     def details(self, key: str) -> Mapping[str, Any] | None:
         """Returns what the file system says about a file or a folder; None if there is none."""
@@ -143,6 +147,8 @@ class FsspecStore(Store):
         """See :meth:`mrcore.Store.read`. No condition can be sent, so the version is compared afterwards."""
         try:
             data = self.ask(lambda system: self.fetch(system, self._top + key, start, stop))
+        except TransientError:
+            raise
         except Exception:
             self._check(key, version)
             raise
@@ -225,85 +231,3 @@ class Sftp(FsspecStore):
         """Asks for all pieces at once. ``cat_file`` waits for each 32 KiB."""
         with system.open(path, "rb") as file:
             return b"".join(file.readv([(start, stop - start)]))
-
-
-class Hub(FsspecStore):
-    """The repositories of the Hugging Face Hub. The version of a file is the commit at which it was listed."""
-
-    credentials = "the option token, HF_TOKEN, or the saved login"
-
-    def __init__(self, root: str, settings: StoreSettings, kind: Any) -> None:
-        from huggingface_hub import HfApi
-
-        super().__init__(root, settings, kind)
-        self.options |= {"endpoint": settings.endpoint} if settings.endpoint else {}
-        self.options |= {"token": False} if settings.anonymous else {}
-        self._system = self.connect()
-        self._api = HfApi(endpoint=self._system.endpoint, token=self._system.token)
-        self._commits: dict[tuple[str, str, str], tuple[str, float]] = {}  # each with the time at which it was found
-
-    def ask(self, work: Callable[[Any], T]) -> T:
-        """Keeps the listings, which are of commits. The library waits after a 429 only in some of its requests."""
-        with self._lock:
-            for _ in range(_LIMITED_TRIES):
-                try:
-                    return work(self._system)
-                except Exception as error:
-                    if getattr(answer := getattr(error, "response", None), "status_code", 0) != 429:
-                        raise
-                    said = f"t={answer.headers.get('Retry-After')};{answer.headers.get('RateLimit')}"  # type: ignore[union-attr]
-                    time.sleep(min(300, int(found[1])) if (found := re.search(r"\bt=(\d+)", said)) else 10)
-        raise ConnectionError("429, also after waiting: the Hub limits the requests: set HF_TOKEN, or try later")
-
-    def _place(self, key: str) -> Any:
-        try:
-            return self.ask(lambda system: system.resolve_path(self._top + key))
-        except (FileNotFoundError, ValueError):
-            how = "write hf://datasets/OWNER/NAME[@REVISION]/PATH, and set HF_TOKEN if it is private"
-            raise OSError(f"no such repository or revision: {how}") from None
-
-    def _pinned(self, key: str) -> tuple[str, str]:
-        """Returns the path of a key at a commit, and the commit."""
-        place = self._place(key.removesuffix("/"))
-        name, revision, kind = repository = place.repo_id, place.revision, place.repo_type
-
-        def commit_of(_: object) -> str:
-            if repository not in self._commits or time.monotonic() - self._commits[repository][1] > PIN_S:
-                found = self._api.repo_info(name, revision=revision, repo_type=kind, timeout=60)
-                self._commits[repository] = found.sha, time.monotonic()
-            return self._commits[repository][0]
-
-        commit = self.ask(commit_of)
-        return f"{'' if kind == 'model' else f'{kind}s/'}{name}@{commit}/{place.path_in_repo}".rstrip("/"), commit
-
-    def list(self, prefix: str, deep: bool) -> Iterator[ObjectInfo]:
-        """See :meth:`mrcore.Store.list`."""
-        path, commit = self._pinned(prefix)
-        with contextlib.suppress(FileNotFoundError):
-            for entry in self.ask(lambda system: system.find(path, detail=True).values() if deep else system.ls(path)):
-                if entry["name"].startswith(f"{path}/"):  # a file lists itself
-                    key = prefix + entry["name"][len(path) + 1 :]
-                    yield ObjectInfo(key, entry["size"], commit) if entry["type"] == "file" else ObjectInfo(f"{key}/")
-
-    def head(self, key: str) -> ObjectInfo | None:
-        """See :meth:`mrcore.Store.head`."""
-        path, commit = self._pinned(key)
-        with contextlib.suppress(FileNotFoundError):
-            if (entry := self.ask(lambda system: system.info(path)))["type"] == "file":
-                return ObjectInfo(key, entry["size"], commit)
-        return None
-
-    def read(self, key: str, version: str, start: int, stop: int) -> bytes:
-        """See :meth:`mrcore.Store.read`. ``cat_file`` would list the folder again in each worker."""
-        from huggingface_hub import hf_hub_url
-        from huggingface_hub.utils import build_hf_headers, http_backoff
-
-        place = self._place(key)
-        how = {"repo_type": place.repo_type, "revision": version, "endpoint": self._api.endpoint}
-        headers = build_hf_headers(token=self._api.token) | {"Range": f"bytes={start}-{stop - 1}"}
-        answer = http_backoff("GET", hf_hub_url(place.repo_id, place.path_in_repo, **how), headers=headers, timeout=60)
-        if answer.status_code in (401, 403):
-            raise PermissionError(f"{answer.status_code}: set HF_TOKEN, and accept the repository's terms on the Hub")
-        if answer.status_code not in (200, 206):
-            raise OSError(f"{answer.status_code}: the Hub does not send it at commit {version}: run the job again")
-        return answer.content if answer.status_code == 206 else answer.content[start:stop]  # type: ignore[no-any-return]

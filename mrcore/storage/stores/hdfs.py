@@ -21,6 +21,7 @@ import hdfs_native
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.storage.stores.base import ObjectInfo, Store
 from mrcore.storage.stores.request_threads import start_thread
+from mrcore.storage.stores.retries import RetryPolicy, TransientError
 from mrcore.storage.stores.settings import read_timeout
 
 TYPE_CHECKING = False
@@ -38,6 +39,7 @@ _ARGUMENTS = ("config_dir", "kerberos_principal", "kerberos_keytab", "kerberos_c
 _PIECE_BYTES = 1 << 20
 _PACKETS, _ENTRIES = 32, 1000  # that have to arrive within the timeout
 _MADE_FOR_OUTPUT = r"(?s)(?:.*/)?(?:_work|_work/[0-9a-f]{32}|[^/=]+=[^/]*)"
+_TRANSIENT = ("SafeModeException", "StandbyException", "RetriableException")
 _ABSENT = FileNotFoundError, NotADirectoryError
 
 _requests_in = 0  # the process that has started the library's threads
@@ -66,9 +68,10 @@ class Hdfs(Store):
             raise UsageError(f"{what}: start it with the method 'spawn' or 'forkserver'")
         _requests_in, options = os.getpid(), dict(settings.options)
         self._seconds = read_timeout(options)
+        self._retries = RetryPolicy(options)
         arguments = {name: options.pop(name) for name in _ARGUMENTS if name in options}
         if unknown := [name for name in options if "." not in name]:
-            how = f"use a setting of Hadoop, read_timeout, {', '.join(_ARGUMENTS)}"
+            how = f"use a setting of Hadoop, read_timeout, retry_timeout, {', '.join(_ARGUMENTS)}"
             raise UsageError(f"unknown option for {shown(root)}: {shown(unknown[0])}: {how}")
         given = {name: str(value).lower() if isinstance(value, bool) else str(value) for name, value in options.items()}
         config = _site_settings(arguments.get("config_dir")) | given
@@ -97,7 +100,7 @@ class Hdfs(Store):
             raise self._explained(errors[0])
         if not results:
             how = "check the NameNode and the DataNodes, or raise the option read_timeout"
-            raise ConnectionError(f"no answer from {self.endpoint} for {self._seconds:g} s: {how}")
+            raise TransientError(f"no answer from {self.endpoint} for {self._seconds:g} s", how, is_unreachable=True)
         return results[0]
 
     def _each(self, items: Iterator[T], count: int) -> Iterator[T]:
@@ -125,7 +128,10 @@ class Hdfs(Store):
         if kind == "AccessControlException" or re.search("SASL|GSSAPI", said):
             return PermissionError(f"{said}: set HADOOP_USER_NAME to a user who has the right, or run kinit")
         if not kind and isinstance(error, OSError):
-            return ConnectionError(f"no answer from {self.endpoint}: {said}: check the host, the port and the network")
+            how = "check the host, the port and the network"
+            return TransientError(f"no answer from {self.endpoint}: {said}", how, is_unreachable=True)
+        if kind in _TRANSIENT:
+            return TransientError(f"{kind}: {said}", "wait until the NameNode is active, and has left safe mode")
         return OSError(f"{kind or 'HDFS client'}: {said}: check the cluster and its configuration")
 
     def list(self, prefix: str, deep: bool) -> Iterator[ObjectInfo]:
@@ -192,9 +198,13 @@ class Hdfs(Store):
             raise
 
     def move(self, key: str, to: str) -> None:
-        """Renames the file."""
+        """Renames the file, unless an earlier try has, whose answer was lost."""
         self._call(self._client.mkdirs, posixpath.dirname(f"/{to}"), 0o755, True)
-        self._call(self._client.rename, f"/{key}", f"/{to}", True)
+        try:
+            self._call(self._client.rename, f"/{key}", f"/{to}", True)
+        except FileNotFoundError:
+            if self.head(to) is None:
+                raise
 
     def delete(self, keys: Sequence[str]) -> None:
         """See :meth:`mrcore.Store.delete`. Folders of work and of partitions go with their last file."""

@@ -15,7 +15,7 @@ import re
 import threading
 import time
 
-from mrcore.errors import InputError, MrcoreError, OutputExistsError, shown
+from mrcore.errors import InputError, MrcoreError, OutputExistsError, StoreUnavailableError, shown
 from mrcore.notes import note
 from mrcore.storage.stores import access
 from mrcore.storage.stores.request_threads import start_thread
@@ -43,6 +43,8 @@ def _read(lease: StoredObject) -> dict[str, object] | None:
     """Returns the content of a lease; None if it has changed since it was listed."""
     try:
         return dict(json.loads(access.read_small(lease, _BYTES_MAX)))
+    except StoreUnavailableError:
+        raise
     except InputError as error:
         if access.head(lease.url, writes=True) != lease:
             return None
@@ -140,7 +142,7 @@ class Lease:
         while not self._stop.wait(RENEW_S):
             with contextlib.suppress(MrcoreError), self._lock:  # the commit finds out what is wrong
                 if self.is_held() and not self._stop.is_set():
-                    access.put(self._url(self._number), self._content())
+                    access.put(self._url(self._number), self._content(), guard=self.check)
 
     @property
     def is_first(self) -> bool:

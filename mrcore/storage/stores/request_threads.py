@@ -3,16 +3,21 @@
 Client libraries block in native code, where Python handles no signal. So the caller only waits on a lock, and Ctrl-C or
 the cancellation of an attempt ends that wait. The threads are daemons, unlike those of ``concurrent.futures``, so a
 stalled request does not delay the exit. They block all signals, and so do the threads that libraries start from them.
+
+A call whose caller has stopped waiting is *cancelled*: it finishes the request that is under way, and repeats none.
 """
 
 from __future__ import annotations
 
 import collections
+import contextlib
+import contextvars
 import os
 import queue
 import signal
 import threading
-from typing import Generic, TypeVar
+import time
+from typing import Any, Generic, TypeVar
 
 from mrcore.urls import stop_checks
 
@@ -28,28 +33,36 @@ S = TypeVar("S")
 THREADS_MAX = 32
 STACK_BYTES = 1 << 20  # the usual 8 MiB would count against a worker's limit of memory
 NAME = "mrcore-store"
+CLEANUP_S = 3.0  # how long an interrupted caller waits for its call to abort an upload
 _IDLE_S, _CHECK_S = 1.0, 0.25
+_PAUSE_STEP_S = 0.05
+
+_running: contextvars.ContextVar[Request[Any] | None] = contextvars.ContextVar("running_request", default=None)
 
 
 class Request(Generic[T]):
     """A call that begins as soon as a thread is free."""
 
-    __slots__ = ("_done", "_error", "_result", "_work")
+    __slots__ = ("_done", "_error", "_result", "_work", "is_cancelled", "needs_cleanup")
 
     def __init__(self, work: Callable[[], T]) -> None:
         self._work: Callable[[], T] | None = work
         self._result: T
         self._error: BaseException | None = None
+        self.is_cancelled = False
+        self.needs_cleanup = False
         self._done = threading.Lock()
         self._done.acquire()
         _pool().submit(self._run)
 
     def _run(self) -> None:
+        token = _running.set(self)
         try:
             if (work := self._work) is not None:
                 self._result = work()
         except BaseException as error:
             self._error = error
+        _running.reset(token)
         self._done.release()
 
     def wait(self, seconds: float) -> bool:
@@ -60,16 +73,52 @@ class Request(Generic[T]):
 
     def result(self) -> T:
         """Waits for the result, or raises the call's error."""
-        while (check := stop_checks.get(threading.get_ident())) is not None and not self.wait(_CHECK_S):
-            check()
-        with self._done:
-            if self._error is not None:
-                raise self._error
-            return self._result
+        try:
+            while (check := stop_checks.get(threading.get_ident())) is not None and not self.wait(_CHECK_S):
+                check()
+            with self._done:
+                pass
+        except BaseException:
+            self.cancel()
+            if self.needs_cleanup:
+                self.wait(CLEANUP_S)
+            raise
+        if self._error is not None:
+            raise self._error
+        return self._result
 
     def cancel(self) -> None:
-        """Skips the call unless it has begun. Nobody may ask for its result."""
+        """Skips the call unless it has begun, and else ends its retries. Nobody may ask for its result."""
         self._work = None
+        self.is_cancelled = True
+
+
+def is_cancelled() -> bool:
+    """Whether nobody waits any more for the call that this thread makes."""
+    return (request := _running.get()) is not None and request.is_cancelled
+
+
+def pause(seconds: float) -> bool:
+    """Sleeps inside a call, and returns True; or False as soon as the call is cancelled."""
+    until = time.monotonic() + seconds
+    while not is_cancelled():
+        if (remaining_s := until - time.monotonic()) <= 0:
+            return True
+        time.sleep(min(remaining_s, _PAUSE_STEP_S))
+    return False
+
+
+@contextlib.contextmanager
+def cleaning_up() -> Iterator[None]:
+    """Makes an interrupted caller wait a moment for the body, which undoes its work when it is cancelled."""
+    request = _running.get()
+    if request is not None:
+        request.needs_cleanup = True
+    try:
+        yield
+    finally:
+        if request is not None:
+            request.needs_cleanup = False
 
 
 def call(work: Callable[[], T]) -> T:

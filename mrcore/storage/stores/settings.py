@@ -84,6 +84,18 @@ def check_endpoint(endpoint: str) -> None:
         raise UsageError(f"invalid endpoint: {shown(given)}: write https://HOST[:PORT] or http://")
 
 
+def bucket_of(root: str) -> str:
+    """Returns the name of the bucket in the root of a URL.
+
+    Raises:
+        UsageError: no bucket can have it.
+    """
+    name = root.partition("://")[2]
+    if not re.fullmatch(r"[\w.@-]+", name, re.ASCII):
+        raise UsageError(f"invalid name of a bucket: {shown(root)}: write its exact name, without wildcards")
+    return name
+
+
 def configure_from_text(text: str) -> None:
     """Does what ``--store PREFIX,NAME=VALUE,...`` says. Other names than those of the settings are options.
 
@@ -95,7 +107,7 @@ def configure_from_text(text: str) -> None:
     for word in words:
         name, equals, value = word.partition("=")
         name = name.strip() if "." in name else name.strip().replace("-", "_")  # Hadoop's settings have hyphens
-        if is_secret_option(name):
+        if is_secret_option(name, value):
             how = "put it into the environment, or into a profile"
             raise UsageError(f"--store takes no {shown(name)}, because other users can see arguments: {how}")
         if name in ("anonymous", "forward", "only_writer"):

@@ -1,0 +1,278 @@
+"""Sends single HTTP requests over a pool of connections, for S3 and for web servers.
+
+It repeats nothing: a failure of the network becomes a :class:`mrcore.storage.stores.retries.TransientError`. Headers
+are looked at only when somebody needs them, so an odd one breaks no request.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import os
+import re
+import select
+import socket
+import ssl
+import threading
+import time
+import urllib.parse
+from typing import Any, Self
+
+from mrcore.errors import UsageError, shown
+from mrcore.storage.stores.client_options import is_true
+from mrcore.storage.stores.http_routes import Router
+from mrcore.storage.stores.service_errors import error_code, error_for, no_answer
+from mrcore.version import __version__
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from mrcore.storage.stores.http_routes import Origin
+
+REDIRECTS_MAX = 10
+IDLE_S = 15.0  # S3 closes a connection after about 20 s without a request
+_PIECE_BYTES = 1 << 20  # that are read between two looks at the clock
+_ERROR_BYTES = 64 << 10  # that are read of the body of an error
+_REDIRECTS = (301, 302, 303, 307, 308)
+_PRIVATE_HEADERS = ("authorization", "cookie", "x-amz-")  # which do not follow a redirect to another server
+URL_SAFE = "/%:@!$&'()*+,;=[]"  # characters that a path keeps, as in browsers
+
+
+class HttpClient:
+    """The connections of one store. Several threads may use it.
+
+    Args:
+        options: see :func:`mrcore.storage.stores.client_options.take_client_options`.
+        address: of the store, for messages.
+
+    Attributes:
+        headers: that the user wants in every request, with names in lower case.
+
+    Raises:
+        UsageError: an option is invalid.
+    """
+
+    def __init__(self, options: Mapping[str, Any], address: str) -> None:
+        self.address = address
+        self.read_timeout_s: float = options["read_timeout"]
+        self._total_timeout_s: float = options["timeout"]
+        trusts_all = is_true("allow_invalid_certificates", options.get("allow_invalid_certificates", False))
+        self._router = Router(options, trusts_all=trusts_all)
+        self.headers = {"user-agent": str(options.get("user_agent", f"mrcore/{__version__}"))}
+        self.headers |= {name.lower(): str(value) for name, value in options.get("default_headers", {}).items()}
+        for name, value in self.headers.items():
+            if not re.fullmatch(r"[!-9;-~]+", name) or not re.fullmatch(r"[\t -~]*", value):
+                raise UsageError(f"invalid header of a store: {shown(name)!r}: use printable ASCII in name and value")
+        self._accepts_gzip = False
+        self._lock = threading.Lock()
+        self._idle: dict[Origin, list[tuple[http.client.HTTPConnection, float]]] = {}  # each with its last use
+
+    def send(
+        self, method: str, url: str, headers: Mapping[str, str], body: bytes | None = None, timeout_s: float = 0.0
+    ) -> Response:
+        """Returns the answer to a request, of any status, when its headers have arrived. The caller closes it.
+
+        Args:
+            url: percent-encoded.
+            timeout_s: how long the server may be silent, if that is not the store's ``read_timeout``.
+        """
+        headers = {**self.headers, **headers}
+        if self._accepts_gzip and "range" in headers:
+            headers["accept-encoding"] = "gzip"
+        for _ in range(REDIRECTS_MAX + 1):
+            response = self._exchange(method, url, headers, body, timeout_s or self.read_timeout_s)
+            if response.is_transcoded and "accept-encoding" not in headers:
+                # Other servers would compress on the fly if they were offered gzip, so only this one is.
+                self._accepts_gzip = True
+                headers["accept-encoding"] = "gzip"
+            elif method in ("GET", "HEAD") and (target := response.redirect_from(url)):
+                if _origin_of(target) != _origin_of(url):
+                    headers = {name: value for name, value in headers.items() if not name.startswith(_PRIVATE_HEADERS)}
+                url = target
+            else:
+                return response
+            response.close()
+        raise OSError("too many redirects: check the URL, which may need a login")
+
+    def _exchange(
+        self, method: str, url: str, headers: Mapping[str, str], body: bytes | None, timeout_s: float
+    ) -> Response:
+        origin = _origin_of(url)
+        deadline = time.monotonic() + self._total_timeout_s
+        with self.network_errors():
+            connection = self._idle_connection(origin) or self._router.connect(origin)
+            try:
+                connection.sock.settimeout(max(0.001, min(timeout_s, self._total_timeout_s)))
+                target, proxy_headers = self._router.request_target(origin, url)
+                # A server may refuse an upload and close before it has read the body. Its answer has the reason.
+                with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+                    connection.request(method, target, body, {**headers, **proxy_headers})
+                return Response(self, origin, connection, deadline)
+            except BaseException:
+                connection.close()
+                raise
+
+    def _idle_connection(self, origin: Origin) -> http.client.HTTPConnection | None:
+        while True:
+            with self._lock:
+                if not self._idle.get(origin):
+                    return None
+                connection, used_at = self._idle[origin].pop()
+            poll = select.poll()
+            poll.register(connection.sock, select.POLLIN)
+            if time.monotonic() - used_at < IDLE_S and not poll.poll(0):  # else the server has closed it
+                return connection
+            connection.close()
+
+    def keep(self, origin: Origin, connection: http.client.HTTPConnection) -> None:
+        """Takes back a connection whose answer was read to its end."""
+        with self._lock:
+            self._idle.setdefault(origin, []).append((connection, time.monotonic()))
+
+    @contextlib.contextmanager
+    def network_errors(self) -> Iterator[None]:
+        """Explains the errors of sockets and of the protocol."""
+        try:
+            yield
+        except ssl.SSLCertVerificationError as error:
+            how = f"set SSL_CERT_FILE to that of its issuer, or add --store {self.address},allow_invalid_certificates=1"
+            raise OSError(f"the certificate of {self.address} is not trusted ({error.verify_message}): {how}") from None
+        except ssl.SSLError as error:
+            if error.reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "PACKET_LENGTH_TOO_LONG"):
+                how = "if that is intended, write the endpoint with http://"
+                raise OSError(f"{self.address} does not speak TLS: {how}") from None
+            raise no_answer(self.address, "connection lost") from None
+        except (OSError, http.client.HTTPException) as error:
+            raise no_answer(self.address, _cause_of(error)) from None
+
+    def __del__(self) -> None:
+        for connections in getattr(self, "_idle", {}).values():
+            for connection, _ in connections:
+                connection.close()
+
+
+class Response:
+    """An answer whose body has not been read yet; a context manager."""
+
+    def __init__(
+        self, client: HttpClient, origin: Origin, connection: http.client.HTTPConnection, deadline: float
+    ) -> None:
+        self._client = client
+        self._origin = origin
+        self._connection: http.client.HTTPConnection | None = connection
+        self._deadline = deadline
+        self._body = connection.getresponse()
+        self.status = self._body.status
+
+    def header(self, name: str) -> str:
+        """Returns the first value of a header; empty if there is none."""
+        return str(self._body.headers.get(name, "")).strip()
+
+    @property
+    def is_transcoded(self) -> bool:
+        """Whether Google Cloud Storage has decompressed the object. It then ignores ranges, and states no size."""
+        return self.header("x-goog-stored-content-encoding") == "gzip" and self.header("content-encoding") != "gzip"
+
+    @property
+    def retry_after_s(self) -> float:
+        """The pause that the server asks for (RFC 9110, 10.2.3). A date counts from the server's own clock."""
+        value = self.header("retry-after")
+        if re.fullmatch(r"[0-9]{1,9}(\.[0-9]+)?", value):
+            return float(value)
+        until = parse_date(value)
+        return max(0.0, until - (parse_date(self.header("date")) or time.time())) if until else 0.0
+
+    def redirect_from(self, url: str) -> str:
+        """Returns the URL to which the answer redirects; empty if none. Another region of S3 needs a new signature."""
+        if self.status not in _REDIRECTS or not self.header("location") or self.header("x-amz-bucket-region"):
+            return ""
+        location = urllib.parse.quote(self.header("location").partition("#")[0].encode("latin-1"), safe=URL_SAFE + "?")
+        return urllib.parse.urljoin(url, location)
+
+    def read_some(self, buffer: memoryview) -> int:
+        """Reads a piece of the body into a buffer that is not empty, and returns its size; 0 only at the end."""
+        with self._client.network_errors():
+            if time.monotonic() > self._deadline:
+                raise TimeoutError
+            count = self._body.readinto(buffer[:_PIECE_BYTES])
+            if not count and self._body.length:  # http.client takes an early end for the end
+                raise ConnectionResetError
+        return count
+
+    def read(self, bytes_max: int) -> bytes:
+        """Returns the body, or so many bytes of it."""
+        pieces = bytearray()
+        buffer = memoryview(bytearray(min(bytes_max, self._body.length or _ERROR_BYTES, _PIECE_BYTES)))
+        while len(pieces) < bytes_max and (count := self.read_some(buffer[: bytes_max - len(pieces)])):
+            pieces += buffer[:count]
+        return bytes(pieces)
+
+    def error_text(self) -> str:
+        """Returns the beginning of the body of an error."""
+        return self.read(_ERROR_BYTES).decode(errors="replace")
+
+    def error(self) -> OSError:
+        """Reads the body of an error, and returns what it means."""
+        return error_for(self.status, error_code(self.error_text()), self.retry_after_s)
+
+    def close(self) -> None:
+        """Gives the connection back if the whole answer has arrived, and else closes it."""
+        connection, self._connection = self._connection, None
+        if connection is None:
+            return
+        is_complete = self._body.length == 0 or (self._body.chunked and self._body.isclosed())
+        self._body.close()
+        if is_complete and connection.sock is not None:
+            self._client.keep(self._origin, connection)
+        else:
+            connection.close()
+
+    def abort(self) -> None:
+        """Closes the connection, in whatever state it is."""
+        connection, self._connection = self._connection, None
+        self._body.close()
+        if connection is not None:
+            connection.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is None:
+            self.close()
+        else:
+            self.abort()
+
+
+def parse_date(text: str) -> float:
+    """Returns the seconds since 1970 of a date in any of HTTP's three formats (RFC 9110, 5.6.7); 0 if it is none."""
+    import email.utils
+
+    with contextlib.suppress(ValueError, OverflowError):
+        if text and (fields := email.utils.parsedate_tz(text)) is not None:
+            return email.utils.mktime_tz((*fields[:9], fields[9] or 0))  # without a zone, it is in UTC
+    return 0.0
+
+
+def _origin_of(url: str) -> Origin:
+    try:
+        parts = urllib.parse.urlsplit(url)
+        if parts.scheme in ("http", "https") and parts.hostname:
+            port = parts.port or (443 if parts.scheme == "https" else 80)
+            return parts.scheme, parts.hostname, port
+    except ValueError:
+        pass
+    raise OSError("it leads to an invalid address: check the host, the port and the redirects")
+
+
+def _cause_of(error: Exception) -> str:
+    if isinstance(error, socket.gaierror):
+        return "unknown host"
+    if isinstance(error, TimeoutError):
+        return "timed out"
+    if isinstance(error, OSError) and error.errno and not isinstance(error, ConnectionResetError | BrokenPipeError):
+        return os.strerror(error.errno).lower()
+    if refusal := re.match(r"Tunnel connection failed: (\d{3})", str(error)):
+        return f"the proxy answers {refusal[1]}"
+    return "connection lost"

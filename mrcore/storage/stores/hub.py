@@ -1,0 +1,127 @@
+"""``hf://``: the repositories of the Hugging Face Hub, through the file system of ``huggingface_hub``."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from typing import Any, TypeVar
+
+from mrcore.storage.stores.base import ObjectInfo
+from mrcore.storage.stores.fsspec_store import FsspecStore
+from mrcore.storage.stores.hub_commits import commit_of
+from mrcore.storage.stores.retries import TransientError
+from mrcore.storage.stores.service_errors import error_for, no_answer
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from mrcore.storage.stores.base import StoreSettings
+
+T = TypeVar("T")
+
+TIMEOUT_S = 60
+
+
+class Hub(FsspecStore):
+    """The repositories of the Hugging Face Hub. The version of a file is the commit at which it was listed."""
+
+    credentials = "the option token, HF_TOKEN, or the saved login"
+
+    def __init__(self, root: str, settings: StoreSettings, kind: Any) -> None:
+        from huggingface_hub import HfApi
+
+        super().__init__(root, settings, kind)
+        self.options |= {"endpoint": settings.endpoint} if settings.endpoint else {}
+        self.options |= {"token": False} if settings.anonymous else {}
+        self._system = self.connect()
+        self._api = HfApi(endpoint=self._system.endpoint, token=self._system.token)
+
+    def ask(self, work: Callable[[Any], T]) -> T:
+        """Keeps the listings, which are of commits."""
+        with self._lock, self._explained():
+            return work(self._system)
+
+    @contextlib.contextmanager
+    def _explained(self) -> Iterator[None]:
+        try:
+            yield
+        except Exception as error:
+            raise _transient_error(error, self._api.endpoint) or error from None
+
+    def _place(self, key: str) -> Any:
+        try:
+            return self.ask(lambda system: system.resolve_path(self._top + key))
+        except (FileNotFoundError, ValueError):
+            how = "write hf://datasets/OWNER/NAME[@REVISION]/PATH, and set HF_TOKEN if it is private"
+            raise OSError(f"no such repository or revision: {how}") from None
+
+    def _pinned(self, key: str) -> tuple[str, str]:
+        """Returns the path of a key at a commit, and the commit."""
+        place = self._place(key.removesuffix("/"))
+        name = place.repo_id
+        kind = place.repo_type
+
+        def current_commit(_: object) -> str:
+            return str(self._api.repo_info(name, revision=place.revision, repo_type=kind, timeout=TIMEOUT_S).sha)
+
+        commit = commit_of(f"{self._api.endpoint} {kind} {name}@{place.revision}", lambda: self.ask(current_commit))
+        return f"{'' if kind == 'model' else f'{kind}s/'}{name}@{commit}/{place.path_in_repo}".rstrip("/"), commit
+
+    def list(self, prefix: str, deep: bool) -> Iterator[ObjectInfo]:
+        """See :meth:`mrcore.Store.list`."""
+        path, commit = self._pinned(prefix)
+        with contextlib.suppress(FileNotFoundError):
+            for entry in self.ask(lambda system: system.find(path, detail=True).values() if deep else system.ls(path)):
+                if entry["name"].startswith(f"{path}/"):  # a file lists itself
+                    key = prefix + entry["name"][len(path) + 1 :]
+                    yield ObjectInfo(key, entry["size"], commit) if entry["type"] == "file" else ObjectInfo(f"{key}/")
+
+    def head(self, key: str) -> ObjectInfo | None:
+        """See :meth:`mrcore.Store.head`."""
+        path, commit = self._pinned(key)
+        with contextlib.suppress(FileNotFoundError):
+            if (entry := self.ask(lambda system: system.info(path)))["type"] == "file":
+                return ObjectInfo(key, entry["size"], commit)
+        return None
+
+    def read(self, key: str, version: str, start: int, stop: int) -> bytes:
+        """See :meth:`mrcore.Store.read`. ``cat_file`` would list the folder again in each worker."""
+        from huggingface_hub import hf_hub_url
+        from huggingface_hub.utils import build_hf_headers, get_session
+
+        place = self._place(key)
+        how = {"repo_type": place.repo_type, "revision": version, "endpoint": self._api.endpoint}
+        headers = build_hf_headers(token=self._api.token) | {"Range": f"bytes={start}-{stop - 1}"}
+        url = hf_hub_url(place.repo_id, place.path_in_repo, **how)
+        with self._explained():
+            answer = get_session().get(url, headers=headers, timeout=TIMEOUT_S)
+        if (failure := _transient_answer(answer)) is not None:
+            raise failure
+        if answer.status_code in (401, 403):
+            raise PermissionError(f"{answer.status_code}: set HF_TOKEN, and accept the repository's terms on the Hub")
+        if answer.status_code not in (200, 206):
+            raise OSError(f"{answer.status_code}: the Hub does not send it at commit {version}: run the job again")
+        return answer.content if answer.status_code == 206 else answer.content[start:stop]  # type: ignore[no-any-return]
+
+
+def _transient_error(error: Exception, endpoint: str) -> TransientError | None:
+    """Returns what an error of the library means if it may pass. Its HTTP client has changed between its releases."""
+    if (answer := getattr(error, "response", None)) is not None:
+        return _transient_answer(answer)
+    kinds = {kind.__name__ for kind in type(error).__mro__}
+    if not kinds.isdisjoint(("ConnectError", "ConnectTimeout")):
+        return no_answer(endpoint, "no connection")
+    if not kinds.isdisjoint(("TransportError", "ConnectionError", "Timeout", "ChunkedEncodingError")):
+        return no_answer(endpoint, "connection lost")
+    return None
+
+
+def _transient_answer(answer: Any) -> TransientError | None:
+    pause = re.search(r"\bt=(\d+)", f"t={answer.headers.get('Retry-After')};{answer.headers.get('RateLimit')}")
+    retry_after_s = float(pause[1]) if pause and answer.status_code in (429, 503) else 0.0
+    if answer.status_code == 429:
+        how = "the Hub limits the requests: set HF_TOKEN, or try later"
+        return TransientError("429", how, retry_after_s=retry_after_s)
+    error = error_for(answer.status_code, "", retry_after_s)
+    return error if isinstance(error, TransientError) else None

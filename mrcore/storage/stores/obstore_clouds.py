@@ -1,0 +1,165 @@
+"""The settings of the stores over obstore: Google Cloud Storage, Azure Blob Storage, and unusual buckets of S3."""
+
+from __future__ import annotations
+
+import os
+import urllib.parse
+from typing import Any
+
+from obstore.store import AzureStore, GCSStore, S3Store
+
+from mrcore.errors import UsageError, shown
+from mrcore.storage.stores.aws_credentials import take_access_options
+from mrcore.storage.stores.obstore_store import ObstoreStore
+from mrcore.storage.stores.s3 import COPY_BYTES_MAX
+from mrcore.storage.stores.s3_options import with_variables
+from mrcore.storage.stores.settings import bucket_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.storage.stores.aws_credentials import AwsAccess
+    from mrcore.storage.stores.base import StoreSettings
+
+
+class ObstoreS3(ObstoreStore):
+    """A bucket of S3 that needs an option which :class:`mrcore.storage.stores.s3.S3` lacks, such as ``s3_express``."""
+
+    kind = S3Store
+    copy_bytes_max = COPY_BYTES_MAX
+
+    def __init__(self, root: str, settings: StoreSettings, access: AwsAccess) -> None:
+        super().__init__(root, settings)
+        take_access_options(self.options)
+        self.options = with_variables(self.options)
+        self._access = access
+        self.region = access.region
+        self.provider = None if settings.anonymous else access.credentials_for_obstore
+        self.credentials = access.source
+        named = {"endpoint": access.endpoint, "aws_endpoint_url_s3": access.endpoint, "region": access.region}
+        self.config = self.options | {name: value for name, value in named.items() if value}
+        self.connect(settings, access.endpoint)
+
+    def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
+        """See :meth:`mrcore.storage.stores.aws_credentials.AwsAccess.settings_for_workers`."""
+        complete = settings._replace(options={**self.options, **settings.options})
+        return self._access.settings_for_workers(super().settings_for_workers(complete), self.region)
+
+
+class Gcs(ObstoreStore):
+    """``gs://BUCKET``. obstore finds Google's application default credentials."""
+
+    kind = GCSStore
+    # Otherwise the service decompresses an object with Content-Encoding: gzip, ignores ranges, and states no size.
+    read_headers = {"accept-encoding": "gzip"}  # noqa: RUF012
+
+    def __init__(self, root: str, settings: StoreSettings) -> None:
+        super().__init__(root, settings)
+        self.config = self.options | ({"base_url": settings.endpoint} if settings.endpoint else {})
+        self.credentials = "Google's application default credentials, unless options name others"
+        self.connect(settings, settings.endpoint)
+
+    def unsigned_url(self, key: str) -> str:
+        """See :meth:`mrcore.storage.stores.obstore_store.ObstoreStore.unsigned_url`."""
+        base = self.config.get("base_url", "https://storage.googleapis.com").rstrip("/")
+        return f"{base}/{bucket_of(self.root)}/{urllib.parse.quote(key)}" if self.config.get("skip_signature") else ""
+
+
+_AZURE_VARIABLES = {
+    "account_name": ("AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_ACCOUNT"), "endpoint": ("AZURE_STORAGE_ENDPOINT",),
+    "account_key": ("AZURE_STORAGE_ACCOUNT_KEY", "AZURE_STORAGE_ACCESS_KEY", "AZURE_STORAGE_KEY"),
+    "sas_key": ("AZURE_STORAGE_SAS_KEY", "AZURE_STORAGE_SAS_TOKEN"), "token": ("AZURE_STORAGE_TOKEN",),
+    "client_secret": ("AZURE_CLIENT_SECRET",), "federated_token_file": ("AZURE_FEDERATED_TOKEN_FILE",),
+    "client_id": ("AZURE_CLIENT_ID",), "tenant_id": ("AZURE_TENANT_ID",),
+    "encryption_key": ("AZURE_STORAGE_ENCRYPTION_KEY",),
+}  # fmt: skip
+_NEEDS_KEY = "has_encryption_key"  # an option that only the driver sets, for its workers
+_AZURE_FIELDS = {
+    "AccountName": "account_name", "AccountKey": "account_key", "SharedAccessSignature": "sas_key",
+    "BlobEndpoint": "endpoint",
+}  # fmt: skip
+_AZURE_ALIASES = {
+    "access_key": "account_key", "master_key": "account_key", "sas_token": "sas_key", "bearer_token": "token",
+}  # fmt: skip
+_AZURE_CREDENTIALS = {  # in obstore's order, each with its credential_type
+    "token": "bearer_token", "account_key": "access_key", "federated_token_file": "workload_identity",
+    "client_secret": "client_secret", "sas_key": "sas_token", "use_azure_cli": "azure_cli",
+}  # fmt: skip
+
+
+class Azure(ObstoreStore):
+    """``az://CONTAINER``, and Hadoop's ``abfss://`` and ``wasbs://CONTAINER@ACCOUNT.blob.core.windows.net``.
+
+    Credentials are those of the options, of the environment, of the Azure CLI, or of a managed identity.
+    """
+
+    kind = AzureStore
+
+    def __init__(self, root: str, settings: StoreSettings) -> None:
+        super().__init__(root, settings)
+        text = self.options.pop("connection_string", None)
+        given = _connection_options(text or "") | {_azure_option(name): value for name, value in self.options.items()}
+        by_string = _connection_options(os.environ.get("AZURE_STORAGE_CONNECTION_STRING", ""))
+        found: dict[str, Any] = {}
+        for option, names in _AZURE_VARIABLES.items():
+            if value := next(filter(None, map(os.environ.get, names)), None):
+                found[option] = value.strip()
+        chosen: dict[str, Any] = {}  # the last source that has credentials; obstore would mix them with the variables
+        for source in (by_string, given):
+            if settings.anonymous or source.keys() & {*_AZURE_CREDENTIALS}:
+                found, chosen = {name: value for name, value in found.items() if name not in _AZURE_CREDENTIALS}, source
+            found |= source
+        self.config = found | ({"endpoint": settings.endpoint} if settings.endpoint else {})
+        if self.config.pop(_NEEDS_KEY, False) and "encryption_key" not in self.config:
+            how = "set AZURE_STORAGE_ENCRYPTION_KEY on every machine, or send it with forward (forward=True)"
+            raise UsageError(f"the driver has an encryption_key for {shown(root)}, and this worker has none: {how}")
+        self._account = root.partition("@")[2].partition(".")[0] or self.config.get("account_name")
+        if "@" in root:
+            self.config.pop("account_name", None)
+        elif "account_name" not in self.config:
+            how = "set AZURE_STORAGE_ACCOUNT_NAME, or add --store PREFIX,account_name=NAME"
+            raise UsageError(f"no storage account for {shown(root)}: {how}")
+        name = next((name for name in _AZURE_CREDENTIALS if name in self.config), "")
+        self.credentials = f"{name} in the {'options' if name in given else 'environment'}"
+        if name in chosen and not settings.anonymous:
+            self.config = {"credential_type": _AZURE_CREDENTIALS[name], "skip_signature": False} | self.config
+        if not name and not settings.anonymous:
+            is_signed_in = os.path.exists(os.path.join(_azure_folder(), "azureProfile.json"))
+            self.credentials = "the Azure CLI" if is_signed_in else "a managed identity"
+            self.config |= {"use_azure_cli": True} if is_signed_in else {}
+        self.connect(settings, settings.endpoint or found.get("endpoint"))
+
+    def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
+        """Adds the account and the endpoint that this process has found, and with ``forward`` its secrets."""
+        names = [*_AZURE_VARIABLES] if settings.forward else ["account_name"]
+        found = {name: self.config[name] for name in names if name in self.config and not name.endswith("_file")}
+        if "encryption_key" in self.config:  # a worker without it would write objects in the clear
+            found[_NEEDS_KEY] = True
+        shared = super().settings_for_workers(settings)
+        return shared._replace(endpoint=self.endpoint, options={**shared.options, **found})
+
+    def unsigned_url(self, key: str) -> str:
+        """See :meth:`mrcore.storage.stores.obstore_store.ObstoreStore.unsigned_url`."""
+        base = (self.endpoint or f"https://{self._account}.blob.core.windows.net").rstrip("/")
+        url = f"{base}/{bucket_of(self.root).partition('@')[0]}/{urllib.parse.quote(key)}"
+        if "sas_key" in self.config:
+            return f"{url}?{self.config['sas_key'].removeprefix('?')}"
+        return url if self.config.get("skip_signature") else ""
+
+
+def _connection_options(text: str) -> dict[str, Any]:
+    """Returns the options that an Azure connection string has."""
+    fields = dict([field.strip().partition("=")[::2] for field in text.split(";")])
+    if "AccountName" in fields and "EndpointSuffix" in fields:
+        host = f"{fields['AccountName']}.blob.{fields['EndpointSuffix']}"
+        fields.setdefault("BlobEndpoint", f"{fields.get('DefaultEndpointsProtocol', 'https')}://{host}")
+    return {option: fields[name] for name, option in _AZURE_FIELDS.items() if name in fields}
+
+
+def _azure_option(name: str) -> str:
+    """Returns one name for all those that obstore has for an option."""
+    name = name.lower().removeprefix("azure_").removeprefix("storage_")
+    return _AZURE_ALIASES.get(name, name)
+
+
+def _azure_folder() -> str:
+    return os.environ.get("AZURE_CONFIG_DIR") or os.path.expanduser("~/.azure")

@@ -1,0 +1,140 @@
+"""The retry policy of all stores: which failures are repeated, after what pauses, and for how long.
+
+A client raises :class:`TransientError` for a failure that may pass. :meth:`RetryPolicy.run` repeats the request with
+exponential backoff and jitter, and raises :class:`OutageError` when its time is over. That one is never repeated, so a
+loop around a whole operation does not multiply the waits of the loops around its pages or parts.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import re
+import time
+from typing import Any, TypeVar
+
+from mrcore.errors import UsageError, shown
+from mrcore.storage.stores.request_threads import pause
+from mrcore.storage.stores.settings import seconds_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+T = TypeVar("T")
+
+OPTIONS = ("max_retries", "retry_timeout")
+TIMEOUT_S = 60.0
+FIRST_CONTACT_S = 5.0  # for an address that has never answered, which is more often mistyped than down
+RETRY_AFTER_MAX_S = 300.0  # MinIO asks for up to 120 s, and the Hugging Face Hub for up to five minutes
+FIRST_PAUSE_S = 0.1
+PAUSE_MAX_S = 5.0  # half the expiry of a lease, so that its holder renews it after an outage before a rival takes it
+
+
+class TransientError(ConnectionError):
+    """A request has failed, and may succeed if it is repeated.
+
+    Args:
+        what: has happened, such as ``503 SlowDown``.
+        remedy: for the user, if it does not pass.
+        retry_after_s: how long the server has asked to be left alone.
+        is_unreachable: nothing has answered at the address.
+    """
+
+    def __init__(self, what: str, remedy: str, *, retry_after_s: float = 0.0, is_unreachable: bool = False) -> None:
+        super().__init__(f"{what}: {remedy}")
+        self.what = what
+        self.remedy = remedy
+        self.retry_after_s = retry_after_s
+        self.is_unreachable = is_unreachable
+
+
+class OutageError(ConnectionError):
+    """A request has failed for as long as the policy allows."""
+
+
+_observer: contextvars.ContextVar[Callable[[TransientError, float], None] | None]
+_observer = contextvars.ContextVar("retry_observer", default=None)
+
+
+@contextlib.contextmanager
+def before_each_retry(observer: Callable[[TransientError, float], None]) -> Iterator[None]:
+    """Calls a function before a request of the body is repeated, with the failure and the seconds since the first.
+
+    An error of the function ends the request.
+    """
+    token = _observer.set(observer)
+    try:
+        yield
+    finally:
+        _observer.reset(token)
+
+
+class RetryPolicy:
+    """How the requests to one store are repeated.
+
+    Args:
+        options: of the store; ``max_retries`` and ``retry_timeout`` are taken out.
+
+    Attributes:
+        has_answered: the store is known to exist, so it is waited for even if nothing listens at its address now.
+
+    Raises:
+        UsageError: an option is invalid.
+    """
+
+    def __init__(self, options: dict[str, Any]) -> None:
+        count = options.pop("max_retries", None)
+        if count is not None and not re.fullmatch(r"[0-9]{1,9}", str(count)):
+            raise UsageError(f"invalid max_retries of a store: {shown(str(count))}: write a whole number")
+        self.retries_max = None if count is None else int(count)
+        self._has_own_timeout = "retry_timeout" in options
+        self.timeout_s = seconds_of("retry_timeout", options.pop("retry_timeout", TIMEOUT_S))
+        self.has_answered = False
+
+    def run(self, request: Callable[[], T]) -> T:
+        """Returns the result of a request, which is repeated as long as it raises :class:`TransientError`.
+
+        Raises:
+            OutageError: it has failed for too long, or its caller no longer waits.
+        """
+        retries = 0
+        failing_since = 0.0
+        while True:
+            try:
+                result = request()
+            except TransientError as error:
+                failure = error
+            else:
+                self.has_answered = True
+                return result
+            if not retries:
+                failing_since = time.monotonic()
+            self.has_answered |= not failure.is_unreachable
+            pause_s = self._pause_s(failure, retries, time.monotonic() - failing_since)
+            if pause_s is None or not pause(pause_s):
+                raise _given_up(failure, retries)
+            retries += 1
+            if (observer := _observer.get()) is not None:
+                observer(failure, time.monotonic() - failing_since)
+
+    def _pause_s(self, failure: TransientError, retries: int, elapsed_s: float) -> float | None:
+        """Returns the pause before the next try; None if there is to be none."""
+        import random
+
+        timeout_s = self.timeout_s if self.has_answered or self._has_own_timeout else FIRST_CONTACT_S
+        if retries == self.retries_max or elapsed_s >= timeout_s:
+            return None
+        if failure.retry_after_s > (timeout_s if self._has_own_timeout else RETRY_AFTER_MAX_S):
+            return None
+        # The global generator belongs to the user's functions, which may have seeded it.
+        jitter = random.SystemRandom().uniform(0.5, 1.0)
+        backoff_s = jitter * min(PAUSE_MAX_S, FIRST_PAUSE_S * 2.0 ** min(retries, 16))
+        return max(failure.retry_after_s, min(backoff_s, timeout_s - elapsed_s))
+
+
+def _given_up(failure: TransientError, retries: int) -> OutageError:
+    what = f"{failure.what}, also after retries" if retries else failure.what
+    if failure.retry_after_s:
+        what += f", and it asks for a pause of {failure.retry_after_s:,.0f} s"
+    return OutageError(f"{what}: {failure.remedy}")

@@ -1,0 +1,236 @@
+"""``s3://BUCKET``, at AWS or a compatible server, over mrcore's own requests.
+
+``docs/internals/design/stores.md`` says why they are not those of a library.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import datetime
+import functools
+import io
+import urllib.parse
+from typing import Any
+from xml.etree import ElementTree
+
+from mrcore.storage.stores.aws_credentials import AwsAccess
+from mrcore.storage.stores.base import MODIFIED, UNVERSIONED, ObjectInfo, Store, part_bytes_for
+from mrcore.storage.stores.client_options import ASSEMBLY_TIMEOUT_S, take_client_options
+from mrcore.storage.stores.http_client import HttpClient
+from mrcore.storage.stores.http_objects import range_header, read_range, size_in, version_from, version_in
+from mrcore.storage.stores.retries import RetryPolicy
+from mrcore.storage.stores.s3_options import SUPPORTED, S3Options, content_md5, with_variables
+from mrcore.storage.stores.s3_requests import Bucket
+from mrcore.storage.stores.s3_uploads import MultipartUpload
+from mrcore.storage.stores.service_errors import NoRangesError, RefusalError, error_for
+from mrcore.storage.stores.settings import bucket_of, check_endpoint
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+    from typing import BinaryIO
+
+    from typing_extensions import Buffer
+
+    from mrcore.storage.stores.base import StoreSettings
+    from mrcore.storage.stores.http_client import Response
+
+COPY_BYTES_MAX = 5 << 30
+DELETES_MAX = 1000  # keys in one request
+
+
+def open_bucket(root: str, settings: StoreSettings) -> Store:
+    """Returns the store of a bucket. obstore serves it if it needs something that only obstore has."""
+    options = dict(settings.options)
+    access = AwsAccess(settings, options)
+    retries = RetryPolicy(options)
+    client_options = take_client_options(options)
+    options = with_variables(options)
+    is_directory_bucket = root.endswith("--x-s3")
+    if is_directory_bucket or "http2_only" in client_options or options.keys() - {*SUPPORTED}:
+        from mrcore.storage.stores.obstore_clouds import ObstoreS3
+
+        return ObstoreS3(root, settings, access)
+    return S3(root, settings, access, options, client_options, retries)
+
+
+class S3(Store):
+    """A bucket. :func:`open_bucket` has divided its options."""
+
+    copy_bytes_max = COPY_BYTES_MAX
+    _retries: RetryPolicy
+
+    def __init__(
+        self, root: str, settings: StoreSettings, access: AwsAccess, options: dict[str, Any],
+        client_options: dict[str, Any], retries: RetryPolicy,
+    ) -> None:  # fmt: skip
+        self.endpoint = access.endpoint
+        if self.endpoint is not None:
+            check_endpoint(self.endpoint)
+        self._access = access
+        self._given_options = options
+        self._options = S3Options(options, is_anonymous=settings.anonymous)
+        self._retries = retries
+        self.credentials = "none: access is anonymous" if self._options.is_anonymous else access.source
+        client = HttpClient(client_options, self.endpoint or f"the service of {root}")
+        self._bucket = Bucket(bucket_of(root), access, self._options, client)
+        self._assembly_timeout_s = client.read_timeout_s if "read_timeout" in settings.options else ASSEMBLY_TIMEOUT_S
+        self._deletes_in_bulk = self._options.deletes_in_bulk
+
+    @property
+    def region(self) -> str:
+        """That of the bucket, as far as it is known."""
+        return self._bucket.region
+
+    # ---- reading --------------------------------------------------------------------------------
+
+    def list(self, prefix: str, deep: bool) -> Iterator[ObjectInfo]:
+        """See :meth:`mrcore.Store.list`."""
+        return self._list(prefix, deep)
+
+    def list_matches(self, prefix: str, stem: str) -> Iterator[ObjectInfo]:
+        """See :meth:`mrcore.Store.list_matches`. A prefix of S3 may end anywhere."""
+        return self._list(prefix + stem, False)
+
+    def _list(self, prefix: str, deep: bool) -> Iterator[ObjectInfo]:
+        query = {"list-type": "2", "prefix": prefix, "encoding-type": "url"}
+        if not deep:
+            query["delimiter"] = "/"
+        while True:
+            page = self._retries.run(functools.partial(self._bucket.ask, "GET", "", query))
+            if page.tag != "ListBucketResult":
+                raise OSError("the answer is no listing: check the endpoint, and virtual_hosted_style_request")
+            yield from _entries_of(page)
+            token = page.findtext("NextContinuationToken")
+            if not token and page.findtext("IsTruncated") != "true":
+                return
+            if not token or token == query.get("continuation-token"):
+                raise OSError("the server cannot continue a listing: it needs to support ListObjectsV2")
+            query["continuation-token"] = token
+
+    def head(self, key: str) -> ObjectInfo | None:
+        """See :meth:`mrcore.Store.head`."""
+        try:
+            with self._head(key) as response:
+                return ObjectInfo(key, size_in(response), version_in(response))
+        except FileNotFoundError:
+            return None
+
+    def _head(self, key: str) -> Response:
+        """A HEAD has no body that tells a timeout from an expired token or another region, so a GET asks again."""
+        with contextlib.suppress(RefusalError):
+            return self._bucket.send("HEAD", key, headers=self._options.customer_key)
+        try:
+            return self._bucket.send("GET", key, headers=self._options.customer_key | range_header(0, 1))
+        except NoRangesError:  # it is empty
+            return self._bucket.send("GET", key, headers=self._options.customer_key)
+
+    def read(self, key: str, version: str, start: int, stop: int) -> Buffer:
+        """See :meth:`mrcore.Store.read`."""
+        return self.read_into(key, version, start, memoryview(bytearray(stop - start)))
+
+    def read_into(self, key: str, version: str, start: int, buffer: memoryview) -> Buffer:
+        """See :meth:`mrcore.Store.read_into`."""
+        headers = dict(self._options.customer_key)
+        if not version.startswith((MODIFIED, UNVERSIONED, "W/")):
+            headers["if-match"] = f'"{version}"'
+
+        def get(first: int, stop: int) -> Response:
+            return self._bucket.send("GET", key, headers=headers | range_header(first, stop))
+
+        return read_range(self._retries, get, version, start, buffer)
+
+    # ---- writing --------------------------------------------------------------------------------
+
+    def put(self, key: str, file: BinaryIO) -> None:
+        """See :meth:`mrcore.Store.put`."""
+        part_bytes = part_bytes_for(file.seek(0, io.SEEK_END))
+        file.seek(0)
+        if part_bytes is None:
+            self._bucket.send("PUT", key, headers=self._options.new_object, body=file.read()).close()
+            return
+        with self._begin_upload(key) as upload:
+            upload.send_parts(iter(functools.partial(file.read, part_bytes), b""))
+            upload.complete(lambda: (self.head(key) or ObjectInfo(key)).version)
+
+    def check_put(self, key: str) -> None:
+        """Begins an upload in parts and aborts it, which needs the same rights and leaves no object."""
+        with self._begin_upload(key) as upload:
+            self._retries.run(functools.partial(upload.send_part, 1, b"?"))
+
+    def _begin_upload(self, key: str) -> MultipartUpload:
+        return MultipartUpload(self._bucket, key, self._options, self._retries, self._assembly_timeout_s)
+
+    def put_new(self, key: str, data: bytes) -> bool:
+        """See :meth:`mrcore.Store.put_new`. Of two simultaneous requests, S3 may ask one to try again."""
+        headers = self._options.new_object | {"if-none-match": "*"}
+        try:
+            self._retries.run(lambda: self._bucket.send("PUT", key, headers=headers, body=data)).close()
+        except FileExistsError:
+            return False
+        return True
+
+    def copy(self, key: str, to: str) -> None:
+        """See :meth:`mrcore.Store.copy`."""
+        source = {"x-amz-copy-source": urllib.parse.quote(f"{self._bucket.name}/{key}")}
+        headers = self._options.new_object | self._options.copy_source | source
+        self._bucket.ask("PUT", to, headers=headers, body=b"", timeout_s=self._assembly_timeout_s)
+
+    def delete(self, keys: Sequence[str]) -> None:
+        """See :meth:`mrcore.Store.delete`."""
+        for first in range(0, len(keys), DELETES_MAX):
+            batch = [*keys[first : first + DELETES_MAX]]
+            if self._deletes_in_bulk:
+                try:
+                    self._retries.run(functools.partial(self._delete_batch, batch))
+                    continue
+                except RefusalError as error:
+                    if error.status not in (405, 501):
+                        raise
+                    self._deletes_in_bulk = False  # the server has no such request
+            for key in batch:
+                with contextlib.suppress(FileNotFoundError):
+                    self._retries.run(functools.partial(self._bucket.send, "DELETE", key)).close()
+
+    def _delete_batch(self, keys: Any) -> None:
+        """Deletes the keys of a list. After a failure, the list has those that are left."""
+        document = ElementTree.Element("Delete")
+        ElementTree.SubElement(document, "Quiet").text = "true"
+        for key in keys:
+            ElementTree.SubElement(ElementTree.SubElement(document, "Object"), "Key").text = key
+        body = ElementTree.tostring(document, encoding="utf-8")
+        headers = {"content-md5": content_md5(body), "content-type": "application/xml"}
+        result = self._bucket.ask("POST", "", {"delete": ""}, headers, body)
+        failures = [entry for entry in result.iterfind("Error") if entry.findtext("Code") != "NoSuchKey"]
+        if failures:
+            failed_keys = {entry.findtext("Key") for entry in failures}
+            if failed_keys <= {*keys}:  # else the server spells them differently
+                keys[:] = [key for key in keys if key in failed_keys]
+            code = failures[0].findtext("Code", "")
+            raise error_for(403 if code == "AccessDenied" else 400, code if code.isalnum() else "")
+
+    def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
+        """See :meth:`mrcore.storage.stores.aws_credentials.AwsAccess.settings_for_workers`."""
+        complete = settings._replace(options={**self._given_options, **settings.options})
+        return self._access.settings_for_workers(super().settings_for_workers(complete), self.region)
+
+
+def _entries_of(page: ElementTree.Element) -> Iterator[ObjectInfo]:
+    """Yields the objects and folders on a page of a listing. The marker ``d/`` of a folder is an empty ``d``."""
+    decode = urllib.parse.unquote_plus if page.findtext("EncodingType") == "url" else str
+    for entry in page.iterfind("Contents"):
+        key = decode(entry.findtext("Key", ""))
+        size = int(entry.findtext("Size", "0"))
+        tag = entry.findtext("ETag", "")
+        modified_s = 0.0 if tag else _seconds_of(entry.findtext("LastModified", ""))
+        yield ObjectInfo(key.removesuffix("/"), 0 if key.endswith("/") else size, version_from(tag, modified_s, size))
+    for folder in page.iterfind("CommonPrefixes/Prefix"):
+        yield ObjectInfo(decode(folder.text or ""))
+
+
+def _seconds_of(timestamp: str) -> float:
+    """Returns the whole seconds of a time in a listing, since a header has no more; 0 if it is invalid."""
+    try:
+        return int(datetime.datetime.fromisoformat(timestamp).timestamp())
+    except ValueError:
+        return 0.0

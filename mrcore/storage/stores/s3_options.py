@@ -1,0 +1,109 @@
+"""The options of a bucket of S3, as headers and switches. They have obstore's names, also as ``AWS_*`` variables."""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import hashlib
+import os
+from typing import Any
+
+from mrcore.errors import UsageError, shown
+from mrcore.storage.stores.client_options import is_true
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+CUSTOMER_KEY = "sse_customer_key_base64"
+SUPPORTED = (
+    "server_side_encryption", "sse_kms_key_id", "sse_bucket_key_enabled", CUSTOMER_KEY, "request_payer",
+    "skip_signature", "unsigned_payload", "virtual_hosted_style_request", "disable_bulk_delete",
+)  # fmt: skip
+"""mrcore's own client knows these. With any other option, obstore is the client."""
+_ONLY_OBSTORE = ("checksum_algorithm", "s3_express")  # whose variables count, too
+_SSE = "x-amz-server-side-encryption"
+
+
+def with_variables(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns options without ``aws_`` before their names, together with those that the environment sets."""
+    variables = {name: os.environ.get(f"AWS_{name.upper()}") for name in (*SUPPORTED, *_ONLY_OBSTORE)}
+    given = {name.lower().removeprefix("aws_"): value for name, value in options.items()}
+    merged = {name: value for name, value in variables.items() if value} | given
+    # A key without a method would be ignored. And workers get the method, but not a customer's key.
+    if "sse_kms_key_id" in merged:
+        merged.setdefault("server_side_encryption", "aws:kms")
+    elif CUSTOMER_KEY in merged:
+        merged.setdefault("server_side_encryption", "sse-c")
+    return merged
+
+
+class S3Options:
+    """What the options mean for requests.
+
+    Attributes:
+        every_request: headers for all requests.
+        new_object: further ones for a request that makes an object, or begins an upload in parts.
+        customer_key: those for a request that reads an object, or uploads a part.
+        copy_source: further ones for a copy.
+
+    Raises:
+        UsageError: an option is invalid.
+    """
+
+    def __init__(self, options: Mapping[str, Any], *, is_anonymous: bool) -> None:
+        def is_set(name: str) -> bool:
+            return is_true(name, options.get(name, False))
+
+        self.is_anonymous = is_anonymous or is_set("skip_signature")
+        self.signs_payload = not is_set("unsigned_payload")
+        self.is_virtual_hosted = is_set("virtual_hosted_style_request")
+        self.deletes_in_bulk = not is_set("disable_bulk_delete")
+        requester_pays = str(options.get("request_payer")).lower() == "requester" or is_set("request_payer")
+        self.every_request = {"x-amz-request-payer": "requester"} if requester_pays else {}
+        self.customer_key = _customer_key_headers(options)
+        self.new_object = self.customer_key or _managed_key_headers(options)
+        self.copy_source = {
+            name.replace("x-amz-", "x-amz-copy-source-"): value for name, value in self.customer_key.items()
+        }
+
+
+def _managed_key_headers(options: Mapping[str, Any]) -> dict[str, str]:
+    key_id = options.get("sse_kms_key_id")
+    method = options.get("server_side_encryption")
+    if method is None:
+        return {}
+    if method not in ("AES256", "aws:kms", "aws:kms:dsse"):
+        how = "write AES256, aws:kms, aws:kms:dsse or sse-c"
+        raise UsageError(f"invalid server_side_encryption of a store: {shown(str(method))}: {how}")
+    headers = {_SSE: method}
+    if key_id and method != "AES256":
+        if not (str(key_id).isascii() and str(key_id).isprintable()):
+            raise UsageError(f"invalid sse_kms_key_id of a store: {shown(str(key_id))}: write its ID, ARN or alias")
+        headers[f"{_SSE}-aws-kms-key-id"] = str(key_id)
+    if "sse_bucket_key_enabled" in options:
+        is_enabled = is_true("sse_bucket_key_enabled", options["sse_bucket_key_enabled"])
+        headers[f"{_SSE}-bucket-key-enabled"] = "true" if is_enabled else "false"
+    return headers
+
+
+def _customer_key_headers(options: Mapping[str, Any]) -> dict[str, str]:
+    if options.get("server_side_encryption") != "sse-c":
+        return {}
+    if CUSTOMER_KEY not in options:
+        how = f"set AWS_{CUSTOMER_KEY.upper()} on every machine, or send the driver's key with forward (forward=True)"
+        raise UsageError(f"server_side_encryption=sse-c needs a key: {how}")
+    try:
+        key = base64.b64decode(str(options[CUSTOMER_KEY]), validate=True)
+    except (binascii.Error, ValueError):
+        raise UsageError(f"{CUSTOMER_KEY} of a store is not Base64: copy it again, whole") from None
+    return {
+        f"{_SSE}-customer-algorithm": "AES256",
+        f"{_SSE}-customer-key": base64.b64encode(key).decode(),
+        f"{_SSE}-customer-key-md5": content_md5(key),
+    }
+
+
+def content_md5(content: bytes) -> str:
+    """Returns the checksum that S3 wants in headers."""
+    return base64.b64encode(hashlib.md5(content, usedforsecurity=False).digest()).decode()

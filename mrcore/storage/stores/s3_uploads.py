@@ -1,0 +1,140 @@
+"""Uploads a large object to S3 in parts. Each request is repeated by itself, and a failed upload is aborted."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import functools
+import hashlib
+import queue
+import threading
+from xml.etree import ElementTree
+
+from mrcore.storage.stores.request_threads import cleaning_up, is_cancelled, start_thread
+from mrcore.storage.stores.retries import OutageError, RetryPolicy, TransientError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from mrcore.storage.stores.s3_options import S3Options
+    from mrcore.storage.stores.s3_requests import Bucket
+
+PARTS_IN_FLIGHT = 3
+ABORT_RETRIES = 3
+_LOOK_S = 0.05  # between two looks at whether the caller still waits
+
+
+class MultipartUpload:
+    """One upload; a context manager, whose end aborts it unless it is complete.
+
+    Args:
+        timeout_s: how long the server may be silent about a part, or while it assembles the object.
+    """
+
+    def __init__(self, bucket: Bucket, key: str, options: S3Options, retries: RetryPolicy, timeout_s: float) -> None:
+        self._bucket = bucket
+        self._key = key
+        self._options = options
+        self._retries = retries
+        self._timeout_s = timeout_s
+        self._id = ""
+        self._tags: dict[int, str] = {}  # the ETags of the parts that have arrived, by their numbers
+        self._has_ended = threading.Event()
+        self._exit = contextlib.ExitStack()
+
+    def __enter__(self) -> MultipartUpload:
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(cleaning_up())
+            begin = functools.partial(self._bucket.ask, "POST", self._key, {"uploads": ""}, self._options.new_object)
+            self._id = self._retries.run(begin).findtext("UploadId", "")
+            if not self._id:
+                raise OSError("the store does not begin an upload in parts: check the endpoint")
+            stack.callback(self._abort)
+            self._exit = stack.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._has_ended.set()
+        self._exit.close()
+
+    def send_parts(self, parts: Iterator[bytes]) -> None:
+        """Uploads parts, a few at a time. This thread only waits, so it can abort while a request is stalled."""
+        numbered_parts = enumerate(parts, 1)
+        reading = threading.Lock()
+        outcomes = queue.SimpleQueue[BaseException | None]()
+
+        def send_some() -> None:
+            try:
+                while not self._has_ended.is_set():
+                    with reading:
+                        number, part = next(numbered_parts, (0, b""))
+                    if not number:
+                        break
+                    self._tags[number] = self._retries.run(functools.partial(self.send_part, number, part))
+                    del part  # before the next one is read
+                outcomes.put(None)
+            except BaseException as error:
+                outcomes.put(error)
+
+        for _ in range(PARTS_IN_FLIGHT):
+            start_thread(functools.partial(contextvars.copy_context().run, send_some))
+        running = PARTS_IN_FLIGHT
+        while running:
+            if is_cancelled():
+                raise OutageError("the upload was interrupted: run the job again")
+            with contextlib.suppress(queue.Empty):
+                if (error := outcomes.get(timeout=_LOOK_S)) is not None:
+                    raise error
+                running -= 1
+
+    def send_part(self, number: int, part: bytes) -> str:
+        """Uploads a part once, and returns its ETag."""
+        if self._has_ended.is_set():
+            raise OutageError("the upload was aborted: run the job again")
+        query = {"partNumber": str(number), "uploadId": self._id}
+        with self._bucket.send("PUT", self._key, query, self._options.customer_key, part, self._timeout_s) as response:
+            return response.header("etag")
+
+    def complete(self, current_version: Callable[[], str]) -> None:
+        """Makes the object of the parts.
+
+        Args:
+            current_version: returns the ETag that the key has now; empty if there is no object.
+
+        Raises:
+            TransientError: the upload is gone, and may not have been completed. The caller begins another one.
+        """
+        document = ElementTree.Element("CompleteMultipartUpload")
+        for number, tag in sorted(self._tags.items()):
+            part = ElementTree.SubElement(document, "Part")
+            ElementTree.SubElement(part, "PartNumber").text = str(number)
+            ElementTree.SubElement(part, "ETag").text = tag
+        request = functools.partial(
+            self._bucket.ask, "POST", self._key, {"uploadId": self._id}, self._options.customer_key,
+            ElementTree.tostring(document), self._timeout_s,
+        )  # fmt: skip
+        try:
+            self._retries.run(request)
+        except FileNotFoundError:  # which is also what a server says if the answer to an earlier try was lost
+            if self._retries.run(current_version) != self._expected_version():
+                raise TransientError("404 NoSuchUpload", "check that nothing aborts uploads in the bucket") from None
+        self._id = ""
+
+    def _expected_version(self) -> str | None:
+        """Returns the ETag that S3 gives an object of these parts: the MD5 of their ETags, and their number."""
+        with contextlib.suppress(ValueError):
+            digests = b"".join([bytes.fromhex(tag.strip('"')) for _, tag in sorted(self._tags.items())])
+            return f"{hashlib.md5(digests, usedforsecurity=False).hexdigest()}-{len(self._tags)}"
+        return None
+
+    def _abort(self) -> None:
+        """Frees the parts. The error that has led here is the one to report, so this neither raises nor takes long."""
+
+        def abort() -> None:
+            self._bucket.send("DELETE", self._key, {"uploadId": self._id}).close()
+
+        if self._id:
+            with contextlib.suppress(OSError):
+                # A new context has no cancelled caller, which would allow no retry.
+                contextvars.Context().run(RetryPolicy({"max_retries": ABORT_RETRIES, "retry_timeout": 2}).run, abort)
