@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from typing import Protocol, TypeVar
 
     from mrcore.engine.python.record_page import Record, RecordPage
-    from mrcore.engine.spec import Code, Span
+    from mrcore.engine.spec import Code, KeyRange, Span
     from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
     from mrcore.ids import AttemptId, Trace
     from mrcore.storage.intermediate.budget import DiskBudget
@@ -113,10 +113,14 @@ class TaskEnv:
         """Returns a span with the path of its file here, if an earlier stage wrote that; else the span itself."""
         return msgspec.structs.replace(span, path=self.file(span.path)) if span.document == NO_DOCUMENT else span
 
-    def run_file(self, name: bytes, partition: int) -> bytes:
-        """Returns the path of a run file that has a partition: the file, or a slice if only that is here."""
+    def run_file(self, name: bytes, partition: int, keys: KeyRange | None = None) -> bytes:
+        """Returns the path of a run file that has a partition or a range of it: the file, or a slice of it."""
         path = self.file(name)
-        return path if not self.is_apart or os.path.lexists(path) else slice_name(path, partition)
+        if not self.is_apart or os.path.lexists(path):
+            return path
+        if keys is not None and keys.bounds and os.path.lexists(of_range := slice_name(path, partition, keys.bounds)):
+            return of_range
+        return slice_name(path, partition)
 
 
 def traceparent_of(trace: Trace | None, attempt: AttemptId) -> str:
@@ -132,6 +136,7 @@ def name_apart(name: bytes) -> bytes:
     return name if b"/" not in name else b"copy-" + xxh3_128_hexdigest(name).encode()
 
 
-def slice_name(path: bytes, partition: int) -> bytes:
+def slice_name(path: bytes, partition: int, keys: tuple[bytes, bytes | None] | None = None) -> bytes:
     """Returns the name, or path, of a slice of a run file (:mod:`mrcore.storage.intermediate.run_slices`)."""
-    return b"%s@%d" % (path, partition)
+    of_keys = b"" if keys is None else b"-" + xxh3_128_hexdigest(msgspec.msgpack.encode(keys)).encode()
+    return b"%s@%d%s" % (path, partition, of_keys)

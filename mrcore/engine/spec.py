@@ -194,6 +194,11 @@ class KeyRange(msgspec.Struct, frozen=True, array_like=True):
         """Whether it has all keys of the partition."""
         return not self.start and self.stop is None
 
+    @property
+    def bounds(self) -> tuple[bytes, bytes | None] | None:
+        """Its start and its stop; None if it is whole."""
+        return None if self.is_whole else (self.start, self.stop)
+
 
 NO_KEYS = KeyRange(0, b"", b"")
 """The range of an idle reduce task. The number of tasks is fixed before it is known how many the data needs."""

@@ -117,7 +117,7 @@ class Runner:
             if self._quota is not None:
                 path, limit, remedy, is_machines = self._quota
                 env.disk = DiskBudget(path, limit, self._slot, remedy, is_machines=is_machines)
-            paths = {one.name: env.run_file(one.name.encode(), spec.partition) for one in start.inputs}
+            paths = {one.name: env.run_file(one.name.encode(), spec.partition, spec.keys) for one in start.inputs}
             if lost := _missing(paths, start.inputs):
                 text = f"{len(lost)} outputs of earlier tasks are lost, including {lost[0][0]}"
                 return Outcome(failure=FailureClass.CORRUPT_INPUT, error="CorruptionError", text=text, lost_inputs=lost)

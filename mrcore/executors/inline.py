@@ -55,6 +55,11 @@ class Inline:
         self._steps = 0
         self._definitions: LoadedDefinitions | None = None
 
+    @staticmethod
+    def output_name(number: int, task: int) -> str:
+        """Returns the name of the file that a task of a step without a second half writes."""
+        return AttemptId(f"i{number}", 0, task, 0).task_name
+
     def run(self, step: Step, watcher: Watcher = NOBODY) -> Iterator[tuple[int, TaskResult]]:
         """See :meth:`mrcore.executors.base.Executor.run`."""
         name, self._steps = f"i{self._steps if step.number is None else step.number}", self._steps + 1

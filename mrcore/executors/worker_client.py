@@ -131,7 +131,7 @@ class WorkerClient:
             self._send(
                 wire.AttemptFailed(
                     attempt, generation, outcome.failure, outcome.error, outcome.text, outcome.user_traceback,
-                    outcome.traceback, outcome.record, printed, spans, (), pid, outcome.is_local_fault,
+                    outcome.traceback, outcome.record, printed, spans, (), pid, is_local_fault=outcome.is_local_fault,
                 )
             )  # fmt: skip
 

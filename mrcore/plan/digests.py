@@ -67,7 +67,9 @@ def _part(value: Any) -> bytes:
         except (UnicodeEncodeError, OverflowError):
             pass
     if isinstance(value, tuple):
-        return xxh3_128_digest((kind.__name__ + getattr(value, "decoding", "")).encode() + digest_of(value))
+        partition_filter = getattr(value, "partition_filter", None)  # of paths, as the decoding is
+        items = digest_of(value) if partition_filter is None else digest_of([*value, partition_filter])
+        return xxh3_128_digest((kind.__name__ + getattr(value, "decoding", "")).encode() + items)
     if kind is UserObject:
         return _part(value.value)
     if isinstance(value, msgspec.Struct):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import glob
 import itertools
 import math
@@ -215,15 +214,16 @@ def wanted_inputs(inputs: list[Input], columns: Iterable[Column], where: Sequenc
     by_folder = [column for column in columns if column.in_path]
     if not by_folder or not where:
         return inputs
-
-    @functools.cache
-    def is_wanted(folder: bytes) -> bool:
-        return _is_wanted(columns_in(folder.split(b"/")), by_folder, where)
-
-    return [source for source in inputs if is_wanted(source.path.rpartition(b"/")[0])]
+    wanted = wanted_folders({source.path.rpartition(b"/")[0] for source in inputs}, by_folder, where)
+    return [source for source in inputs if source.path.rpartition(b"/")[0] in wanted]
 
 
-def _is_wanted(texts: Mapping[str, str | None], columns: list[Column], where: Sequence[Expression]) -> bool:
+def wanted_folders(folders: Iterable[bytes], columns: Sequence[Column], where: Sequence[Expression]) -> set[bytes]:
+    """Returns the folders whose values of some partition columns may make all conditions true."""
+    return {folder for folder in folders if _is_wanted(columns_in(folder.split(b"/")), columns, where)}
+
+
+def _is_wanted(texts: Mapping[str, str | None], columns: Sequence[Column], where: Sequence[Expression]) -> bool:
     values: dict[str, Col | Lit] = {}
     for column in columns:
         try:

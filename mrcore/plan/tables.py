@@ -10,7 +10,7 @@ from mrcore.errors import InputError, StoreUnavailableError, UsageError, shown, 
 from mrcore.formats.discovery.content import check_rows_are_text
 from mrcore.formats.discovery.growing import without_incomplete_lines
 from mrcore.formats.discovery.inputs import EXPANSION, find_inputs, sampled
-from mrcore.formats.discovery.paths import options_of
+from mrcore.formats.discovery.paths import like, options_of
 from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, Parquet, file_format, open_columnar
 from mrcore.notes import note
 from mrcore.plan.nodes import Table
@@ -131,12 +131,16 @@ def _folders(
         return {}
     from mrcore.plan.folder_columns import find_folder_columns, may_have_folder_columns
 
+    if options_of(paths).partition_filter is not None:  # the types follow from the names of all partitions
+        paths = like(paths, paths)
+        paths.partition_filter = None
+        inputs = find_inputs(paths, raw=True)
     if not stated:
         return {column.name: column for column in find_folder_columns(paths, inputs, types, inside)}
     kinds = {column.name: column.type for column in stated}
     if not may_have_folder_columns(paths):
         return {}
-    found = find_folder_columns(paths, find_inputs(paths), kinds)
+    found = find_folder_columns(paths, find_inputs(paths, raw=True), kinds)
     return {column.name: column for column in found if column.name in kinds}
 
 

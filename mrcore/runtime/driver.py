@@ -189,6 +189,7 @@ def _run_ends(
             outputs = execution.commit(jobs * 2, counters * 2, skipped)[:1]
         _fill_caches(steps)  # before the scope ends, because that removes the files
         used = {"memory_peak": steps.counters.memory_peak, "tmp_peak": execution.disk.peak}
+        used |= getattr(steps.executor, "network_bytes", {})
         execution.done(steps.counters.counted(
             sum(delivery.records for delivery in steps.deliveries.values()),
             sum(delivery.bytes for delivery in steps.deliveries.values()),

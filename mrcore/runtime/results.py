@@ -38,6 +38,8 @@ class JobResult(NamedTuple):
         counters: the job's counters; see :mod:`mrcore.runtime.counters`.
         seconds: the time of each phase, and the ``total``.
         used: ``memory_peak``, the most bytes that a task held; ``tmp_peak``, the most bytes of intermediate files.
+            On a cluster also ``network_between_workers`` and ``network_to_driver``: the bytes of task outputs that were
+            fetched, also for attempts that failed or lost. Unlike the counters, these depend on where tasks ran.
         plan: how the job was run: workers, memory, splits.
         id: the job's name in the history (``mrcore jobs``); empty if it has none.
         was_complete: whether an earlier run had completed the output, so that nothing was run.

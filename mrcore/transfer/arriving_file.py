@@ -37,7 +37,7 @@ class ArrivingFile:
     def __init__(self, folder: bytes, wanted: Input, *, sync: bool = False) -> None:
         name = (wanted.target or wanted.name).encode()
         self._wanted, self._sync = wanted, sync
-        self.path = os.path.join(folder, name if wanted.partition == WHOLE else slice_name(name, wanted.partition))
+        self.path = os.path.join(folder, name if wanted.partition == WHOLE else slice_name(name, *wanted.portion))
         self._part = self.path + b".part"
         self._check = xxh3_64() if wanted.check else None
         self.written = self.taken = 0

@@ -148,8 +148,9 @@ class FetchConnection:
         names = [one.name for one in ask.inputs]
         self._asks[self._asked] = ask
         self._asked += 1
-        partition = ask.inputs[0].partition
-        self._peer.sendall(self._end.ask(partition, names, ask.offset, ask.bytes_max, proofs=self._proofs))
+        first = ask.inputs[0]
+        request = self._end.ask(first.partition, names, ask.offset, ask.bytes_max, proofs=self._proofs, keys=first.keys)
+        self._peer.sendall(request)
 
     def answer(self) -> tuple[Input, Answer]:
         """Returns what the holder says about the file that is due; its bytes follow.

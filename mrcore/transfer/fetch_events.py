@@ -14,7 +14,11 @@ from mrcore.wire.fetch_messages import WHOLE
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.storage.intermediate.run_slices import Keys
     from mrcore.wire.cluster_fields import InputFile
+
+    Portion = tuple[int, Keys | None]  # of an output: a partition or WHOLE, and a key range of that partition
+    InputKey = tuple[str, int, Keys | None]  # the name of a task, and a portion of its output
 
 
 class Place(NamedTuple):
@@ -40,6 +44,7 @@ class Input(NamedTuple):
         target: the name that it gets here, as specs have it (:mod:`mrcore.engine.needs`); empty: the same.
         digest: of the whole output (:mod:`mrcore.storage.outputs.output_digests`), if workers have agreed on it; else
             empty.
+        keys: the range of the partition that the slice has; None: all of it.
     """
 
     name: str
@@ -49,20 +54,26 @@ class Input(NamedTuple):
     check: bytes = b""
     target: str = ""
     digest: bytes = b""
+    keys: Keys | None = None
 
     @property
-    def key(self) -> tuple[str, int]:
+    def portion(self) -> Portion:
+        """What is fetched of the file."""
+        return self.partition, self.keys
+
+    @property
+    def key(self) -> InputKey:
         """What the outputs of all attempts of a task have in common: the name without the attempt's number."""
         words = self.name.split(".")
         if words[3:] and words[3].isdecimal():
             del words[3]
-        return ".".join(words), self.partition
+        return ".".join(words), self.partition, self.keys
 
 
-def input_of(file: InputFile, partition: int) -> Input:
+def input_of(file: InputFile, partition: int, keys: Keys | None = None) -> Input:
     """Returns what to fetch of an output."""
     size, check = (file.size_bytes, file.check) if partition == WHOLE else (None, b"")
-    return Input(file.name, partition, places_of(file), size, check, digest=file.digest)
+    return Input(file.name, partition, places_of(file), size, check, digest=file.digest, keys=keys)
 
 
 # ---- events ------------------------------------------------------------------------------------
@@ -77,7 +88,7 @@ class InputsAdded(NamedTuple):
 class FilesRemoved(NamedTuple):
     """Files that were stored are no longer there. They may be wanted again."""
 
-    keys: tuple[tuple[str, int], ...]
+    keys: tuple[InputKey, ...]
 
 
 class StillWanted(NamedTuple):
@@ -161,7 +172,7 @@ class Ask(NamedTuple):
     """Send a request. Others may be before it on the connection.
 
     Attributes:
-        inputs: all of one partition.
+        inputs: all of one partition and key range.
         offset: the first byte that is wanted of the first file; what comes before it is written, or is still to come on
             this connection.
         bytes_max: the answer ends when it has so many bytes of files.

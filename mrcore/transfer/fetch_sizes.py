@@ -65,7 +65,7 @@ class RequestSizes:
                 continue
             name_bytes += len(file.input.name) + 3
             fits = len(files) < min(count, NAMES_MAX) and name_bytes <= NAMES_BYTES_MAX
-            if not fits or file.written or file.input.partition != first.input.partition:
+            if not fits or file.written or file.input.portion != first.input.portion:
                 break
             files.append(file)
         return files

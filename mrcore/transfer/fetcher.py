@@ -54,6 +54,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from mrcore.storage.intermediate.budget import DiskBudget
+    from mrcore.transfer.fetch_events import InputKey
 
 END_S = 0.08  # in which threads have to end; one that looks up a name may take longer, and does nothing afterwards
 _REFUSALS = {Kind.MISSING: LossReason.MISSING, Kind.DAMAGED: LossReason.CORRUPT}
@@ -116,8 +117,8 @@ class Fetcher:
         self._lock = threading.RLock()
         self._has_deadline = threading.Condition(self._lock)
         self._links: dict[int, _Link] = {}
-        self._files: dict[tuple[str, int], ArrivingFile] = {}
-        self._hedged: dict[tuple[str, int], bool] = {}  # files that were asked for, and whether of two holders at once
+        self._files: dict[InputKey, ArrivingFile] = {}
+        self._hedged: dict[InputKey, bool] = {}  # files that were asked for, and whether of two holders at once
         self._fetched: list[Fetched] = []
         self._news: deque[Fetched | ReportLost | MrcoreError] = deque()
         self._spare = 0  # bytes that were taken from the budget, and for no file yet

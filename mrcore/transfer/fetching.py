@@ -33,6 +33,10 @@ from mrcore.transfer.fetch_hedges import Hedges
 from mrcore.transfer.fetch_ledger import Connection, File, FileState, Holder, Request
 from mrcore.transfer.fetch_sizes import IN_FLIGHT_MAX, RequestSizes
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.transfer.fetch_events import InputKey
+
 BUSY_PAUSES_NS = (100_000_000, 2_000_000_000)  # the least and the most that a holder may ask for
 BUSY_NS = 60_000_000_000  # a holder that is busy for longer counts as one that does not answer
 DAMAGES_MAX = 2
@@ -52,7 +56,7 @@ class Fetching:
     ) -> None:
         self._sizes = RequestSizes(in_flight_max)
         self._asking = Asking(self._sizes, hedges or Hedges(), holders_max, self._release)
-        self._files: dict[tuple[str, int], File] = {}
+        self._files: dict[InputKey, File] = {}
 
     @property
     def deadline_ns(self) -> int | None:
@@ -66,7 +70,8 @@ class Fetching:
             for told in event.inputs:
                 self._add(told)
         elif isinstance(event, FilesRemoved):
-            self._files = {key: file for key, file in self._files.items() if key not in event.keys}
+            for key in event.keys:
+                self._files.pop(key, None)
         elif isinstance(event, StillWanted):
             file = self._files.get(event.input.key)
             if file is not None and file.state is FileState.LOST and file.input == event.input:

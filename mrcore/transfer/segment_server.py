@@ -242,7 +242,7 @@ def _send_files(out: Outgoing, end: ServerEnd, request: Request, folder: bytes, 
     """Answers a request for outputs; returns how many bytes of them it has sent."""
     offset, left = request.fetch.offset, request.fetch.bytes_max
     for place, name in enumerate(request.fetch.names):
-        found = file.open(folder, name, request.fetch.partition)
+        found = file.open(folder, name, request.fetch.partition, request.fetch.keys)
         if isinstance(found, Kind):
             out.put(end.answer(request, place, found))
         else:

@@ -24,6 +24,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from mrcore.storage.intermediate.run_slices import Keys, Piece
+
 COPY = b".copy"
 """Stands behind the name of a copy of another worker's output. Attempts here must not take the copy for the output,
 because they may have been given slices of it before the copy came."""
@@ -31,7 +33,6 @@ because they may have been given slices of it before the copy came."""
 DIGESTS_MAX = 1 << 20
 """Most digests of partitions that a server remembers: some 80 MiB."""
 
-Piece = bytes | tuple[int, int]  # bytes that are in no file, or offset and size of a range
 
 
 class Content(NamedTuple):
@@ -86,7 +87,7 @@ class ServedFile:
     def __init__(self, proofs: Proofs) -> None:
         self._proofs = proofs
         self._stack = contextlib.ExitStack()
-        self._what: tuple[bytes, str, int] | None = None
+        self._what: tuple[bytes, str, int, Keys | None] | None = None
         self._content: Content | None = None
         self._path = b""
 
@@ -95,9 +96,9 @@ class ServedFile:
         self._what = None
         self._stack.close()
 
-    def open(self, folder: bytes, name: str, partition: int) -> Content | Kind:
+    def open(self, folder: bytes, name: str, partition: int, keys: Keys | None = None) -> Content | Kind:
         """Returns the content of a file, until the next one is opened; MISSING or DAMAGED if there is none."""
-        if self._content is not None and self._what == (folder, name, partition):
+        if self._content is not None and self._what == (folder, name, partition, keys):
             return self._content
         self.close()
         if not is_output(name):
@@ -106,12 +107,12 @@ class ServedFile:
         if not os.path.lexists(path):
             path += COPY
         try:
-            self._content = self._open_whole(path) if partition == WHOLE else self._open_slice(path, partition)
+            self._content = self._open_whole(path) if partition == WHOLE else self._open_slice(path, partition, keys)
         except InputError:
             return Kind.MISSING  # or not ours, or not readable: the task that wrote it has to run again
         except CorruptionError:
             return Kind.DAMAGED
-        self._what, self._path = (folder, name, partition), path
+        self._what, self._path = (folder, name, partition, keys), path
         return self._content
 
     def prove(self, partition: int) -> bytes:
@@ -125,9 +126,9 @@ class ServedFile:
             size = os.fstat(fd).st_size
         return Content(fd, size, ((0, size),))
 
-    def _open_slice(self, path: bytes, partition: int) -> Content:
+    def _open_slice(self, path: bytes, partition: int, keys: Keys | None) -> Content:
         reader = self._stack.enter_context(RunReader(path))
-        found = slice_of(reader, partition)
+        found = slice_of(reader, partition, keys)
         return Content(reader.fileno(), found.size, (found.head, *found.ranges, found.tail))
 
 

@@ -155,6 +155,7 @@ class AttemptFinished(_AttemptMessage, frozen=True, tag="attempt_finished"):
     spans: Spans = ()
     fetches: Fetches = ()
     pid: Count = 0  # of the process that ran it, if that is not the worker itself
+    fetched_bytes: Bytes = 0  # of outputs that have come over the network for it
 
 
 class AttemptFailed(_AttemptMessage, frozen=True, tag="attempt_failed"):
@@ -170,6 +171,7 @@ class AttemptFailed(_AttemptMessage, frozen=True, tag="attempt_failed"):
     spans: Spans = ()
     fetches: Fetches = ()
     pid: Count = 0
+    fetched_bytes: Bytes = 0
     is_local_fault: bool = False  # this machine lacks something, such as the input, and another one may succeed
 
 

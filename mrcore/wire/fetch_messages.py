@@ -66,6 +66,9 @@ BODY_BYTES_MAX = REQUEST_BYTES_MAX - 256  # of what members say
 PARTITIONS_MAX = 1 << 31
 PIECE_BYTES_MAX = 56 << 10  # of a part, in one request
 
+RANGE_KEY_BYTES_MAX = 1 << 10  # the bounds of ranges come from samples, which have at most 256 bytes
+_Key = Annotated[bytes, msgspec.Meta(max_length=RANGE_KEY_BYTES_MAX)]
+
 _HEAD = struct.Struct("<BQ")
 ANSWER_BYTES = _HEAD.size + MAC_BYTES
 _REQUEST, _REPLY = b"\x01", b"\x02"  # directions, in the MACs
@@ -84,6 +87,7 @@ class Fetch(msgspec.Struct, frozen=True, array_like=True, tag="fetch"):
     names: Annotated[tuple[Name, ...], msgspec.Meta(min_length=1, max_length=NAMES_MAX)]
     offset: Bytes  # the first byte that is wanted of the first file
     bytes_max: Annotated[int, msgspec.Meta(ge=1, le=INT64_MAX)]  # the answer ends when it has so many bytes of files
+    keys: tuple[_Key, _Key | None] | None = None  # only these of the partition: from the first, up to the second
 
 
 class Prove(Fetch, frozen=True, array_like=True, tag="prove"):
@@ -271,11 +275,12 @@ class ReaderEnd:
         self._seals = Seals(self._nonce, nonce_of(greeting), self._binding)
 
     def ask(
-        self, partition: int, names: Sequence[str], offset: int, bytes_max: int, *, proofs: bool = False
-    ) -> bytes:
+        self, partition: int, names: Sequence[str], offset: int, bytes_max: int, *, proofs: bool = False,
+        keys: tuple[bytes, bytes | None] | None = None,
+    ) -> bytes:  # fmt: skip
         """Returns a request as bytes to send."""
         kind = Prove if proofs else Fetch
-        return self._send(kind(self._job, partition, tuple(names), offset, bytes_max))
+        return self._send(kind(self._job, partition, tuple(names), offset, bytes_max, keys))
 
     def give(self, part: int, upload: str, size: int, data: bytes, check: bytes = b"") -> bytes:
         """Returns a request that gives a piece of a part, as bytes to send; see :class:`Store`."""

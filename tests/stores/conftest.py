@@ -12,6 +12,8 @@ from collections.abc import Iterator
 
 import pytest
 
+from mrcore.storage.inputs.attachments import STORES_VARIABLE
+from mrcore.storage.stores import access, retries
 from tests.net.ports import reserved_port
 from tests.stores import servers
 from tests.stores.proxy import Proxy
@@ -90,3 +92,15 @@ def proxy(minio: servers.S3) -> Iterator[Proxy]:
     """A proxy in front of MinIO. Its clients need ``minio.env | {"AWS_ENDPOINT_URL": proxy.endpoint}``."""
     with Proxy(minio.endpoint) as proxy:
         yield proxy
+
+
+@pytest.fixture
+def bucket(minio, proxy, shell, monkeypatch):
+    """A prefix that this process and commands reach through the proxy. Retries in this process hardly pause."""
+    server = minio.fresh()
+    shell.env |= server.env | {"AWS_ENDPOINT_URL": proxy.endpoint}
+    for name, value in (server.env | {"AWS_ENDPOINT_URL": proxy.endpoint, STORES_VARIABLE: ""}).items():
+        monkeypatch.setenv(name, value)
+    monkeypatch.setattr(retries, "FIRST_PAUSE_S", 0.001)
+    access.refresh()
+    return server

@@ -21,9 +21,10 @@ import contextlib
 import json
 import select
 import socket
+import struct
 import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any, BinaryIO, NamedTuple, Self
@@ -88,13 +89,13 @@ class Proxy:
         most_in_flight: the most requests that were unanswered at one time.
     """
 
-    def __init__(self, upstream: str) -> None:
+    def __init__(self, upstream: str, host: str = "127.0.0.1") -> None:
         parts = urlsplit(upstream)
         if parts.scheme != "http" or parts.hostname != "127.0.0.1":
             raise ValueError(f"{upstream} is not an endpoint at http://127.0.0.1")
         self._upstream = ("127.0.0.1", parts.port)
-        self._listener = socket.create_server(("127.0.0.1", 0), backlog=1024)
-        self.endpoint = f"http://127.0.0.1:{self._listener.getsockname()[1]}{parts.path}"
+        self._listener = socket.create_server((host, 0), backlog=1024)
+        self.endpoint = f"http://{host}:{self._listener.getsockname()[1]}{parts.path}"
         self.requests: list[Request] = []
         self.most_in_flight = self._in_flight = 0
         self._rules: list[Rule] = []
@@ -109,10 +110,21 @@ class Proxy:
         """Waits before it forwards the request."""
         return self._add("delay", seconds, which)
 
-    def answer(self, status: int, code: str, message: str = "", **which: Any) -> Rule:
+    def answer(
+        self, status: int, code: str, message: str = "", headers: Mapping[str, str] | None = None, **which: Any
+    ) -> Rule:
         """Answers with an error in S3's form, such as 503 SlowDown, without forwarding."""
         error = f"<Error><Code>{code}</Code><Message>{escape(message or code)}</Message></Error>"
-        return self._add("answer", (status, f'<?xml version="1.0" encoding="UTF-8"?>\n{error}'.encode()), which)
+        body = f'<?xml version="1.0" encoding="UTF-8"?>\n{error}'.encode()
+        return self._add("answer", (status, body, headers or {}), which)
+
+    def add_headers(self, headers: Mapping[str, str], **which: Any) -> Rule:
+        """Puts headers into the server's answer, in the place of those with the same names."""
+        return self._add("headers", headers, which)
+
+    def reset_connection(self, **which: Any) -> Rule:
+        """Resets the connection without forwarding."""
+        return self._add("reset", None, which)
 
     def drop(self, **which: Any) -> Rule:
         """Closes the connection without forwarding."""
@@ -222,6 +234,12 @@ class _Head(NamedTuple):
     def is_chunked(self) -> bool:
         return "chunked" in self.headers.get("transfer-encoding", "").lower()
 
+    def with_headers(self, headers: Mapping[str, str]) -> _Head:
+        replaced = tuple(f"{name.lower()}:".encode() for name in headers)
+        lines = [line for line in self.raw.split(b"\r\n")[:-2] if not line.lower().startswith(replaced)]
+        lines += [f"{name}: {value}".encode() for name, value in headers.items()]
+        return self._replace(raw=b"\r\n".join([*lines, b"", b""]))
+
     @property
     def closes(self) -> bool:
         return "HTTP/1.0" in self.words or self.headers.get("connection", "").lower() == "close"
@@ -264,6 +282,11 @@ class _Peer:
         poll = select.poll()
         poll.register(self.sock, select.POLLRDHUP)
         return bool(poll.poll(0))
+
+    def reset(self) -> None:
+        self.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        self._file.close()
+        self.sock.close()
 
     def close(self) -> None:
         _shut_down(self.sock)
@@ -325,13 +348,17 @@ class _Connection(threading.Thread):
                 self._pause(rule.value)
             elif rule.kind == "hold":
                 self._stall(rule)
-        if "drop" in faults:
+        if "reset" in faults:
+            self._client.reset()
+        if "drop" in faults or "reset" in faults:
             return False
         if "answer" in faults:
             self._upload(request, head, None)
             self._refuse(request, *faults["answer"].value)
             return not head.closes
         answer = self._forward(request, head)
+        if "headers" in faults:
+            answer = answer.with_headers(faults["headers"].value)
         for rule in rules:
             if rule.kind == "after":
                 self._proxy._call(rule.value, request)
@@ -360,8 +387,9 @@ class _Connection(threading.Thread):
                 with contextlib.suppress(ConnectionError):
                     server.sendall(piece.data)
 
-    def _refuse(self, request: Request, status: int, body: bytes) -> None:
+    def _refuse(self, request: Request, status: int, body: bytes, headers: Mapping[str, str]) -> None:
         head = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\nContent-Type: application/xml\r\n"
+        head += "".join(f"{name}: {value}\r\n" for name, value in headers.items())
         head += f"Content-Length: {len(body)}\r\n\r\n"
         body = b"" if request.method == "HEAD" else body
         request.status, request.bytes_down = status, len(body)

@@ -249,7 +249,7 @@ def test_new_places_may_be_told_at_any_time(moods, files, seed):
     for _ in range(3 * len(files)):
         at = world.rng.randrange(len(files))
         attempt = max(last.get(at, 1), world.rng.randint(1, 3))
-        was_stored = (f"p0.0.{at}", 3) in world.stored
+        was_stored = (f"p0.0.{at}", 3, None) in world.stored
         names = world.rng.sample([f"h{number}" for number in range(12)], 2)
         lost[at] = len(world.lost)
         told(world, wanted(f"p0.0.{at}.{attempt}", *names))

@@ -10,9 +10,13 @@ from mrcore.cli.arguments.options import add_form
 from mrcore.cli.parser import Parser
 from mrcore.errors import UsageError
 from mrcore.formats.registry import COLUMNAR
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from mrcore.formats.discovery.paths import Paths
     from mrcore.plan.nodes import Scan, Table
 
 
@@ -52,11 +56,13 @@ def add_folders(parser: Parser) -> None:
     )  # fmt: skip
 
 
-def rows_of(arguments: argparse.Namespace) -> Table:
-    """Returns the plan node that reads the rows, as the arguments of :func:`add_rows` say."""
+def rows_of(arguments: argparse.Namespace, where: Sequence[str] = ()) -> Table:
+    """Returns the plan node that reads the rows, as the arguments of :func:`add_rows` say.
+
+    Args:
+        where: conditions that the caller applies to all rows. Of a store, only partitions that may meet them are read.
+    """
     from mrcore.formats.arrow.arrow_library import NumPy
-    from mrcore.formats.table_formats import format_of
-    from mrcore.plan.tables import columnar_table, csv_table, json_table
 
     if arguments.requests.is_installed:  # no command that gets here runs user functions
         NumPy.is_wanted = False
@@ -66,8 +72,23 @@ def rows_of(arguments: argparse.Namespace) -> Table:
         if not name:
             raise UsageError(f"--type {one}: write COLUMN=TYPE, such as amount=float")
         types[name] = kind
+    paths = input_paths(arguments, is_table=True)
+    infer = functools.partial(_table_of, arguments, types)
+    if where and paths and all(map(is_url, paths)):
+        from mrcore.cli.rows.condition import partition_conditions
+        from mrcore.plan.partition_filter import filtered_table, partition_table
+
+        if (partitions := partition_table(paths, types)) is not None:
+            return filtered_table(paths, infer, partitions, partition_conditions(where, partitions))
+    return infer(paths)
+
+
+def _table_of(arguments: argparse.Namespace, types: Mapping[str, str], paths: Paths) -> Table:
+    from mrcore.formats.table_formats import format_of
+    from mrcore.plan.tables import columnar_table, csv_table, json_table
+
     nulls = tuple([one if isinstance(one, str) else "--" for one in arguments.null])  # old argparse drops that value
-    paths, raw = input_paths(arguments, is_table=True), arguments.compression == "none"
+    raw = arguments.compression == "none"
     form = arguments.format or format_of(paths, raw=raw)
     given = [option for option in csv_options_in(arguments) if (form, option) != ("jsonl", "--null")]
     if form != "csv" and given:

@@ -228,6 +228,8 @@ def _print_json(graph: StageGraph, arguments: argparse.Namespace, result: JobRes
         **json_of_paths(result.outputs),
         "was_complete": result.was_complete,
     }
+    if "network_to_driver" in result.used:
+        about["network"] = {way: result.used[f"network_{way}"] for way in ("between_workers", "to_driver")}
     if result.number is not None:
         about["result"] = result.number
     elif arguments.output is None:
@@ -244,8 +246,11 @@ def _say(result: JobResult, tokens: str) -> None:
     rate = counters["bytes_in"] / 1e6 / max(seconds["total"], 1e-9)
     phases = [name for name in seconds if name not in ("plan", "map", "reduce", "commit", "total")] or ["map", "reduce"]
     times = ", ".join([f"{name} {seconds.get(name, 0):.3f}" for name in phases])
+    network = ""
+    if "network_to_driver" in result.used:
+        network = f", {result.used['network_between_workers']:,} bytes between workers"
     write_note(
         f"mrcore: {what}, {counters['records_out']:,} lines; {counters['bytes_in']:,} bytes in "
         f"{seconds['total']:.3f} s ({rate:,.1f} MB/s): {times}; {counters['spills']:,} spills, "
-        f"{result.used['tmp_peak']:,} bytes of intermediate files"
+        f"{result.used['tmp_peak']:,} bytes of intermediate files{network}"
     )

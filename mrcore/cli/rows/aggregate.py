@@ -93,7 +93,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         names = [name for name, _ in found]
         twice = next(name for name in names if names.count(name) > 1)
         raise UsageError(f"duplicate result name {twice!r}: rename one, as in NAME=sum:COLUMN")
-    rows = Dataset[object](rows_of(arguments))
+    rows = Dataset[object](rows_of(arguments, arguments.where))
     columns = [column.name for column in fields_of(rows.plan) or ()]
     by = _split(arguments.by, columns)
     if twice := next((name for name in by if by.count(name) > 1), ""):

@@ -13,6 +13,7 @@ From the loosest binding to the tightest::
 
 from __future__ import annotations
 
+import contextlib
 import operator
 import re
 
@@ -23,8 +24,11 @@ from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
+    from collections.abc import Callable, Collection, Iterable, Mapping
     from typing import Any
+
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.plan.nodes import Table
 
 DEPTH_MAX = 50  # of nested parentheses and signs
 QUOTED_MAX = 30  # characters of the condition that an error quotes
@@ -72,6 +76,23 @@ def parse_condition(text: str, columns: Collection[str], check: Callable[[Expr],
         UsageError: the condition is invalid. The error says at which character.
     """
     return _Parser(text, columns, check).whole()
+
+
+def partition_conditions(texts: Iterable[str], partitions: Table) -> list[Expression]:
+    """Returns the terms of some conditions that need only partition columns, while the other columns are unknown.
+
+    Every name is taken for a column. So a term that could mean something else is left out.
+    """
+    from mrcore.plan.partition_filter import conditions_on
+
+    terms: list[Expression] = []
+    for text in texts:
+        tokens = [_Token(str(match.lastgroup), match[0], match.start()) for match in _TOKEN.finditer(text)]
+        names = {token.content for token in tokens if token.kind in ("word", "quoted", "name")}
+        columns = names - {*_KEYWORDS}
+        with contextlib.suppress(UsageError):  # it is reported when the columns are known
+            terms += conditions_on(partitions, parse_condition(text, columns, lambda _: None).made)[0]
+    return terms
 
 
 class _Parser:

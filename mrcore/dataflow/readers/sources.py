@@ -16,6 +16,7 @@ from mrcore.executors.job_modules import COLUMNAR, ROWS
 from mrcore.executors.local.early import start_for_native, start_for_objects
 from mrcore.formats.discovery.paths import Paths, table_paths, text_paths
 from mrcore.notes import rewritten_notes
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -188,7 +189,7 @@ def read_csv(
         errors,
     )  # fmt: skip
     stated, raw = _types(types), is_raw(compression)
-    infer = functools.partial(csv_table, found, options, stated, raw, _given(schema), may_grow=follow)
+    infer = functools.partial(csv_table, options=options, types=stated, raw=raw, schema=_given(schema), may_grow=follow)
     said = {name: value for name, value in options._asdict().items() if value != getattr(CsvOptions(), name)}
     return _table(found, infer, "csv", stated, said, is_stated=schema is not None, raw=raw)
 
@@ -232,7 +233,7 @@ def read_jsonl(
 
     stated, raw, nulls = _types(types), is_raw(compression), (nulls,) if isinstance(nulls, str) else tuple(nulls)
     infer = functools.partial(
-        json_table, found, stated, raw, _given(schema), may_grow=follow, duplicates=duplicates, nulls=nulls
+        json_table, types=stated, raw=raw, schema=_given(schema), may_grow=follow, duplicates=duplicates, nulls=nulls
     )
     said = {"duplicates": duplicates, "nulls": nulls}
     return _table(found, infer, "jsonl", stated, said, is_stated=schema is not None, raw=raw)
@@ -356,24 +357,30 @@ def _columnar(paths: Paths, name: str, schema: Schema | None, **options: Any) ->
     form = columnar_form(name, **options)
     # A stream's state keeps these arguments, and earlier releases kept none.
     said = {} if form == columnar_form(name) else options
-    infer = functools.partial(columnar_table, paths, form, find_columns, _given(schema), may_grow=paths.is_followed)
+    infer = functools.partial(
+        columnar_table, form=form, find=find_columns, schema=_given(schema), may_grow=paths.is_followed
+    )
     return _table(paths, infer, name, {}, said, is_stated=schema is not None)
 
 
 def _table(
-    paths: Paths, infer: Callable[[], Table], form: str, types: Mapping[str, str], said: Mapping[str, object], *,
+    paths: Paths, infer: Callable[[Paths], Table], form: str, types: Mapping[str, str], said: Mapping[str, object], *,
     is_stated: bool, raw: bool = False,
 ) -> Dataset[dict[str, Any]]:  # fmt: skip
     """Returns the dataset of a reader. ``said`` has its arguments that say how files hold rows."""
     if not paths.is_followed:
         start_for_objects(paths, ROWS if form in ("csv", "jsonl") else COLUMNAR)
-        return _dataset(infer())
+        if paths and all(map(is_url, paths)):
+            from mrcore.dataflow.readers.partitioned_rows import read_objects
+
+            return read_objects(paths, infer, types)
+        return _dataset(infer(paths))
     from mrcore.dataflow.readers.followed_tables import InferredTable, followed
 
     arguments = repr([*sorted(types.items()), *said.items()])
     if not is_stated:
-        return InferredTable(paths, infer, form, types, arguments, raw=raw).dataset()
-    table = infer()
+        return InferredTable(paths, functools.partial(infer, paths), form, types, arguments, raw=raw).dataset()
+    table = infer(paths)
     return followed(table, {column.name: column.type for column in table.columns}, arguments)
 
 

@@ -65,6 +65,9 @@ class ArrivingOutputs:
         taker: hears of them.
         tls: for connections to the workers' data ports.
         hedge: ask others for outputs that are late.
+
+    Attributes:
+        fetched_bytes: of all outputs that have come over the network.
     """
 
     def __init__(
@@ -72,6 +75,7 @@ class ArrivingOutputs:
         hedge: bool = True,
     ) -> None:  # fmt: skip
         self._hedge = hedge
+        self.fetched_bytes = 0
         self._folder, self._loop, self._taker, self._tls, self._sync = folder, loop, taker, tls, sync
         self._fetchers: dict[str, Fetcher] = {}  # by step
         self._listed: dict[AttemptId, _Listed] = {}
@@ -119,6 +123,8 @@ class ArrivingOutputs:
         if isinstance(news, MrcoreError):
             self._taker.stuck(news)
             return
+        if isinstance(news, Fetched):
+            self.fetched_bytes += news.size
         name, mark, _ = news.input.name.partition(".part-")
         output = parse_attempt(name)
         if output.job not in self._fetchers:

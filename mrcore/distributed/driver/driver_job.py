@@ -118,6 +118,7 @@ class DriverJob:
         self._reports = AttemptReports(watcher, self._tasks, shown_attempt)
         self._warned: set[str] = set()  # workers' notes of libraries
         self._workers: dict[str, str] = {}  # their hosts
+        self._fetched_by_workers = 0  # bytes
         self._faulty: set[str] = set()  # workers of whose local faults the user was told
         self._latest: dict[tuple[str, int, int], AttemptId] = {}  # by task, the attempt that began last
         self._blobs: dict[str, bytes] = {}  # by name, the path of the file
@@ -133,6 +134,11 @@ class DriverJob:
         self._link = self._cluster.link(self._loop, opening, self)
 
     # ---- what the executor wants ----------------------------------------------------------------
+
+    @property
+    def network_bytes(self) -> dict[str, int]:
+        """How many bytes of outputs have gone from workers to workers, and to this process. Any thread may ask."""
+        return {"network_between_workers": self._fetched_by_workers, "network_to_driver": self._arriving.fetched_bytes}
 
     def offer(self, blobs: dict[str, bytes]) -> None:
         """Names files that the coordinator may ask for."""
@@ -300,6 +306,7 @@ class DriverJob:
             case said.AttemptFailed() | said.AttemptFinished():
                 was_stopped = isinstance(message, said.AttemptFailed) and message.failure is FailureClass.CANCELLED
                 self._reports.end(message, stamp, was_stopped=was_stopped)
+                self._fetched_by_workers += message.fetched_bytes
                 if isinstance(message, said.AttemptFailed) and message.is_local_fault:
                     self._warn_of_fault(message, worker)
             case said.Heartbeat():

@@ -132,6 +132,16 @@ class ClusterExecutor:
         """See :meth:`mrcore.executors.base.Executor.is_done`."""
         return self._runs.is_there(number)
 
+    @property
+    def network_bytes(self) -> dict[str, int]:
+        """See :attr:`mrcore.distributed.driver.driver_job.DriverJob.network_bytes`."""
+        return self._job.network_bytes
+
+    @property
+    def allows_driver_tasks(self) -> bool:
+        """Whether a part of the result may be made by the driver. Verified ones have to come from workers."""
+        return not (self._cluster.verify_tasks or self._cluster.proves)
+
     def grow(self, workers: int) -> None:
         """Does nothing: the workers are those of the cluster."""
 

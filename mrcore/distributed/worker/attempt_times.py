@@ -23,11 +23,16 @@ M = TypeVar("M", bound=AttemptFinished | AttemptFailed)
 
 
 class AttemptTimes:
-    """The times of one attempt, which begins when this object is made."""
+    """The times of one attempt, which begins when this object is made.
+
+    Attributes:
+        fetched_bytes: of outputs that have come over the network for it.
+    """
 
     def __init__(self) -> None:
         self._began_ns = time.monotonic_ns()
         self._staged_ns = 0
+        self.fetched_bytes = 0
         self._wanted: dict[str, int] = {}  # by task, since when its output is being fetched
         self._fetches: dict[str, tuple[str, int, int, int, bool, str]] = {}  # by holder
 
@@ -65,7 +70,9 @@ class AttemptTimes:
         spans = [("stage_input", 0, self._staged_ns)] if self._staged_ns else []
         spans += [(name, min(start, end) + shift_ns, end + shift_ns) for name, start, end in report.spans]
         fetches = sorted(self._fetches.values(), key=lambda one: (bool(one[5]), one[2]))[-FETCHES_MAX:]
-        return msgspec.structs.replace(report, spans=tuple(spans[:SPANS_MAX]), fetches=tuple(fetches))
+        return msgspec.structs.replace(
+            report, spans=tuple(spans[:SPANS_MAX]), fetches=tuple(fetches), fetched_bytes=self.fetched_bytes
+        )
 
     def _now_ns(self) -> int:
         return time.monotonic_ns() - self._began_ns

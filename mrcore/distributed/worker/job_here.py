@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.worker.job_attempts import JobAttempts
     from mrcore.distributed.worker.place import Place
     from mrcore.distributed.worker.step_contexts import IndexedStepContext
+    from mrcore.transfer.fetch_events import InputKey, Portion
     from mrcore.wire.cluster_fields import JobKey
 
 IDLE_S = 1.0
@@ -77,8 +78,8 @@ class JobHere:
         self._places: dict[tuple[str, tuple[bytes, ...]], tuple[bytes, ...]] = {}  # of modules, by context and driver's
         self._fetchers: dict[str, Fetcher] = {}  # by step
         self._keys: dict[str, bytes] = {}  # by step
-        self._slices: dict[AttemptId, list[tuple[str, int]]] = {}  # which nobody else needs when the attempt has ended
-        self._fetched: dict[tuple[str, int], tuple[str, Fetched]] = {}  # by task and partition: of which step
+        self._slices: dict[AttemptId, list[InputKey]] = {}  # which nobody else needs when the attempt has ended
+        self._fetched: dict[InputKey, tuple[str, Fetched]] = {}  # each with its step
 
     # ---- what the coordinator wants -----------------------------------------------------------
 
@@ -114,13 +115,13 @@ class JobHere:
         wanted: dict[str, list[Input]] = {}
         for file in inputs:
             output = parse_attempt(file.name)
-            partition = waiting.partition_of(output)
-            if partition is None:
+            portion = waiting.portion_of(output)
+            if portion is None:
                 continue
-            if (found := self._find(output, partition)) is not None:
-                self._give(attempt, found[0], partition, found[1])
+            if (found := self._find(output, portion)) is not None:
+                self._give(attempt, found[0], portion, found[1])
                 continue
-            wanted.setdefault(output.job, []).append(input_of(file, partition))
+            wanted.setdefault(output.job, []).append(input_of(file, *portion))
             waiting.coming.add(output.task_name)
             self._times[attempt].want(output.task_name)
         for step, some in wanted.items():
@@ -231,12 +232,12 @@ class JobHere:
 
     # ---- outputs of other workers -----------------------------------------------------------------
 
-    def _find(self, output: AttemptId, partition: int) -> tuple[AttemptId, bytes] | None:
+    def _find(self, output: AttemptId, portion: Portion) -> tuple[AttemptId, bytes] | None:
         """Returns an output, or a slice, that is here, and its path. It may be that of another attempt of the task."""
         path = self._file(str(output).encode())
         if os.path.lexists(path):
             return output, path
-        _, fetched = self._fetched.get((output.task_name, partition), ("", None))
+        _, fetched = self._fetched.get((output.task_name, *portion), ("", None))
         if fetched is None:
             return None
         if os.path.lexists(fetched.path):
@@ -267,7 +268,7 @@ class JobHere:
         if isinstance(news, ReportLost):
             self._say(wire.OutputLost(1, news.input.name, news.reason))
             output = parse_attempt(news.input.name)
-            readers = [one for one in self._waiting.values() if one.partition_of(output) == news.input.partition]
+            readers = [one for one in self._waiting.values() if one.portion_of(output) == news.input.portion]
             for one in readers:
                 one.coming.discard(output.task_name)
                 self._times[one.start.attempt].miss(output.task_name, news)
@@ -276,8 +277,11 @@ class JobHere:
         elif isinstance(news, Fetched):
             output = parse_attempt(news.input.name)
             self._fetched[news.input.key] = step, news
-            for attempt in list(self._waiting):
-                self._go_on(attempt, lambda attempt, output=output: self._offer(attempt, output, news))  # type: ignore[misc]
+            readers = [name for name, one in self._waiting.items() if one.portion_of(output) == news.input.portion]
+            if readers:  # who shares a file with others has not moved it again
+                self._times[readers[0]].fetched_bytes += news.size
+            for attempt in readers:
+                self._go_on(attempt, functools.partial(self._offer, output=output, news=news))
         else:  # this machine cannot fetch any more: its disk is full, for example
             if (fetcher := self._fetchers.pop(step, None)) is not None:
                 fetcher.close()
@@ -285,23 +289,22 @@ class JobHere:
                 self._end_waiting(attempt, news)
 
     def _offer(self, attempt: AttemptId, output: AttemptId, news: Fetched) -> None:
-        if self._waiting[attempt].partition_of(output) == news.input.partition:
-            self._times[attempt].get(output.task_name, news)
-            self._give(attempt, output, news.input.partition, news.path)
-            self._begin_if_ready(attempt)
+        self._times[attempt].get(output.task_name, news)
+        self._give(attempt, output, news.input.portion, news.path)
+        self._begin_if_ready(attempt)
 
-    def _give(self, attempt: AttemptId, output: AttemptId, partition: int, path: bytes) -> None:
+    def _give(self, attempt: AttemptId, output: AttemptId, portion: Portion, path: bytes) -> None:
         """Gives an attempt an output that is here."""
         waiting = self._waiting[attempt]
         if waiting.task.runs == (output.job, output.stage):
             size = os.path.getsize(path)
             waiting.runs[output.task_name] = InputFile(str(output), size, bytes(8), ())
             if path != self._file(str(output).encode()):
-                self._slices.setdefault(attempt, []).append((output.task_name, partition))
+                self._slices.setdefault(attempt, []).append((output.task_name, *portion))
             return
         target = self._file(name_apart(waiting.outputs.pop(output.task_name.encode()).name))
         is_whole = path == self._file(str(output).encode())
-        _link(path, target if is_whole else slice_name(target, partition))
+        _link(path, target if is_whole else slice_name(target, *portion))
 
     # ---- attempts -----------------------------------------------------------------------------------
 
@@ -362,7 +365,7 @@ class JobHere:
             self._remove_slices([key for key in keys if key not in others])
         self._say(message)
 
-    def _remove_slices(self, keys: Sequence[tuple[str, int]]) -> None:
+    def _remove_slices(self, keys: Sequence[InputKey]) -> None:
         gone = [self._fetched.pop(key) for key in keys if key in self._fetched]
         for _, fetched in gone:
             remove_counted(fetched.path, self._place.disk)

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from mrcore.engine.needs import Need
     from mrcore.engine.spec import TaskSpec
     from mrcore.ids import AttemptId
+    from mrcore.transfer.fetch_events import Portion
     from mrcore.wire import cluster_messages as wire
     from mrcore.wire.cluster_fields import InputFile
 
@@ -80,9 +81,14 @@ class WaitingAttempt:
             )
         return {where: tasks for where, tasks in found.items() if tasks}
 
-    def partition_of(self, output: AttemptId) -> int | None:
-        """Returns which partition of an output it reads; WHOLE: all of it; None: it does not read the output."""
+    def portion_of(self, output: AttemptId) -> Portion | None:
+        """Returns what it reads of an output; None: it does not read the output."""
         if self.early_inputs is None and self.task.runs == (output.job, output.stage):
-            return self.spec.partition
-        need = self.outputs.get(output.task_name.encode())
-        return None if need is None else need.partition
+            partition = self.spec.partition
+        elif (need := self.outputs.get(output.task_name.encode())) is not None:
+            partition = need.partition
+        else:
+            return None
+        # The digests of verified outputs cover whole partitions.
+        keys = None if self.start.has_digests else self.spec.keys
+        return partition, keys.bounds if keys is not None and partition == keys.partition else None

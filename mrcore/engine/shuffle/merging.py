@@ -90,7 +90,7 @@ def _blocks_of(reader: RunReader, run: RunSegment, buffer: memoryview | None) ->
     if run.keys is None or run.extent is None:
         yield from reader.blocks(run.segment, buffer=buffer)
         return
-    (start, last, stop), keys = run.extent, run.keys
+    (start, _, last, stop), keys = run.extent, run.keys
     if reader.kind == "buckets":  # whose reader drops these records itself
         yield from reader.blocks(run.segment, (start, stop))
         return

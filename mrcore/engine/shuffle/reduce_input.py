@@ -52,6 +52,6 @@ def kind_of_runs(spec: TaskSpec, env: TaskEnv) -> str | None:
 
 
 def _run_files(source: RunSource, env: TaskEnv, partition: int) -> tuple[bytes, ...]:
-    before = [env.run_file(name, partition) for name in source.names]
-    behind = [env.run_file(name, partition) for name in source.behind]
+    before = [env.run_file(name, partition, source.keys) for name in source.names]
+    behind = [env.run_file(name, partition, source.keys) for name in source.behind]
     return (*before, *env.runs, *behind)

@@ -320,7 +320,11 @@ class _Found:
         assert listing is not None
         named = listing.named(text)
         by_url = {one.url.encode(): one for one in ([named] if named else listing.listed(text, self.skipping))}
-        kept = by_url if named else _without_replaced(by_url.keys)
+        kept = [*by_url] if named else _without_replaced(by_url.keys)
+        if self._paths.partition_filter is not None:
+            wanted = self._paths.partition_filter({path.rpartition(b"/")[0] for path in kept})
+            # Even an empty result has columns, and it takes one object to find them.
+            kept = [path for path in kept if path.rpartition(b"/")[0] in wanted] or kept[:1]
         objects = [by_url[path] for path in kept if path not in self._urls]
         inputs = [
             Input(remember_object(one), one.size, self._raw, state_of_object(one), copy=one.reference())

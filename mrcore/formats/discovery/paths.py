@@ -15,7 +15,7 @@ from mrcore.urls import is_url, refuse_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Container, Iterable
     from typing import Self
 
     from mrcore.formats.discovery.object_listing import ObjectListing
@@ -43,6 +43,8 @@ class Paths(tuple[str | bytes, ...]):
         told: the notes about them so far.
         logs: by URL, the first names in each folder of a store that might be the log of a table.
         listing: a list for the listing of their URLs, if all later looks are to use the first one.
+        partition_filter: returns the folders of objects that the plan's filters may need; the others are left out
+            (:mod:`mrcore.plan.partition_filter`). The digest of a plan covers it.
         schemas: the :func:`mrcore.formats.schemas.schema_check.digest_of_names` of each set of columns in a sample of
             their objects, if tasks have to check the others.
         decoding: how text is made UTF-8 before it is cut into keys; see
@@ -57,6 +59,7 @@ class Paths(tuple[str | bytes, ...]):
     is_from_shell = False
     is_quiet = False
     listing: list[ObjectListing] | None = None
+    partition_filter: Callable[[Iterable[bytes]], Container[bytes]] | None = None
     schemas: tuple[int, ...] = ()
     decoding = origin = ""
 

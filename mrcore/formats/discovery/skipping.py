@@ -51,6 +51,11 @@ _MARKER = rb"_(committed|started)_(vacuum)?[0-9]+"
 _MARKER_BYTES = 64 << 10  # of each commit in a store, that are fetched in parallel
 _LOGS = {b"_delta_log": "Delta Lake", b".hoodie": "Hudi"}
 _ICEBERG = b"metadata"
+_EXPORTS = {
+    "Delta Lake": "as in Polars: pl.scan_delta(TABLE).sink_parquet('rows.parquet')",
+    "Iceberg": "as in Polars: pl.scan_iceberg(CURRENT_METADATA_JSON).sink_parquet('rows.parquet')",
+    "Hudi": "as in Spark: spark.read.format('hudi').load(TABLE).write.parquet('rows')",
+}
 TABLE_LOGS = (*_LOGS, _ICEBERG)
 
 
@@ -250,7 +255,8 @@ def tell_versioned(kind: str, folder: bytes, paths: Paths, *, are_named: bool) -
     """Refuses the files of a table of this format, or gives a note if the user has named them."""
     if not are_named:
         raise _versioned(kind, folder)
-    paths.tell(f"the files are in the {kind} table {shown(folder)}, and may hold deleted rows")
+    what = f"the files are in the {kind} table {shown(folder)}, and may hold deleted rows or lack partition columns"
+    paths.tell(f"{what}: for its current rows, export them with a program that reads its log, {_EXPORTS[kind]}")
 
 
 def format_by_log(folder: bytes, names_in: Callable[[bytes], Iterable[bytes]] = os.listdir) -> str:
@@ -269,7 +275,6 @@ def _names(folder: bytes, names_in: Callable[[bytes], Iterable[bytes]]) -> Itera
 
 
 def _versioned(kind: str, folder: bytes) -> InputError:
-    return InputError(
-        f"a {kind} table, whose files also hold deleted and replaced rows: {shown(folder)}: export its current rows to "
-        "Parquet with a program that reads its log, such as Spark, or name its current data files one by one"
-    )
+    """Naming the current files is no remedy: rows may be deleted inside them, and only the log has the partitions."""
+    what = f"a {kind} table, whose files also hold deleted and replaced rows: {shown(folder)}"
+    return InputError(f"{what}: export its current rows with a program that reads its log, {_EXPORTS[kind]}")

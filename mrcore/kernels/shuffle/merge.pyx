@@ -239,6 +239,72 @@ def find_key(const uint8_t[::1] block not None, bytes key not None, bint is_sum=
     return block.shape[0] - (end - at)
 
 
+cdef inline bint is_before(const uint8_t *key, size_t size, const uint8_t *bound, size_t bound_size) noexcept nogil:
+    cdef int order = memcmp(key, bound, min(size, bound_size))
+    return order < 0 or (order == 0 and size < bound_size)
+
+
+def chunks_in_range(const uint8_t[::1] block not None, bytes start not None, bytes stop):
+    """Returns a block of buckets (``csrc/shuffle/mr_buckets.h``) with only the records in ``[start, stop)``.
+
+    Chunks keep their bounds, and those without a record are left out. A ``stop`` of None is no bound.
+
+    Raises:
+        CorruptionError: the block does not parse.
+    """
+    cdef const uint8_t *at = &block[0] if block.shape[0] else NULL
+    cdef const uint8_t *end = at + block.shape[0]
+    cdef const uint8_t *low = start
+    cdef const uint8_t *high = NULL if stop is None else <const uint8_t *>PyBytes_AS_STRING(stop)
+    cdef size_t low_size = len(start), high_size = 0 if stop is None else len(stop)
+    cdef const uint8_t *chunk
+    cdef const uint8_t *bound
+    cdef const uint8_t *record
+    cdef const uint8_t *behind
+    cdef const uint8_t *key
+    cdef size_t bound_size, value_size, key_size, kept_bytes
+    cdef uint64_t count, kept_count
+    cdef uint8_t count_bytes[10]
+    # The first half takes the result, which cannot grow. The second half collects the records of one chunk.
+    room = PyBytes_FromStringAndSize(NULL, 2 * block.shape[0])
+    cdef uint8_t *begin = <uint8_t *>PyBytes_AS_STRING(room)
+    cdef uint8_t *kept = begin + block.shape[0]
+    cdef uint8_t *out = begin
+    while at < end:
+        chunk = at
+        at = _c.mr_record_decode_bytes(chunk, end, &bound, &bound_size, &record, &value_size)
+        if at != NULL:
+            record = _c.mr_varint_get(record, at, &count)
+        if at == NULL or record == NULL:
+            raise CorruptionError(f"a chunk at byte {block.shape[0] - (end - chunk)} of its block does not parse")
+        if count == 0:  # a single record, whose key is the bound
+            if not is_before(bound, bound_size, low, low_size):
+                if high == NULL or is_before(bound, bound_size, high, high_size):
+                    memcpy(out, chunk, at - chunk)
+                    out += at - chunk
+            continue
+        kept_bytes = 0
+        kept_count = 0
+        while record < at:
+            behind = behind_record(record, at, False, &key, &key_size)
+            if behind == NULL or kept_count == count:
+                raise CorruptionError(f"a chunk at byte {block.shape[0] - (end - chunk)} of its block does not parse")
+            if not is_before(key, key_size, low, low_size):
+                if high == NULL or is_before(key, key_size, high, high_size):
+                    memcpy(kept + kept_bytes, record, behind - record)
+                    kept_bytes += behind - record
+                    kept_count += 1
+            record = behind
+        if kept_count:
+            out = _c.mr_varint_put(out, bound_size)
+            memcpy(out, bound, bound_size)
+            value_size = _c.mr_varint_put(count_bytes, kept_count) - count_bytes + kept_bytes
+            out = _c.mr_varint_put(_c.mr_varint_put(out + bound_size, value_size), kept_count)
+            memcpy(out, kept, kept_bytes)
+            out += kept_bytes
+    return room[:out - begin]
+
+
 def put_before(const uint8_t[::1] block not None, bytes prefix not None):
     """Returns a block in which each key begins with a prefix; its records are of kind ``bytes`` or ``states``.
 

@@ -72,7 +72,7 @@ def run_distribution(tasks: TextTasks) -> Reduced:
     merge = Merge("reduce", count, reduce_specs, is_known=not is_placed)
     step = Step("map", tasks.specs_writing(shuffle), merge, reads_input=tasks.reads_input, is_interim=is_joined)
     steps.executor.grow(min(steps.sizing.workers, count))
-    maps, pieces = steps.run(index, step, None if is_joined else take)
+    maps, pieces = steps.run(index, step, None if is_joined else take, pieces_of=whole.target)
     if not is_joined:
         return Reduced(maps, pieces, pieces)
     assert isinstance(whole.target, PartWrite)

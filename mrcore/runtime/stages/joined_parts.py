@@ -44,7 +44,8 @@ def join_parts(
         TaskSpec(task, TextSource(spans_of_pieces(pieces)), (operator,), target, steps.grant.memory, target.is_result)
         for task, (pieces, operator) in enumerate(zip(parts, operators, strict=True))
     ]
-    return steps.run(stage, Step("join", specs), take)[0]
+    step = Step("join", specs)
+    return steps.run_here(step, take) if steps.joins_here else steps.run(stage, step, take)[0]
 
 
 def _operator_of(pieces: Sequence[TaskResult]) -> CopyText:

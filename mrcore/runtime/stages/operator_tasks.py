@@ -207,7 +207,8 @@ class OperatorTasks(StageTasks):
         specs = [spec for group in groups for spec in group]
         self._prepare_advice(specs)
         steps.executor.grow(min(steps.sizing.workers, len(specs)))
-        pieces, _ = steps.run(self.index, Step("map", specs, reads_input=self.reads_input, is_interim=is_joined))
+        step = Step("map", specs, reads_input=self.reads_input, is_interim=is_joined)
+        pieces, _ = steps.run(self.index, step, pieces_of=self.target)
         self.count_maps(pieces)
         if not is_joined:
             return pieces

@@ -190,7 +190,7 @@ class _Ranges:
 
         steps.executor.grow(min(steps.sizing.workers, self._tasks))
         step = step._replace(is_interim=self._is_joined)
-        first, second = steps.run(self._index, step, take_piece, may_guess=may_guess)
+        first, second = steps.run(self._index, step, take_piece, may_guess=may_guess, pieces_of=target)
         maps, pieces = ([], first) if merge is None else (first, second)
         pieces = [piece for piece in pieces if piece.keys != NO_KEYS]
         parts = self._by_partition(pieces)

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
     from mrcore.engine.parts import Part
-    from mrcore.engine.spec import TaskResult, TaskSpec
+    from mrcore.engine.spec import Target, TaskResult, TaskSpec
     from mrcore.executors.base import Executor, Step
     from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.options import Options
@@ -35,6 +35,8 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.stages.csv_splits import SplitAligner
     from mrcore.runtime.stages.unpacker import Unpacker
+
+JOINED_HERE_BYTES_MAX = 8 << 30  # of a job's input; one machine copies that in about ten seconds
 
 
 class Grant(NamedTuple):
@@ -66,6 +68,7 @@ class StageSteps:
         tokens: by stage, how many keys its map tasks found in text that it shuffled for other stages.
         executor: runs the tasks.
         numbers: of its steps.
+        joins_here: the last step has brought its pieces to this process, to be joined by :meth:`run_here`.
     """
 
     def __init__(
@@ -90,6 +93,7 @@ class StageSteps:
         self.executor: Executor
         self.numbers: StepNumbers
         self._aligners: dict[int, SplitAligner] = {}  # of the running stage
+        self.joins_here = False
         self._interim: list[bytes] = []  # outputs that only the next step reads
 
     def enter(self, executor: Executor) -> None:
@@ -113,7 +117,7 @@ class StageSteps:
 
     def run(
         self, stage: int, step: Step, take: Callable[[TaskResult], None] | None = None, *, is_resumed: bool = True,
-        may_guess: bool = False, phase: str = "map",
+        may_guess: bool = False, phase: str = "map", pieces_of: Target | None = None,
     ) -> tuple[list[TaskResult], list[TaskResult]]:  # fmt: skip
         """Runs a step; returns the results of both halves, in task order.
 
@@ -125,13 +129,16 @@ class StageSteps:
             is_resumed: False: a resumed run repeats the whole step, which is among the last ones of its stage.
             may_guess: the caller verifies where the rows of CSV begin. Otherwise steps before this one find that.
             phase: the name under which the time of the first half is reported.
+            pieces_of: an interim step writes pieces, which :meth:`join` makes into parts for this target.
         """
         if not may_guess and any(spec.unaligned_rows is not None for spec in step.tasks):
             step = step._replace(tasks=self._aligner(stage).aligned(step.tasks))
         reads = [number for read in (*self.left.inputs_of(stage), stage) for number in self.numbers.of(read)]
         delivery = self.deliveries.get(stage)
-        stays = step.stays or step.is_interim or delivery is None or delivery.leave(self.executor.fetch)
         number = self.numbers.take(stage, is_resumed=is_resumed)
+        self.joins_here = step.is_interim and self._can_join_here(stage, pieces_of)
+        is_for_workers = step.is_interim and not self.joins_here
+        stays = step.stays or is_for_workers or delivery is None or delivery.leave(self.executor.fetch)
         self.execution.control.steps[number] = self.graph, stage
         is_read = not self._is_consumed(stage) if step.is_interim else stage in self.read
         step = step._replace(reads=tuple(reads), is_read=is_read, stays=stays, number=number)
@@ -161,6 +168,35 @@ class StageSteps:
         self.executor.remove(self._interim)
         self._interim = [result.output for result in halves[step.merge is not None]] if step.is_interim else []
         return halves
+
+    def _can_join_here(self, stage: int, target: Target | None) -> bool:
+        """Whether the driver of a cluster joins pieces itself, because their parts would come here anyway.
+
+        The text then crosses the network once, instead of first going to the worker that joins it.
+        """
+        delivery = self.deliveries.get(stage)
+        if not isinstance(target, PartWrite) or not getattr(self.executor, "allows_driver_tasks", False):
+            return False
+        if delivery is None or delivery.upload or self.graph.readers[stage] or delivery.leave(self.executor.fetch):
+            return False
+        is_compressed = target.text is not None and bool(target.text.compression)
+        input_bytes = sum(splits.text_bytes for splits in self.sizing.splits.values())
+        return not is_compressed and input_bytes <= JOINED_HERE_BYTES_MAX and not self.numbers.is_next_done(stage)
+
+    def run_here(self, step: Step, take: Callable[[TaskResult], None] | None) -> list[TaskResult]:
+        """Runs a step on the pieces of the last one in this process. These stay, because a resumed run repeats it."""
+        from mrcore.executors.inline import Inline
+
+        self.keep_interim()
+        number = self.numbers.spare()
+        for spec in step.tasks:
+            self.fresh_file(Inline.output_name(number, spec.task))
+        results = []
+        for _, result in Inline(self.execution.work.path).run(step._replace(number=number), self.execution.control):
+            results.append(result)
+            if take is not None:
+                take(result)
+        return results
 
     def _aligner(self, stage: int) -> SplitAligner:
         """Returns that of a stage. Stages share none, because a resumed run may repeat one stage and reuse another."""

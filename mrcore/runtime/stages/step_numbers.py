@@ -54,6 +54,11 @@ class StepNumbers:
         self._count += 1
         return number
 
+    def spare(self) -> int:
+        """Returns a new number for a step that belongs to no stage, and that no later run reuses."""
+        self._count += 1
+        return 2 * _NOT_RESUMED * self._stages + self._count
+
     def is_next_done(self, stage: int) -> bool:
         """Whether an earlier run has completed the stage's next step."""
         return self._work is not None and self._is_done(stage + len(self.of(stage)) * self._stages)

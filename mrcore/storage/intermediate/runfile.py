@@ -84,23 +84,35 @@ TRY_EVERY = 16  # so many blocks after one that compressed badly are stored as t
 _HEAD = struct.Struct("<6sHQ")
 _SIZES = struct.Struct("<QQ")
 _TRAILER = struct.Struct("<QQQQ6sH")
-_BLOCK_HEAD = _SIZES.size + CHECK.size
-_RECORD_MIN = 2  # bytes of a record: an empty key's length, and a value
+BLOCK_HEAD = _SIZES.size + CHECK.size
+RECORD_MIN = 2  # bytes of a record: an empty key's length, and a value
 _LZ4_RATIO_MAX = 255  # of the LZ4 block format: a length byte stands for at most 255 bytes
 _WRITE_BUFFER = 128 << 10
 
 
 class Extent(NamedTuple):
-    """Consecutive blocks of a segment: bytes ``[start, stop)`` of the file. The last index entry is at ``last``."""
+    """Consecutive blocks of a segment: bytes ``[start, stop)`` of the file.
+
+    Only the blocks before ``second`` may have keys below the range, and only those from ``last`` on keys above it.
+    """
 
     start: int
+    second: int  # of its index entries; ``stop`` if it has only one
     last: int
     stop: int
 
 
 def buffer_size(segment: Segment) -> int:
     """Returns the bytes of a buffer for :meth:`RunReader.blocks`, or 0 if the segment is compressed and needs none."""
-    return segment.block_max + _BLOCK_HEAD if segment.size > segment.raw_bytes else 0
+    return segment.block_max + BLOCK_HEAD if segment.size > segment.raw_bytes else 0
+
+
+def block_head(raw_size: int, stored: memoryview | bytes) -> bytes:
+    """Returns what stands before the stored bytes of a block."""
+    sizes = _SIZES.pack(raw_size, len(stored))
+    check = xxh3_64(sizes)
+    check.update(stored)
+    return sizes + CHECK.pack(check.intdigest())
 
 
 class RunWriter:
@@ -177,7 +189,7 @@ class RunWriter:
             if self._indexer is not None:
                 index = self._indexer.end(partition)
                 self._store(len(index), index)
-                self._write(CHECK.pack(_BLOCK_HEAD + len(index)))
+                self._write(CHECK.pack(BLOCK_HEAD + len(index)))
             size = self._at - self._start
             self._segments.append(Segment(partition, self._start, size, records, self._raw, self._largest))
 
@@ -199,10 +211,7 @@ class RunWriter:
         self._store(len(block), stored)
 
     def _store(self, raw_size: int, stored: memoryview | bytes) -> None:
-        sizes = _SIZES.pack(raw_size, len(stored))
-        check = xxh3_64(sizes)
-        check.update(stored)
-        self._write(sizes + CHECK.pack(check.intdigest()))
+        self._write(block_head(raw_size, stored))
         self._write(stored)
 
     @property
@@ -355,7 +364,7 @@ class RunReader:
             raise self.corrupt(at, "a segment lies outside the file")
         if not (
             0 < found.block_max <= found.raw_bytes <= found.size * _LZ4_RATIO_MAX
-            and 0 < found.records <= found.raw_bytes // _RECORD_MIN
+            and 0 < found.records <= found.raw_bytes // RECORD_MIN
         ):
             raise self.corrupt(at, "a segment declares sizes that it cannot hold")
         return found
@@ -389,8 +398,6 @@ class RunReader:
     def find_blocks(self, segment: Segment, start: bytes, stop: bytes | None) -> Extent | None:
         """Returns the blocks of an indexed segment that may have keys in ``[start, stop)``; None if none can.
 
-        Only those from ``last`` on may have larger keys.
-
         Args:
             start, stop: no longer than the keys of an index; None: there is no upper bound.
         """
@@ -398,17 +405,18 @@ class RunReader:
             raise self.corrupt(6, f"version {self.version} has no indexes, which a range of keys needs")
         end = self._blocks_end(segment)
         data = self._read(end, segment.offset + segment.size - CHECK.size - end)
-        stored = memoryview(data)[_BLOCK_HEAD:]
-        index = decode(self._unpack(data[:_BLOCK_HEAD], stored, len(stored), end)) if stored else []
+        stored = memoryview(data)[BLOCK_HEAD:]
+        index = decode(self._unpack(data[:BLOCK_HEAD], stored, len(stored), end)) if stored else []
         if not index or index[0][1]:
             raise self.corrupt(end, "an index lacks the first block of its segment")
         first = max(0, bisect_left(index, (start,)) - 1)
         behind = len(index) if stop is None else bisect_left(index, (stop,))
         if behind <= first:
             return None
-        offsets = [segment.offset + index[at][1] if at < len(index) else end for at in (first, behind - 1, behind)]
-        found = Extent(*offsets)
-        if not segment.offset <= found.start <= found.last < found.stop <= end:
+        entries = first, first + 1, behind - 1, behind
+        found = Extent(*[segment.offset + index[at][1] if at < len(index) else end for at in entries])
+        is_ordered = found.start <= found.last < found.stop and found.start < found.second <= found.stop
+        if not (is_ordered and segment.offset <= found.start and found.stop <= end):
             raise self.corrupt(end, "an index points outside its segment")
         return found
 
@@ -418,7 +426,7 @@ class RunReader:
         if not self._is_indexed:
             return end
         size = int.from_bytes(self._read(end - CHECK.size, CHECK.size), "little")
-        if not _BLOCK_HEAD < size < segment.size - CHECK.size:
+        if not BLOCK_HEAD < size < segment.size - CHECK.size:
             raise self.corrupt(end - CHECK.size, "an index does not fit into its segment")
         return end - CHECK.size - size
 
@@ -434,14 +442,14 @@ class RunReader:
         """
         at, end = between or (segment.offset, self._blocks_end(segment))
         left, largest = segment.raw_bytes, 0
-        head = self._read(at, min(_BLOCK_HEAD, end - at))
+        head = self._read(at, min(BLOCK_HEAD, end - at))
         while at < end:
-            if len(head) < _BLOCK_HEAD:
+            if len(head) < BLOCK_HEAD:
                 raise self.corrupt(at, "the segment ends inside a block")
             raw_size, stored_size = self._check_sizes(head, at, end, segment.block_max)
-            body = at + _BLOCK_HEAD
+            body = at + BLOCK_HEAD
             # Reading the head of the next block as well saves a system call for each block.
-            size = min(stored_size + _BLOCK_HEAD, end - body)
+            size = min(stored_size + BLOCK_HEAD, end - body)
             data = self._read_into(buffer[:size], body) if buffer else self._read(body, size)
             if len(data) < stored_size:
                 raise self.corrupt(at, "the file ends inside a block")
@@ -454,16 +462,16 @@ class RunReader:
         if between is None and (left or largest != segment.block_max):
             raise self.corrupt(end, "the segment's sizes do not match its blocks")
 
-    def block_sizes(self, segment: Segment) -> Iterator[tuple[int, int, int]]:
-        """Yields offset, raw bytes and stored bytes of the blocks of a segment, without a look at what is stored."""
-        at, end = segment.offset, self._blocks_end(segment)
+    def block_sizes(self, segment: Segment, between: tuple[int, int] | None = None) -> Iterator[tuple[int, int, int]]:
+        """Yields offset, raw bytes and stored bytes of the blocks that :meth:`blocks` would, without reading them."""
+        at, end = between or (segment.offset, self._blocks_end(segment))
         while at < end:
-            head = self._read(at, min(_BLOCK_HEAD, end - at))
-            if len(head) < _BLOCK_HEAD:
+            head = self._read(at, min(BLOCK_HEAD, end - at))
+            if len(head) < BLOCK_HEAD:
                 raise self.corrupt(at, "the segment ends inside a block")
             raw_size, stored_size = self._check_sizes(head, at, end, segment.block_max)
             yield at, raw_size, stored_size
-            at += _BLOCK_HEAD + stored_size
+            at += BLOCK_HEAD + stored_size
 
     def _read(self, at: int, size: int) -> bytes:
         try:  # a context manager would take as long as the system call
@@ -483,7 +491,7 @@ class RunReader:
 
     def _check_sizes(self, head: bytes, at: int, end: int, block_max: int) -> tuple[int, int]:
         raw_size, stored_size = _SIZES.unpack_from(head)
-        if stored_size > end - at - _BLOCK_HEAD or stored_size > raw_size:
+        if stored_size > end - at - BLOCK_HEAD or stored_size > raw_size:
             raise self.corrupt(at, "a block is larger than its segment")
         compressed = stored_size < raw_size
         most = min(stored_size * _LZ4_RATIO_MAX, LZ4_RAW_MAX) if compressed else raw_size

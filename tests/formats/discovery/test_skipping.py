@@ -162,7 +162,7 @@ def test_followed_text_skips_bookkeeping_and_unfinished_files(all_files, words, 
 def test_tables_with_a_log_are_refused_by_name(kind, log, capsys):
     put({"lake/t/data/k=a/new.parquet": {"v": [1]}, "lake/t/data/k=a/old.parquet": {"v": [2]}, f"lake/t/{log}": "{}"})
     for path in ("lake", "lake/t", "lake/t/data/k=a", "lake/t/data/*/*.parquet", "lake/**/*.parquet"):
-        with pytest.raises(mr.InputError, match=f"a {kind} table.*lake/t: .*name its current data files one by one"):
+        with pytest.raises(mr.InputError, match=f"a {kind} table.*lake/t: .*export its current rows"):
             mr.read_parquet(path)
     assert values(mr.read_parquet("lake/t/data/k=a/new.parquet")) == [1]
     assert "may hold deleted rows" in capsys.readouterr().err
