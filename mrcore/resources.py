@@ -41,13 +41,23 @@ def cores() -> int:
 
 
 def available_memory() -> int:
-    """Returns the bytes of memory that the machine and every control group can give now without swapping."""
+    """Returns the bytes of memory that the machine, every control group and ``ulimit -v`` allow without swapping."""
     available = _NO_LIMIT
     for line in _read(MEMINFO).splitlines():
         name, _, value = line.partition(":")
         if name == "MemAvailable":
             available = int(value.split()[0]) << 10
+    if (address_space := address_space_limit()) is not None:
+        available = min(available, max(0, address_space - _status_bytes("VmSize")))
     return min([available, *[limit.available for limit in memory_limits()]])
+
+
+def address_space_limit() -> int | None:
+    """Returns the bytes that this process, and each of its children, may map (``ulimit -v``); None: any number."""
+    import resource
+
+    soft, _ = resource.getrlimit(resource.RLIMIT_AS)
+    return None if soft == resource.RLIM_INFINITY else soft
 
 
 class MemoryLimit(NamedTuple):
@@ -137,9 +147,13 @@ def children(pid: int) -> list[int]:
 
 def data_bytes() -> int:
     """Returns the bytes of data that this process has mapped, as RLIMIT_DATA counts them; 0 if they are unknown."""
+    return _status_bytes("VmData")
+
+
+def _status_bytes(field: str) -> int:
     for line in _read("/proc/self/status").splitlines():
         name, _, value = line.partition(":")
-        if name == "VmData":
+        if name == field:
             return int(value.split()[0]) << 10
     return 0
 

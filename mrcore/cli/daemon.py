@@ -38,17 +38,20 @@ S = TypeVar("S", bound=Service)
 
 def serve(
     arguments: argparse.Namespace, make: Callable[[Callable[[str], None]], S],
-    finish: Callable[[S], None] = lambda service: None,
+    finish: Callable[[S], None] = lambda service: None, is_done: Callable[[S], bool] = lambda service: False,
 ) -> int:  # fmt: skip
     """Runs a service until a signal asks this process to end; returns the exit status.
 
     Args:
         make: starts it; gets what takes lines for its log.
         finish: is called between the signal and the end of the service.
+        is_done: is asked twice a second whether the service should end without a signal.
     """
     service = make(write_line)
     try:
         while service.is_alive:
+            if is_done(service):
+                return 0
             time.sleep(LOOK_S)
     except KeyboardInterrupt:
         arguments.requests.hold()  # the request was heard, and must not come again while the service ends

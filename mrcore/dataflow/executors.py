@@ -114,6 +114,21 @@ class Cluster(NamedTuple):
     env: Mapping[str, str] | Sequence[str] | None = None
     files: Sequence[Path] | None = None
 
+    def wait_for_workers(self, count: int, timeout: float | None = None) -> int:
+        """Waits until ``count`` workers with this process's versions are ready, and returns how many are.
+
+        A job is planned for the workers that it finds at its start. The coordinator need not be up yet.
+
+        Args:
+            count: the number of workers, not of their tasks.
+            timeout: seconds after which :class:`WorkerLostError` is raised; by default it waits indefinitely.
+        """
+        from mrcore.distributed.driver.worker_wait import wait_for_workers
+
+        place = _place_of(self)
+        assert isinstance(place, ClusterPlace)
+        return wait_for_workers(place, count, timeout)
+
 
 class Dask(NamedTuple):
     """Runs a job on the workers of a Dask cluster. The client and the workers need the ``dask`` extra.

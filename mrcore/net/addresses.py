@@ -60,6 +60,16 @@ def parse_addresses(text: str, port: int) -> tuple[Address, ...]:
     return tuple([_parse(word.strip(), port) for word in text.split(",")])
 
 
+def is_loopback_host(host: str) -> bool:
+    """Whether a host means the asker's own machine, wherever it is looked up. Other names are not resolved."""
+    try:
+        number = ipaddress.ip_address(host.partition("%")[0])
+    except ValueError:
+        return host.lower().rstrip(".") == "localhost"
+    number = getattr(number, "ipv4_mapped", None) or number
+    return number.is_loopback or number.is_unspecified
+
+
 def _parse(word: str, port: int) -> Address:
     if _is_bare_ipv6(word):
         return Address(word, port)

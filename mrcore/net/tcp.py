@@ -93,6 +93,16 @@ class TcpConnection:
         watch(self.fd, select.POLLIN)
         self.go_on()  # TLS may have something to say
 
+    def hosts(self) -> tuple[str, str] | None:
+        """Returns the IP addresses of this end and of the other one; None if the connection has none, or has ended."""
+        if self._link.family not in (socket.AF_INET, socket.AF_INET6):
+            return None
+        try:
+            here, there = self._link.getsockname()[0], self._link.getpeername()[0]
+        except OSError:
+            return None
+        return here.removeprefix("::ffff:"), there.removeprefix("::ffff:")
+
     @property
     def binding(self) -> bytes | None:
         """What both sides put into their proofs, the listener's certificate; None: TLS has not agreed on keys yet."""

@@ -295,6 +295,7 @@ class Goodbye(_Message, frozen=True, tag="goodbye"):
 
     generation: Count  # 0: the worker never had one
     reason: Text = ""
+    public_host: Text = ""  # to a worker that listens on loopback: the address by which others reach its machine
 
 
 FromWorker = (

@@ -68,6 +68,13 @@ class SeenEviction(msgspec.Struct, frozen=True, array_like=True):
     evidence: Text  # both results
 
 
+class SeenRefusal(msgspec.Struct, frozen=True, array_like=True):
+    """A worker that has lately tried to register, and was refused."""
+
+    worker: Name
+    reason: Text
+
+
 class View(msgspec.Struct, frozen=True, array_like=True, tag="view"):
     """Answers AskView."""
 
@@ -76,3 +83,4 @@ class View(msgspec.Struct, frozen=True, array_like=True, tag="view"):
     log: SeenLog | None = None  # None: the coordinator is alone
     evictions: Annotated[tuple[SeenEviction, ...], msgspec.Meta(max_length=_MANY)] = ()
     metrics: Annotated[str, msgspec.Meta(max_length=_MANY)] = ""  # for Prometheus; empty: not wanted, or before 2.2
+    refusals: Annotated[tuple[SeenRefusal, ...], msgspec.Meta(max_length=_MANY)] = ()

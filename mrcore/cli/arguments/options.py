@@ -268,6 +268,19 @@ def place_of(arguments: argparse.Namespace) -> ClusterPlace:
     return ClusterPlace(coordinator, None if arguments.token_file is None else os.fsencode(arguments.token_file))
 
 
+def seconds_of(text: str | None, option: str) -> float | None:
+    """Returns the seconds of an option that takes a number of them, or a duration such as ``10m``; None for None.
+
+    Raises:
+        UsageError: it is neither.
+    """
+    from mrcore.windowing.times import parse_duration
+
+    if text is None:
+        return None
+    return float(text) if text.isascii() and text.isdigit() else parse_duration(text, option) / 1e6
+
+
 def settle_output(arguments: argparse.Namespace) -> None:
     """Makes ``-o -`` mean standard output, as ``-`` means standard input."""
     if arguments.output == "-":

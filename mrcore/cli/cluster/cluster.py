@@ -23,6 +23,10 @@ for it indefinitely).
 
 A clock that differs from the coordinator's by more than half a second is reported.
 """
+_WAIT = """\
+A job is planned for the workers that it finds at its start. Only workers with this command's versions count. The
+coordinator need not be up yet.
+"""
 _RING = """\
 The Chord ring is a distributed index of file locations, kept by workers on different hosts. It needs four hosts; with
 fewer, only the coordinator has the index.
@@ -40,6 +44,11 @@ def add_parser(verbs: Commands) -> None:
     watch = add_command(actions, "watch [options]", summary, "mrcore cluster watch --every 10s")
     watch.set_defaults(run=run_watch)
     watch.add_argument("--every", default="2s", metavar="TIME", help="interval (default: 2s)")
+    summary = "wait until enough workers are ready"
+    wait = add_command(actions, "wait [options]", summary, "mrcore cluster wait --workers 8 --timeout 10m", _WAIT)
+    wait.set_defaults(run=run_wait)
+    wait.add_argument("--workers", type=int, default=1, metavar="N", help="number of workers (default: 1)")
+    wait.add_argument("--timeout", metavar="TIME", help="fail after so many seconds, or a time such as 10m")
     members = add_command(actions, "members [options]", "list the members known by gossip", "mrcore cluster members")
     members.set_defaults(run=run_members)
     ring = add_command(actions, "ring [options]", "show the Chord ring", "mrcore cluster ring", _RING)
@@ -93,6 +102,17 @@ def run_watch(arguments: argparse.Namespace, closed: set[int]) -> int:
     ClusterWatch(cluster_at(place_of(arguments)), parse_duration(arguments.every, "--every", least=1) / 1e6).run()
 
 
+def run_wait(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Returns when enough workers are ready."""
+    from mrcore.cli.arguments.options import place_of, seconds_of
+    from mrcore.distributed.driver.worker_wait import wait_for_workers
+
+    timeout_s = seconds_of(arguments.timeout, "--timeout")
+    ready = wait_for_workers(place_of(arguments), arguments.workers, timeout_s)
+    write_out(f"{ready} {'worker is' if ready == 1 else 'workers are'} ready")
+    return 0
+
+
 def _lines(view: View) -> list[str]:
     from mrcore.cli.printing.tables import table
     from mrcore.cluster.clocks.hybrid import AHEAD_MAX_MS
@@ -113,6 +133,7 @@ def _lines(view: View) -> list[str]:
         *[f"job {one.name} waits: {one.waits}" for one in view.jobs if one.waits],
         *[f"the clock of {name} is {offset_text(ms)}" for name, ms in clocks if abs(ms) > AHEAD_MAX_MS],
         *[one.evidence for one in view.evictions],
+        *[f"worker {one.worker} is refused: {one.reason}" for one in view.refusals],
     ]
 
 

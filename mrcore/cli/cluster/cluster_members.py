@@ -56,6 +56,7 @@ def json_of_view(view: View) -> dict[str, Any]:
 
     lists = {"workers": view.workers, "jobs": view.jobs, "coordinators": view.log.coordinators if view.log else ()}
     lists["evictions"] = view.evictions
+    lists["refusals"] = view.refusals
     log = {"view" if view.log.has_views else "term": view.log.term, "final": view.log.final} if view.log else None
     return {name: list(map(asdict, rows)) for name, rows in lists.items()} | {"log": log}
 

@@ -7,14 +7,14 @@ import os
 import signal
 import time
 
-from mrcore.cli.arguments.options import place_of
+from mrcore.cli.arguments.options import place_of, seconds_of
 from mrcore.cli.daemon import serve, write_line
 from mrcore.cli.parser import Commands, add_command, add_verbose
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.cli.stop_requests import Requests
-    from mrcore.distributed.worker.start import RunningWorker
+    from mrcore.distributed.worker.start import WorkerService
 
 _NOTES = """\
 Tasks keep running during a network outage. A worker that restarts with the same --dir keeps its task outputs.
@@ -26,6 +26,7 @@ PATIENCE_S = 60
 """Systemd kills a service 90 seconds after SIGTERM, and a worker may need 20 of them to close."""
 _PATIENCE_S_MAX = 7 * 86_400
 _LOOK_S = 0.05
+_IDLE_S_MIN = 1  # a worker looks twice a second whether a job needs it
 _TASK_BYTES_MIN = 16 << 20
 
 
@@ -41,11 +42,14 @@ def add_parser(verbs: Commands) -> None:
     common.add_argument("--token-file", metavar="FILE", help="file with the cluster's join token")
     common.add_argument("-j", "--workers", type=int, metavar="N", help="concurrent tasks (default: cores)")
     common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
-    common.add_argument("--dir", metavar="DIR", help="data directory (default: ~/.local/state/mrcore/worker)")
+    common.add_argument("--dir", metavar="DIR", help="data directory (default: ~/.local/state/mrcore/worker-HOST)")
     common.add_argument("--disk", metavar="SIZE", help="disk budget for --dir (default: no limit)")
     common.add_argument(
         "--patience", type=int, default=PATIENCE_S, metavar="SECONDS",
         help=f"drain timeout after SIGTERM (default: {PATIENCE_S})",
+    )
+    common.add_argument(
+        "--idle-timeout", metavar="TIME", help="exit when no job has needed this worker for so long, such as 10m"
     )
     add_verbose(parser)
     network.add_argument(
@@ -62,7 +66,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the worker until a signal ends it."""
     from mrcore import resources
     from mrcore.config import parse_size
-    from mrcore.distributed.worker.start import WorkerPlan, chosen_data_port, start_worker
+    from mrcore.distributed.worker.claim import default_folder
+    from mrcore.distributed.worker.start import WorkerPlan, WorkerService, chosen_data_port
     from mrcore.errors import UsageError
     from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses
     from mrcore.net.tls import parse_pin
@@ -78,9 +83,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         least = f"it needs {_TASK_BYTES_MIN >> 20} MiB for each task"
         how = "raise --memory, or lower -j"
         raise UsageError(f"not enough memory for a worker: {memory:,} bytes: {least}: {how}")
-    state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
+    idle_s = seconds_of(arguments.idle_timeout, "--idle-timeout")
+    if idle_s is not None and idle_s < _IDLE_S_MIN:
+        raise UsageError(f"--idle-timeout is too short: {arguments.idle_timeout}: write {_IDLE_S_MIN}s or more")
     plan = WorkerPlan(
-        os.fsencode(arguments.dir or os.path.join(state, "mrcore", "worker")),
+        os.fsencode(arguments.dir) if arguments.dir else default_folder(write_line),
         parse_addresses(place.coordinator, COORDINATOR_PORT),
         TokenSource(place.token_file),
         slots,
@@ -91,16 +98,26 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         arguments.host or "",
         arguments.plain_data,
         chosen_data_port(arguments.data_port),
+        idle_s,
     )
     return serve(
-        arguments, lambda note: start_worker(plan, note),
-        lambda worker: _drain(worker, arguments.requests, arguments.patience),
+        arguments, lambda note: WorkerService(plan, note),
+        lambda service: _drain(service, arguments.requests, arguments.patience),
+        lambda service: _leaves_idle(service, idle_s),
     )  # fmt: skip
 
 
-def _drain(worker: RunningWorker, requests: Requests, patience_s: int) -> None:
+def _leaves_idle(service: WorkerService, idle_s: float | None) -> bool:
+    if not service.look():
+        return False
+    write_line(f"stopping: no job has needed this worker for {idle_s:g} s")
+    return True
+
+
+def _drain(service: WorkerService, requests: Requests, patience_s: int) -> None:
     """After SIGTERM, waits until no job needs the worker, the time is over, or another signal comes."""
-    if requests.number != signal.SIGTERM or not patience_s or not worker.is_awaited():
+    worker = service.worker
+    if worker is None or requests.number != signal.SIGTERM or not patience_s or not worker.is_awaited():
         return
     give_up = time.monotonic() + patience_s
     worker.drain(patience_s)

@@ -17,6 +17,9 @@ if TYPE_CHECKING:
 _FETCHED_BYTES, _OUTPUTS = 8 << 20, 4
 _ANSWER_S = 20.0
 _RING_S = 20.0  # to begin, or to find out who has died
+_DIALS_AT_ONCE = 32
+_FAULTS_SHOWN = 3
+_CONNECTED = ("live", "avoided", "draining")
 
 
 def checks_of(place: ClusterPlace, count_words: Callable[[Options], float]) -> dict[str, Callable[[], str]]:
@@ -28,6 +31,7 @@ def checks_of(place: ClusterPlace, count_words: Callable[[Options], float]) -> d
     """
     return {
         "coordinator": functools.partial(_reach, place),
+        "addresses": functools.partial(_dial_workers, place),
         "members": functools.partial(_meet, place),
         "cluster count": functools.partial(_count, place, count_words),
         "outputs": functools.partial(_fetch, place),
@@ -54,6 +58,42 @@ def _reach(place: ClusterPlace) -> str:
             f"reachable, but no worker has {own_build()}: start 'mrcore worker' with these versions"
         )
     return f"answers in {1000 * took:.0f} ms and accepts the token; {executor.slots} tasks can run at a time"
+
+
+def _dial_workers(place: ClusterPlace) -> str:
+    """Looks for workers that are refused, and for those that this machine or other workers cannot fetch from."""
+    from concurrent.futures import ThreadPoolExecutor
+
+    from mrcore.distributed.coordinator.loopback_workers import are_loopback
+    from mrcore.distributed.coordinator.port_checks import why_unreachable
+    from mrcore.distributed.driver.cluster_place import cluster_at
+    from mrcore.distributed.driver.question import ask
+    from mrcore.net.port_tls import dialler_context
+    from mrcore.wire.view_messages import AskView, SeenWorker, View
+
+    view = ask(cluster_at(place), AskView(), View, _ANSWER_S)
+    workers = [worker for worker in view.workers if worker.addresses and worker.state in _CONNECTED]
+    public_hosts = {worker.host for worker in workers if not are_loopback(worker.addresses)}
+    tls = dialler_context()
+
+    def fault_of(worker: SeenWorker) -> str:
+        if are_loopback(worker.addresses) and public_hosts - {worker.host}:
+            return f"{worker.name} has the loopback address {worker.addresses[0]}: name another with --advertise"
+        reasons = []
+        for address in worker.addresses:
+            if not (reason := why_unreachable(address, tls)):
+                return ""
+            reasons.append(f"{address}: {reason}")
+        how = "open that port, or name another address with --advertise"
+        return f"this machine cannot fetch from {worker.name}: {', '.join(reasons)}: {how}"
+
+    faults = [f"the coordinator refuses {refusal.worker}: {refusal.reason}" for refusal in view.refusals]
+    with ThreadPoolExecutor(_DIALS_AT_ONCE) as threads:
+        faults += filter(None, threads.map(fault_of, workers))
+    if faults:
+        more = f"; and {len(faults) - _FAULTS_SHOWN} more" if len(faults) > _FAULTS_SHOWN else ""
+        raise WorkerLostError("; ".join(faults[:_FAULTS_SHOWN]) + more)
+    return f"the data ports of {len(workers)} workers answer"
 
 
 def _meet(place: ClusterPlace) -> str:

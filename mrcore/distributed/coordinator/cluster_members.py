@@ -11,6 +11,7 @@ import threading
 import time
 
 from mrcore.cluster.chord.identifiers import place_of
+from mrcore.distributed.coordinator.loopback_workers import are_loopback
 from mrcore.distributed.members.contact import parse_contact
 from mrcore.distributed.members.locations import entry_for
 from mrcore.distributed.members.node import COORDINATOR, MemberNode, Self
@@ -70,12 +71,16 @@ class ClusterMembers:
         self._ports: list[SegmentServer] = []
         self.node: MemberNode | None = None
         self._next_try, self._is_opening, self._is_closed = 0.0, False, False
+        self._addresses: tuple[str, ...] = ()  # that the node has told the others
         self._vouched: set[str] = set()
         self._welcomed: dict[str, float] = {}  # workers that are not known to be here, and when they were spoken to
 
     def look(self) -> None:
         """Makes workers known that have come, and those that nobody can dial."""
         ends, now = {name: end for name, end in self._server.ends.items() if end.is_alive}, time.monotonic()
+        is_outdated = self._server.public_host and not self._advertised and are_loopback(self._addresses)
+        if self.node is not None and is_outdated:  # it began while all workers were on this machine
+            self._end_node()
         if (node := self.node) is None:
             if ends and now >= self._next_try and not self._is_opening:
                 self._open(next((end.addresses for end in ends.values() if end.addresses), ()))
@@ -136,7 +141,9 @@ class ClusterMembers:
                 port, number = open_data_port(self._folder, endpoint.family, host, 0)
                 self._server.note(f"membership uses port {number}, because port {endpoint.place[1] - 1} is in use")
             ports.append(port)
-            if host in ("0.0.0.0", "::") and towards:
+            if host in ("0.0.0.0", "::") and self._server.public_host:
+                host = self._server.public_host
+            elif host in ("0.0.0.0", "::") and towards:
                 host = own_host(resolve(parse_addresses(towards[0].removeprefix(PLAIN), 0)[0])[0])
             found.append(str(Address(host, number)))
         return tuple(map(str, self._advertised)) or tuple(found)
@@ -150,6 +157,7 @@ class ClusterMembers:
     def _begin(self, addresses: tuple[str, ...], ports: list[SegmentServer]) -> None:
         host = socket.gethostname()
         self._is_opening, self._ports = False, ports
+        self._addresses = addresses
         if self._is_closed:
             return self.close()
         try:
@@ -162,10 +170,15 @@ class ClusterMembers:
     def close(self) -> None:
         """Leaves the cluster."""
         self._is_closed = True
+        self._end_node()
+
+    def _end_node(self) -> None:
         if self.node is not None:
             self.node.close()
         for port in self._ports:
             port.close()
+        self.node = None
+        self._ports = []
 
     # ---- questions of drivers -------------------------------------------------------------------------
 

@@ -8,7 +8,7 @@ from mrcore.distributed.driver.checked_jobs import told_eviction
 from mrcore.ids import job_of_step
 from mrcore.scheduler.worker import TABLE
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
-from mrcore.wire.view_messages import SeenEviction, SeenJob, SeenWorker, View
+from mrcore.wire.view_messages import SeenEviction, SeenJob, SeenRefusal, SeenWorker, View
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -56,7 +56,8 @@ def view_of(server: ClusterServer, log: SeenLog | None) -> View:
         for name, found in sorted(steps.items())
     ]  # fmt: skip
     evictions = tuple([SeenEviction(name, clipped(told_eviction(one), TEXT_MAX)) for name, one in evicted.items()])
-    return View(tuple(workers), tuple(jobs), log, evictions)
+    refusals = [SeenRefusal(name, clipped(why, TEXT_MAX)) for name, (_, why) in server.recent_refusals().items()]
+    return View(tuple(workers), tuple(jobs), log, evictions, refusals=tuple(refusals))
 
 
 def clocks_of(server: ClusterServer) -> list[tuple[str, int | None]]:

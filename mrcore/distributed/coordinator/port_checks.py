@@ -18,6 +18,7 @@ from mrcore.wire.fetch_messages import KEY_BYTES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    import ssl
     from collections.abc import Callable
 
     from mrcore.executors.coordinator.coordinator import Coordinator
@@ -48,7 +49,7 @@ class PortChecks:
         def run() -> None:
             reasons = []
             for address in addresses:
-                if not (reason := self._why_not(address)):
+                if not (reason := why_unreachable(address, self._tls)):
                     self._loop.soon(lambda: self._note(worker, addresses, then))
                     return
                 reasons.append(f"{address}: {reason}")
@@ -73,7 +74,7 @@ class PortChecks:
                 coordinator.report_lost(output, reason, time.monotonic_ns(), is_sure=True)
 
         def run() -> None:
-            is_dark = all(map(self._why_not, addresses))
+            is_dark = all(why_unreachable(address, self._tls) for address in addresses)
             self._loop.soon(lambda: tell(is_dark))
 
         with contextlib.suppress(RuntimeError):  # there are too many threads; other readers will say the same
@@ -84,20 +85,21 @@ class PortChecks:
         self._reached[worker] = addresses
         then("")
 
-    def _why_not(self, address: str) -> str:
-        """Returns why nobody answers at an address as a data port does; empty: one does. This may take long."""
-        is_late = False
-        try:
-            with FetchConnection(address, "", bytes(KEY_BYTES), self._tls) as connection:
-                alarm = threading.Timer(ANSWER_S, connection.interrupt)
-                try:
-                    alarm.start()
-                    connection.dial()
-                finally:
-                    is_late = alarm.finished.is_set()
-                    alarm.cancel()
-        except OSError as error:  # also if this process has too many open files
-            return "no answer" if is_late else (error.strerror or str(error)).lower()
-        except (MrcoreError, RuntimeError) as error:  # the latter: no thread for the alarm
-            return str(error)
-        return ""
+
+def why_unreachable(address: str, tls: ssl.SSLContext) -> str:
+    """Returns why nobody answers at an address as a data port does; empty: one does. This may take long."""
+    is_late = False
+    try:
+        with FetchConnection(address, "", bytes(KEY_BYTES), tls) as connection:
+            alarm = threading.Timer(ANSWER_S, connection.interrupt)
+            try:
+                alarm.start()
+                connection.dial()
+            finally:
+                is_late = alarm.finished.is_set()
+                alarm.cancel()
+    except OSError as error:  # also if this process has too many open files
+        return "no answer" if is_late else (error.strerror or str(error)).lower()
+    except (MrcoreError, RuntimeError) as error:  # the latter: no thread for the alarm
+        return str(error)
+    return ""

@@ -28,6 +28,7 @@ from mrcore.distributed.coordinator.cluster_view import clocks_of
 from mrcore.distributed.coordinator.driver_notifier import DriverNotifier
 from mrcore.distributed.coordinator.driver_session import DriverSession
 from mrcore.distributed.coordinator.input_questions import InputQuestions
+from mrcore.distributed.coordinator.loopback_workers import public_host_of
 from mrcore.distributed.coordinator.machine import Machine, own_machine
 from mrcore.distributed.coordinator.server_ends import DriverEnd, WorkerEnd
 from mrcore.distributed.coordinator.step_snapshots import StepSnapshots
@@ -62,6 +63,8 @@ if TYPE_CHECKING:
 TICK_S = 0.25
 DRIVER_TIMEOUT_S = 600.0
 """How long the job of a driver that is gone goes on."""
+REFUSAL_S = 90.0
+"""How long a refusal is shown. A refused worker that lives tries again twice in that time."""
 
 
 class ServerOptions(NamedTuple):
@@ -98,6 +101,8 @@ class ClusterServer:
         addresses: where it listens.
         backend: see above.
         blobs: of all jobs.
+        public_host: the address by which other machines reach this one; empty until one has connected.
+        refusals: by worker, when it was last refused, and why.
 
     Raises:
         UsageError: another coordinator has the state directory.
@@ -121,6 +126,8 @@ class ClusterServer:
         self.loop = machine.loop
         self.loop.on_round = self.metrics.times.on_round
         self.ports, self.ends = machine.ports, dict[str, WorkerEnd]()
+        self.public_host = ""
+        self.refusals: dict[str, tuple[float, str]] = {}
         self._clocks = ClockWatch(self.note)
         settings = Settings(os.urandom(32), lambda: os.urandom(32), self.clock, options.scheduler, secret=secret)
         try:
@@ -167,6 +174,10 @@ class ClusterServer:
 
     def admit(self, known: Known) -> None:
         """Takes a connection of a worker or driver that has proved who it is."""
+        if not self.public_host and (public_host := public_host_of(known.connection)):
+            self.public_host = public_host
+            for end in list(self.ends.values()):
+                end.refuse_loopback()
         handler = WorkerEnd(self, known) if known.peer.role is Role.WORKER else DriverEnd(self, known)
         self.loop.watch(known.connection.fd, select.POLLIN, handler.stir)
         if known.rest:
@@ -191,6 +202,16 @@ class ClusterServer:
     def note(self, text: str) -> None:
         """Writes a line into the log."""
         self._note(text)
+
+    def note_refusal(self, worker: str, reason: str) -> None:
+        """Logs why a worker is not admitted, and keeps that for those who look at the cluster."""
+        self._note(f"refused worker {worker}: {reason}")
+        self.refusals = {**self.recent_refusals(), worker: (self.time.monotonic(), reason)}
+
+    def recent_refusals(self) -> dict[str, tuple[float, str]]:
+        """Returns the refusals of workers that may still be trying."""
+        oldest = self.time.monotonic() - REFUSAL_S
+        return {worker: refusal for worker, refusal in self.refusals.items() if refusal[0] > oldest}
 
     # ---- what the sessions of drivers ask -----------------------------------------------------------
 

@@ -15,6 +15,7 @@ import select
 
 from mrcore.distributed.blob_puller import piece_of
 from mrcore.distributed.contained import contained
+from mrcore.distributed.coordinator.loopback_workers import Refusal, loopback_refusal
 from mrcore.errors import AuthenticationError, ProtocolError
 from mrcore.net.tcp import RECEIVE_BYTES, End
 from mrcore.wire import cluster_messages as wire
@@ -155,28 +156,40 @@ class WorkerEnd:
         if twin is not None and twin.is_alive and twin.addresses != self.addresses:
             where = f" at {twin.addresses[0]}" if twin.addresses else ""
             self._admit(f"a worker{where} has the same name: name a directory with --dir that is no copy")
-        else:
+        elif not self.refuse_loopback():
             self._server.ports.check(self._session.worker, self.addresses, self._admit)
+
+    def refuse_loopback(self) -> bool:
+        """Ends the connection if readers on other machines would dial themselves; returns whether it has."""
+        refusal = loopback_refusal(self._connection, self.addresses, self._server.public_host)
+        if refusal is not None and self._session.open:
+            self._refuse(refusal)
+        return refusal is not None
 
     def _admit(self, why_not: str) -> None:
         """Passes on what the worker has said; or tells it why not, and ends the connection."""
         with self._contained():
-            if self._unread is not None and self._session.open:
+            if self._unread is not None and self._session.open and not self.refuse_loopback():
                 self._answer(self._unread, why_not)
+
+    def _refuse(self, refusal: Refusal) -> None:
+        self._unread = None
+        self._server.note_refusal(self._session.worker, refusal.reason)
+        goodbye = wire.Goodbye(0, clipped(refusal.reason, TEXT_MAX), refusal.public_host)
+        with contextlib.suppress(OSError):  # it has not waited for the answer
+            self._connection.send(self._frames.encode(wire.FROM_COORDINATOR.encode(goodbye)))
+        self._server.coordinator.close(self._session, self._server.time.monotonic_ns())
 
     def _answer(self, data: bytes, why_not: str) -> None:
         now_ns, self._unread = self._server.time.monotonic_ns(), None
         if why_not:
-            self._server.note(f"refused worker {self._session.worker}: {why_not}")
-            goodbye = wire.Goodbye(0, clipped(why_not, TEXT_MAX))
-            with contextlib.suppress(OSError):  # it has not waited for the answer
-                self._connection.send(self._frames.encode(wire.FROM_COORDINATOR.encode(goodbye)))
-            self._server.coordinator.close(self._session, now_ns)
+            self._refuse(Refusal(why_not))
         else:
             ends = self._server.ends
             for name in [name for name, end in ends.items() if not end._session.open]:  # workers come and go for ever
                 del ends[name]
             ends[self._session.worker] = self
+            self._server.refusals.pop(self._session.worker, None)
             self._server.coordinator.receive(self._session, data, now_ns)
 
 

@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 
 _PENDING_MAX = 10_000  # messages that wait for a connection
 SOON_S = 0.2
+CONNECTED = "connected to"
 REFUSED_S = 30.0
 """Delay before a worker reconnects to a coordinator that rejected it."""
 
@@ -88,6 +89,9 @@ class CoordinatorLink(ReconnectingConnection):
         facts: the worker's registration.
         owner: runs the attempts.
         note: logs a warning if the clock skew is too large.
+
+    Attributes:
+        public_host: the address of this machine that the coordinator wants in the place of a loopback one, if any.
     """
 
     def __init__(
@@ -97,6 +101,7 @@ class CoordinatorLink(ReconnectingConnection):
         self._facts, self._owner, self._lease = facts, owner, WorkerLease()
         self._offset, self._watch = ClockOffset(), ClockWatch(note)
         self._is_registered = False
+        self.public_host = ""
         self._pending: list[tuple[wire.FromWorker, int]] = []  # queued while unregistered, with timestamps
         self._drain: wire.Drain | None = None
         self._heartbeat_s, self._next_beat = 1.0, 0.0
@@ -198,6 +203,7 @@ class CoordinatorLink(ReconnectingConnection):
                 if self._lease.ends_ns:
                     self._lose_lease("the coordinator refused this worker for now")
                 self._disconnect(message.reason, REFUSED_S)
+                self.public_host = message.public_host
             case _ if getattr(message, "generation", self._lease.generation) == self._lease.generation:
                 self._deliver(message)
 
@@ -222,7 +228,7 @@ class CoordinatorLink(ReconnectingConnection):
     # ---- connections ------------------------------------------------------------------------------
 
     def _on_connected(self, known: Known) -> None:
-        self._owner.link_changed(f"connected to {known.peer.identity}", None)
+        self._owner.link_changed(f"{CONNECTED} {known.peer.identity}", None)
         self._register()
 
     def _on_connect_failed(self, error: MrcoreError) -> None:

@@ -6,10 +6,11 @@ import contextlib
 import os
 import queue
 import socket
+import time
 from typing import NamedTuple
 
 from mrcore.distributed.worker.claim import claim
-from mrcore.distributed.worker.coordinator_link import link_to
+from mrcore.distributed.worker.coordinator_link import CONNECTED, link_to
 from mrcore.distributed.worker.worker import Worker, WorkerOptions
 from mrcore.errors import MrcoreError, UsageError
 from mrcore.executors.local.pool import worker_pool
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
 
 _CLOSE_S = 20.0
 _ANSWER_S = 10.0  # a thread that stands still for so long has lost its lease
+_NAME_PAUSE_S = 1.0
 
 
 class WorkerPlan(NamedTuple):
@@ -45,6 +47,7 @@ class WorkerPlan(NamedTuple):
     host: str = ""  # what dies with it; empty: this machine, by its name
     is_plain: bool = False  # its data port speaks without TLS
     data_port: int | None = None  # None: the usual one, or the next free one
+    idle_s: float | None = None  # after which it leaves; None: never
 
 
 class RunningWorker:
@@ -57,6 +60,16 @@ class RunningWorker:
     def is_alive(self) -> bool:
         """Whether the thread of the worker runs."""
         return self._loop.is_alive
+
+    @property
+    def idle_s(self) -> float:
+        """Seconds since a job last needed the worker."""
+        return self._worker.idle_s
+
+    @property
+    def public_host(self) -> str:
+        """The address that the coordinator wants in the place of a loopback one; empty: none."""
+        return self._worker.public_host
 
     def drain(self, patience_s: float) -> None:
         """Asks the coordinator for no new tasks. The caller closes the worker after ``patience_s`` at the latest."""
@@ -78,15 +91,68 @@ class RunningWorker:
             done.get(timeout=_CLOSE_S)
 
 
-def start_worker(plan: WorkerPlan, note: Callable[[str], None]) -> RunningWorker:
-    """Starts a worker.
+class WorkerService:
+    """The worker of ``mrcore worker``. It starts again with another address if the cluster needs that.
+
+    Attributes:
+        worker: None while it starts again, and after the end.
 
     Raises:
-        UsageError: another worker has the folder, or the coordinator's name leads nowhere.
+        See :func:`start_worker`.
+    """
+
+    def __init__(self, plan: WorkerPlan, note: Callable[[str], None]) -> None:
+        self._plan = plan
+        self._note = note
+        self.worker: RunningWorker | None = start_worker(plan, note)
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether the thread of the worker runs."""
+        return self.worker is not None and self.worker.is_alive
+
+    def look(self) -> bool:
+        """Follows the coordinator's advice about the address; returns whether the worker has been idle for too long."""
+        assert self.worker is not None
+        public_host = self.worker.public_host
+        if public_host and not self._plan.advertise:
+            self._note(f"other machines have joined: moving from loopback to {public_host}")
+            self.close()
+            self.worker = start_worker(self._plan, self._note_but_first_connection(), public_host)
+        return self._plan.idle_s is not None and self.worker.idle_s >= self._plan.idle_s
+
+    def _note_but_first_connection(self) -> Callable[[str], None]:
+        """Start scripts count the lines that announce a connection, and this worker has announced its own."""
+        is_announced = True
+
+        def note(text: str) -> None:
+            nonlocal is_announced
+            if is_announced and text.startswith(CONNECTED):
+                is_announced = False
+            else:
+                self._note(text)
+
+        return note
+
+    def close(self) -> None:
+        """Ends all attempts, and leaves the cluster."""
+        worker, self.worker = self.worker, None
+        if worker is not None:
+            worker.close()
+
+
+def start_worker(plan: WorkerPlan, note: Callable[[str], None], public_host: str = "") -> RunningWorker:
+    """Starts a worker, as soon as the name of a coordinator resolves.
+
+    Args:
+        public_host: its own address; empty: the one from which it reaches the coordinator.
+
+    Raises:
+        UsageError: another worker has the folder, or the name has not resolved within the plan's idle time.
         MrcoreError: the system does not let it listen.
     """
     claimed = claim(plan.folder, note)  # first, because nothing of another worker may be touched
-    towards = resolve(plan.coordinator[0])[0]
+    towards = resolve(Address(public_host, 1))[0] if public_host else _await_coordinator(plan, note)
     own = own_host(towards)
     here = own if towards.is_loopback else ""
     number, or_next = plan.data_port or DATA_PORT, plan.data_port is None
@@ -108,6 +174,34 @@ def start_worker(plan: WorkerPlan, note: Callable[[str], None]) -> RunningWorker
     else:
         make_link = link_to(plan.coordinator, plan.tokens, plan.pin, note)
     return RunningWorker(Worker(options, claimed, server, dialler_context(), make_link))
+
+
+def _await_coordinator(plan: WorkerPlan, note: Callable[[str], None]) -> Endpoint:
+    """Returns where a coordinator is. A scheduler may start its workers before the coordinator has a name.
+
+    One of several coordinators may be on this machine. The route to another one then gives the useful address.
+    """
+    start = time.monotonic()
+    is_noted = False
+    while True:
+        endpoints: list[Endpoint] = []
+        errors: list[UsageError] = []
+        for address in plan.coordinator:
+            try:
+                endpoints.append(resolve(address)[0])
+            except UsageError as error:
+                errors.append(error)
+                continue
+            if not endpoints[-1].is_loopback:
+                return endpoints[-1]
+        if endpoints:
+            return endpoints[0]
+        if plan.idle_s is not None and time.monotonic() - start >= plan.idle_s:
+            raise errors[0]
+        if not is_noted:
+            note(f"{errors[0]} (this worker keeps retrying)")
+            is_noted = True
+        time.sleep(_NAME_PAUSE_S)
 
 
 def chosen_data_port(given: int | None = None) -> int | None:

@@ -122,6 +122,7 @@ class Worker:
         self._options, self._server = options, server
         self._claimed, self.name = claimed, claimed.name
         self._jobs: dict[str, JobHere] = {}
+        self._needed_at = time.monotonic()  # when a job last had an attempt or an output here
         for name in (b"blobs", b"jobs"):
             os.makedirs(os.path.join(options.folder, name), 0o700, exist_ok=True)
         self._pool = worker_pool()
@@ -253,6 +254,7 @@ class Worker:
     def _start(self, message: wire.StartAttempt) -> None:
         """Starts an attempt. If its job can have no folder here, it has failed."""
         attempt = message.attempt
+        self._needed_at = time.monotonic()
         try:
             with writing(self._jobs_folder):
                 job = self._job(attempt)
@@ -351,6 +353,8 @@ class Worker:
         now = time.monotonic()
         if now >= self._next_look:
             self._next_look = now + LOOK_S
+            if self.is_awaited():
+                self._needed_at = now
             self._try(self._copies.rest)
             self._parts.rest()
             if self._members is not None:
@@ -380,6 +384,16 @@ class Worker:
     def is_awaited(self) -> bool:
         """Whether a job would lose work if this worker closed now: an attempt, or an output of a step that runs."""
         return self._link.is_awaited(has_outputs=bool(self._held))
+
+    @property
+    def idle_s(self) -> float:
+        """Seconds since a job last needed this worker, or since it started. Any thread may ask."""
+        return time.monotonic() - self._needed_at
+
+    @property
+    def public_host(self) -> str:
+        """The address that the coordinator wants in the place of a loopback one; empty: none. Any thread may ask."""
+        return self._link.public_host
 
     def close(self) -> None:
         """Ends all attempts, says goodbye, and leaves the folder to another process."""
