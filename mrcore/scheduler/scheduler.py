@@ -207,6 +207,10 @@ class Scheduler:
         """
         return waiting.why_waiting(self._core, job)
 
+    def count_pending(self) -> int:
+        """Returns how many tasks could start now if there were slots for them."""
+        return sum(stage.pending for job in self._core.jobs.values() for stage in job.stages if stage.is_active)
+
     def slots(self, build: str) -> int:
         """Returns how many attempts of a job that wants a build can run at a time, as far as workers are here."""
         gone = (workers_of.ABSENT, workers_of.LOST)

@@ -154,10 +154,12 @@ def _cores() -> str:
 
 def _memory() -> str:
     from mrcore.config import show_size
-    from mrcore.resources import available_memory, memory_limits
+    from mrcore.resources import address_space_limit, available_memory, memory_limits
 
     tightest = min(memory_limits(), key=lambda limit: limit.available, default=None)
     limit = "no cgroup limit" if tightest is None else f"limit of {show_size(tightest.size)} in {tightest.file}"
+    if (address_space := address_space_limit()) is not None:
+        limit += f"; ulimit -v of {show_size(address_space)}"
     try:
         with open("/sys/kernel/mm/transparent_hugepage/enabled") as file:
             huge = file.read().strip()

@@ -7,7 +7,9 @@ All goes through Dask's scheduler, so this machine need only reach that one. The
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
+import time
 import uuid
 from typing import Any
 
@@ -23,6 +25,7 @@ if TYPE_CHECKING:
     from distributed import Worker
 
 CONNECT_S = 10
+_STAY_LOOK_S = 0.2
 
 
 def _add_end(worker: Worker, job: str) -> Any:
@@ -50,6 +53,19 @@ async def _call(job: str, method: str, *arguments: object, dask_worker: Worker) 
     return result
 
 
+def _stay(job: str) -> None:
+    """A task that runs, without a slot, as long as the job has our worker beside this one of Dask.
+
+    An adaptive cluster retires workers without tasks. It cannot know of the outputs that ours holds.
+    """
+    from distributed import Status, get_worker, secede
+
+    worker = get_worker()
+    secede()
+    while job in worker.plugins and worker.status not in (Status.closing, Status.closed):
+        time.sleep(_STAY_LOOK_S)
+
+
 class DaskPool:
     """See :class:`mrcore.distributed.dask_ray.pool.ForeignPool`.
 
@@ -67,6 +83,9 @@ class DaskPool:
         self.title, self._address = f"Dask at {address}", address
         self._job = f"mrcore-{uuid.uuid4().hex}"
         self._client: Any = None
+        self._stays: dict[str, Any] = {}  # by node, the future of _stay
+        self._waiting: list[Any] = []  # futures that stand for tasks without a slot
+        self._numbers = itertools.count()
 
     async def open(self) -> None:
         """Connects to the scheduler."""
@@ -88,6 +107,11 @@ class DaskPool:
     async def call(self, node: str, method: str, *arguments: object) -> bytes:
         """Runs beside the tasks of a worker."""
         answers = await self._client.run(_call, self._job, method, *arguments, workers=[node])
+        if method == "start":
+            key = f"mrcore_outputs-{uuid.uuid4().hex}"
+            self._stays[node] = self._client.submit(_stay, self._job, key=key, workers=[node], pure=False)
+        elif method == "stop":
+            self._stays.pop(node, None)
         result: bytes = answers[node]
         return result
 
@@ -104,6 +128,19 @@ class DaskPool:
             if not future.done():
                 await self._client.cancel([future])
             future.release()
+
+    async def want(self, tasks: int) -> None:
+        """Keeps so many tasks in the scheduler that no worker may run.
+
+        Their keys begin like those of the tasks that hold slots, so Dask expects them to take as long.
+        """
+        for future in self._waiting[tasks:]:
+            future.release()
+        del self._waiting[tasks:]
+        numbers = list(itertools.islice(self._numbers, tasks - len(self._waiting)))
+        if numbers:
+            keys = [f"mrcore-{number}-waits-{self._job}" for number in numbers]
+            self._waiting += self._client.map(int, numbers, key=keys, workers=[self._job], pure=False)
 
     async def close(self) -> None:
         """Closes the connection. With it, the scheduler forgets all tasks."""

@@ -74,6 +74,13 @@ class ForeignPool(Protocol):
         """
         ...
 
+    async def want(self, tasks: int) -> None:
+        """Shows the engine's autoscaler, if it has one, how many tasks wait for a slot. Replaces the last call.
+
+        The demand ends with the connection. It takes no slot of the nodes that the job has.
+        """
+        ...
+
     async def close(self) -> None:
         """Leaves the engine, and nothing of ours there."""
         ...

@@ -37,6 +37,10 @@ class _Actor:
         return result
 
 
+def _arrive() -> None:
+    """Does nothing, on a node that the job does not have yet."""
+
+
 class RayPool:
     """See :class:`mrcore.distributed.dask_ray.pool.ForeignPool`.
 
@@ -54,6 +58,8 @@ class RayPool:
         self._address, self._is_ours = address, False
         self.title = "Ray" if address == "auto" else f"Ray at {address}"
         self._actors: dict[str, Any] = {}
+        self._waiting: list[Any] = []  # references to tasks that stand for ours without a slot
+        self._nodes: list[str] = []  # those with processors, as last seen
 
     async def open(self) -> None:
         """Connects to the cluster, unless the program has."""
@@ -73,11 +79,13 @@ class RayPool:
     async def nodes(self) -> Mapping[str, Node]:
         """Asks Ray for its nodes with processors."""
         known = await _beside(self._ray.nodes)
-        return {
+        nodes = {
             node["NodeID"]: Node(node["NodeManagerAddress"], slots, int(node["Resources"].get("memory", 0)))
             for node in known
             if node["Alive"] and (slots := int(node["Resources"].get("CPU", 0)))
         }
+        self._nodes = list(nodes)
+        return nodes
 
     async def call(self, node: str, method: str, *arguments: object) -> bytes:
         """Calls the actor of a node."""
@@ -105,8 +113,27 @@ class RayPool:
             self._ray.cancel(running, force=True)
             raise
 
+    async def want(self, tasks: int) -> None:
+        """Keeps so many tasks pending that only a new node may run.
+
+        ``request_resources`` would replace the requests of other programs, and outlive a driver that is killed.
+        """
+        if tasks or self._waiting:
+            await _beside(lambda: self._set_waiting(tasks))
+
+    def _set_waiting(self, tasks: int) -> None:
+        if self._waiting:
+            _, self._waiting = self._ray.wait(self._waiting, num_returns=len(self._waiting), timeout=0)
+        while len(self._waiting) > tasks:
+            self._ray.cancel(self._waiting.pop())
+        if len(self._waiting) < tasks:
+            elsewhere = {"label_selector": {"ray.io/node-id": f"!in({','.join(self._nodes)})"}} if self._nodes else {}
+            task = self._ray.remote(_arrive).options(num_cpus=1, max_retries=0, name="mrcore-waits", **elsewhere)
+            self._waiting += [task.remote() for _ in range(tasks - len(self._waiting))]
+
     async def close(self) -> None:
-        """Ends all actors that are left, and the connection if it is ours."""
+        """Ends all actors and tasks that are left, and the connection if it is ours."""
+        await self.want(0)
         for actor in self._actors.values():
             self._ray.kill(actor)
         self._actors.clear()

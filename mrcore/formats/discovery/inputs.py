@@ -303,6 +303,8 @@ class _Found:
         self._seen: dict[tuple[int, int], list[bytes]] = {}  # paths by device and inode
         self._listing = listing
         self._urls: set[bytes] = set()
+        is_plain_table = paths.reader == "table" and not raw and not paths.is_followed
+        self._known = paths.known if is_plain_table else None
 
     def expecting(self, paths: Sequence[bytes]) -> contextlib.AbstractContextManager[None]:
         """Fetches in parallel the first bytes of the objects that paths name, for a body that adds these."""
@@ -369,11 +371,17 @@ class _Found:
             status = where_it_is(path, os.stat)
             if not self._is_new(path, status):
                 return None
+            known = self._known.get(path) if self._known else None
+            if known is not None and known.state == (status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns):
+                self.inputs.append(known)
+                return known
             look = look or self._looks_at_all or status.st_size >= LOOK_BYTES or has_packed_name(path)
             size = _size_of(path, status, is_opened=look and not self._raw)
             source = Input(path, size, self._raw, None if size is None else state_of(status))
             if size and look and not self._raw:
                 source = self._looked_at(source)
+                if self._known is not None:
+                    self._known[path] = source
         except OSError as error:
             raise read_error(path, error) from error
         self.inputs.append(source)

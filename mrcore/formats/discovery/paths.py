@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable
     from typing import Self
 
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.discovery.object_listing import ObjectListing
 
 Reader = Literal["text", "table", "copy"]
@@ -31,6 +32,13 @@ INTERMEDIATE = b"intermediate file "
 """Begins the made-up path of a file that a stage leaves for others; see :mod:`mrcore.plan.physical.subplans`."""
 
 
+class KnownFiles(dict[bytes, "Input"]):
+    """By path, the files whose first bytes were looked at. Other processes get none of it."""
+
+    def __reduce__(self) -> tuple[type[KnownFiles], tuple[()]]:
+        return KnownFiles, ()
+
+
 class Paths(tuple[str | bytes, ...]):
     """Paths of files, folders and patterns. Files that are not data are skipped
     (:mod:`mrcore.formats.discovery.skipping`).
@@ -42,6 +50,7 @@ class Paths(tuple[str | bytes, ...]):
         is_quiet: no notes are printed, because a later listing prints them.
         told: the notes about them so far.
         logs: by URL, the first names in each folder of a store that might be the log of a table.
+        known: the files of a table. Its reader looks at them for the columns, and each job lists them again.
         listing: a list for the listing of their URLs, if all later looks are to use the first one.
         partition_filter: returns the folders of objects that the plan's filters may need; the others are left out
             (:mod:`mrcore.plan.partition_filter`). The digest of a plan covers it.
@@ -69,6 +78,7 @@ class Paths(tuple[str | bytes, ...]):
     def __init__(self, paths: Iterable[str | bytes] = ()) -> None:
         self.told: list[str] = []
         self.logs: dict[str, list[bytes]] = {}
+        self.known = KnownFiles()
 
     def tell(self, text: str) -> None:
         """Prints a note about these paths once, however often they are listed."""

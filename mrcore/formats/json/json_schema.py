@@ -27,7 +27,7 @@ from mrcore.formats.row_form import BOM, Column, check_type
 from mrcore.kernels.formats.csv import is_missing
 from mrcore.kernels.formats.json import JsonPass, shapes_of
 from mrcore.storage.inputs import streams
-from mrcore.storage.inputs.mapped import STDIN, show_input
+from mrcore.storage.inputs.mapped import STDIN, read_unchanged, show_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -154,10 +154,19 @@ def _has_documents(inputs: Sequence[Input]) -> bool:
     """Whether any of the files has an array of rows, or objects over several lines."""
     with expect_heads(inputs, LOOK_BYTES):
         for source in inputs:
-            with open_start(source, SAMPLE_BYTES) as read:
-                if is_document(read_up_to(read, LOOK_BYTES)):
-                    return True
+            if is_document(_head_of(source)):
+                return True
     return False
+
+
+def _head_of(source: Input) -> bytes:
+    """Returns the first bytes of a file's text, by the shortest way, because there may be very many files."""
+    if source.size and not source.copy and not source.packing:
+        head = read_unchanged(source.path, min(source.size, LOOK_BYTES), source.state)
+        if head is not None:
+            return head
+    with open_start(source, SAMPLE_BYTES) as read:
+        return read_up_to(read, LOOK_BYTES)
 
 
 class _Sample:

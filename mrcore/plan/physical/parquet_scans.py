@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
 from mrcore.errors import InputError, suppress_unless_outage
-from mrcore.formats.discovery.inputs import sampled
+from mrcore.formats.discovery.inputs import sampled, spread
 from mrcore.formats.parquet.parquet_footer import expect_footers, open_footer
 from mrcore.formats.parquet.parquet_schema import BYTE_ARRAY
 from mrcore.formats.row_form import Parquet
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.plan.physical.stages import Source
 
+_SAMPLED_FILES = 1024
 COLUMN_BYTES = 64 << 10  # that a cursor and its part of a batch take besides pages
 VALUE_BYTES = 8  # at least, of a decoded value
 DICTIONARY_BYTES = 16  # for each entry of a decoded dictionary
@@ -58,7 +59,7 @@ class _Bytes(NamedTuple):
 
 
 def plan_scan(source: Source, inputs: Sequence[Input], *, is_fused: bool) -> ParquetScan:
-    """Looks at the footers of all files, and of some objects. Cost: about 0.1 ms for each with few row groups.
+    """Looks at the footers of up to some thousand files, and of fewer objects. Cost: about 0.1 ms for each with few row groups.
 
     Args:
         is_fused: the stage of the source is, so its scan has only the columns that it needs.
@@ -78,7 +79,7 @@ def plan_scan(source: Source, inputs: Sequence[Input], *, is_fused: bool) -> Par
     columns = [column for column in columns if not column.in_path]
     reasons = []
     most = footer_bytes = rows = value_bytes = 0
-    with expect_footers(some := sampled(inputs)):
+    with expect_footers(some := _largest_and_others(sampled(inputs))):
         for file in some:
             # A task reports the error.
             with suppress_unless_outage(InputError), open_input(file.path) as fd, reading(file.path):
@@ -93,9 +94,20 @@ def plan_scan(source: Source, inputs: Sequence[Input], *, is_fused: bool) -> Par
                     most = max(most, bytes_or_reason.held)
                     value_bytes += footer.size + int(file_rows * bytes_or_reason.of_row)
     if len(some) < len(inputs):
-        rows = rows * sum(file.bytes for file in inputs) // max(1, sum(file.bytes for file in some))
+        all_bytes = sum(file.bytes for file in inputs)
+        seen_bytes = max(1, sum(file.bytes for file in some))
+        rows = rows * all_bytes // seen_bytes
+        value_bytes = value_bytes * all_bytes // seen_bytes
     most += COLUMN_BYTES * (len(columns) + 1)
     return ParquetScan(len(reasons), reasons[0] if reasons else "", most, footer_bytes, rows, value_bytes)
+
+
+def _largest_and_others(inputs: Sequence[Input]) -> Sequence[Input]:
+    """Returns a sample of very many files. The largest ones decide how much memory a task needs."""
+    if len(inputs) <= 2 * _SAMPLED_FILES:
+        return inputs
+    ordered = sorted(inputs, key=lambda file: (file.bytes, file.path))
+    return [*spread(ordered[:-_SAMPLED_FILES], _SAMPLED_FILES), *ordered[-_SAMPLED_FILES:]]
 
 
 def _bytes_of(footer: Footer, columns: Sequence[Column]) -> _Bytes | str:

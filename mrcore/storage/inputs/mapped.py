@@ -9,6 +9,7 @@ read whole, because a map costs more than it saves.
 from __future__ import annotations
 
 import contextlib
+import errno
 import mmap
 import os
 import stat
@@ -16,6 +17,7 @@ import stat
 from xxhash import xxh3_64
 
 from mrcore.errors import InputError, shown
+from mrcore.resources import address_space_limit
 from mrcore.storage.epochs.replaced import replaced_path, where_it_is
 from mrcore.storage.filesystem.files import open_apart, read_error, read_fully, reading
 from mrcore.storage.filesystem.mapping import NoMappingError, map_read_only
@@ -27,6 +29,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
+_MAPPED_UNCHECKED = 16 << 20
 MAP_MIN = 1 << 20
 """Files of fewer bytes are read, not mapped."""
 
@@ -165,6 +168,12 @@ def open_input(path: bytes, state: FileState | None = None) -> Iterator[int]:
         os.close(fd)
 
 
+def _crowds_address_space(size: int) -> bool:
+    """Whether a mapping would take addresses that the task's memory may need: by default, half of them."""
+    limit = address_space_limit()
+    return limit is not None and size > limit // 8
+
+
 @contextlib.contextmanager
 def open_bytes(
     path: bytes, size: int, check_head: Callable[[bytes, bytes], None] | None = None, state: FileState | None = None
@@ -177,7 +186,7 @@ def open_bytes(
 
     Raises:
         InputError: the file cannot be read, is shorter than ``size``, or in another state.
-        NoMappingError: its file system cannot map it, so the caller has to read it.
+        NoMappingError: its file system or ``ulimit -v`` does not allow a mapping, so the caller has to read it.
     """
     fd = _open(path, state)
     data: mmap.mmap | bytes = b""
@@ -185,6 +194,8 @@ def open_bytes(
         try:
             if state is None and os.fstat(fd).st_size < size:
                 raise changed(path, state)
+            if size > _MAPPED_UNCHECKED and _crowds_address_space(size):
+                raise NoMappingError(errno.ENOMEM, "it is too large for the address space: raise the limit (ulimit -v)")
             data = read_fully(fd, size, 0) if size < MAP_MIN else map_read_only(fd, size)
             # Python must not read from a map, because its pages may be gone.
             head = data[:HEAD_BYTES] if isinstance(data, bytes) else os.pread(fd, HEAD_BYTES, 0)

@@ -41,6 +41,7 @@ class ThreadPools:
     def __init__(self, tmp, nodes=2):
         self.tmp, self.called, self.ran, self.lost, self.is_gone = os.fsencode(tmp), set(), [], 0, False
         self.log = ""
+        self.wanted = []
         self.alive = {f"node-{number}": Node("127.0.0.1", 1, 256 << 20) for number in range(nodes)}
         self.threads = {name: ThreadPoolExecutor(1) for name in self.alive}
         self.ends = {name: NodeEnd(self.tmp) for name in self.alive}
@@ -64,6 +65,9 @@ class ThreadPools:
             self.lost -= 1
             raise ConnectionError("somebody has cancelled it")
         await asyncio.wrap_future(self.threads[node].submit(hold_slot, folder))
+
+    async def want(self, tasks):
+        self.wanted.append(tasks)
 
     async def close(self):
         for threads in self.threads.values():
@@ -200,9 +204,29 @@ def test_different_versions_are_refused(pool, tmp_path, monkeypatch):
         count_words(pool, tmp_path)
 
 
-def test_an_engine_without_workers_is_refused(tmp_path):
-    with pytest.raises(UsageError, match="has no workers: start some first"):
+def test_an_engine_that_gets_no_workers_is_given_up(tmp_path, monkeypatch):
+    monkeypatch.setenv("MRCORE_WORKER_WAIT", "1")
+    with pytest.raises(UsageError, match="has no workers after 1 s: start some, or set MRCORE_WORKER_WAIT"):
         count_words(ThreadPools(tmp_path, nodes=0), tmp_path)
+
+
+class GrowingPools(ThreadPools):
+    """Shows its nodes only when tasks wait."""
+
+    async def nodes(self):
+        return self.alive if any(self.wanted) else {}
+
+
+def test_an_engine_at_zero_hears_of_the_tasks_that_wait(tmp_path):
+    pool = GrowingPools(tmp_path)
+    assert count_words(pool, tmp_path)
+    assert max(pool.wanted) >= 6
+
+
+def test_late_nodes_with_different_versions_are_refused(tmp_path, monkeypatch):
+    monkeypatch.setattr(relay, "own_build", lambda: "mrcore 0.1, Python 3.1, abacus")
+    with pytest.raises(UsageError, match="different versions"):
+        count_words(GrowingPools(tmp_path), tmp_path)
 
 
 @pytest.mark.parametrize(("target", "package"), [(mr.Dask("tcp://h:1"), "distributed"), (mr.Ray(), "ray")])
