@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from typing import Protocol
 
 from msgspec.structs import replace
@@ -68,13 +69,15 @@ def find_table_columns(
         NeedsArrow: ``open_file`` returns footers, and these do not tell enough.
     """
     look, schemas = _Look(open_file), dict[object, _Files]()
+    alike = _Files({}, [])  # those with the schema of the last file
     with expect_footers(inputs):
         for source in inputs:
             if source.size is None:
                 raise InputError(f"columnar input from a pipe: {shown(source.path)}: save it as a file first")
-            with open_input(source.path, source.state) as fd:
-                fields = open_file(fd, source.path).fields
-            schemas.setdefault(tuple(fields.items()), _Files(fields, [])).inputs.append(source)
+            fields = look.fields_of(source)
+            if not fields or fields != alike.fields:
+                alike = schemas.setdefault(tuple(fields.items()), _Files(fields, []))
+            alike.inputs.append(source)
     groups = [files for files in schemas.values() if files.fields]
     paths = dict.fromkeys(path for files in groups for path in files.fields)
     if stated:
@@ -123,6 +126,20 @@ class _Look:
 
     def __init__(self, open_file: Callable[[int, bytes], Described]) -> None:
         self._open_file = open_file
+
+    def fields_of(self, source: Input) -> dict[Path, FieldType]:
+        """Returns the types of a file's columns, with few calls, because there may be very many files."""
+        if not source.copy:
+            try:
+                fd = os.open(source.path, os.O_RDONLY | os.O_CLOEXEC)
+                try:
+                    return self._open_file(fd, source.path).fields
+                finally:
+                    os.close(fd)
+            except (OSError, InputError):  # the usual way says what is wrong, such as that the file has changed
+                pass
+        with open_input(source.path, source.state) as fd:
+            return self._open_file(fd, source.path).fields
 
     def _opened(self, files: _Files) -> Iterator[Described]:
         for source in files.inputs:
