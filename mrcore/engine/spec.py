@@ -428,6 +428,7 @@ class ShuffleWrite(msgspec.Struct, frozen=True, array_like=True, tag="shuffle"):
         samples: the task indexes the file and samples at least so many keys, so that reduce tasks can read key ranges.
         buckets: the records are only distributed to these; None: the segments are sorted.
         compress: whether blocks are compressed where that makes them much smaller.
+        reports_sizes: whether the result of a sort's task has the bytes of each partition.
     """
 
     partitions: int
@@ -437,6 +438,7 @@ class ShuffleWrite(msgspec.Struct, frozen=True, array_like=True, tag="shuffle"):
     samples: int = 0
     buckets: Buckets | None = None
     compress: bool = True
+    reports_sizes: bool = True
 
 
 class FileRange(msgspec.Struct, frozen=True, array_like=True):

@@ -111,7 +111,7 @@ def run_sort_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         bytes_in = feed.distribute(source, run, env)
     result = TaskResult(
         spec.task, env.output, bytes_in, run.size, feed.lines, run.records, run.check, feed.lines, feed.spills,
-        memory=feed.memory_peak, sizes=tuple(feed.sizes),
+        memory=feed.memory_peak, sizes=tuple(feed.sizes) if target.reports_sizes else (),
     )  # fmt: skip
     env.give(feed)
     return result

@@ -300,7 +300,8 @@ class _Found:
         self.skipping = Skipping(paths)
         self._paths, self._raw, self._looks_at_all = paths, raw, looks_at_all
         self._named: list[Input] = []  # the files that the user has named themselves
-        self._seen: dict[tuple[int, int], list[bytes]] = {}  # paths by device and inode
+        self._seen: dict[tuple[int, int], bytes] = {}  # by device and inode, the first path
+        self._real_paths: dict[tuple[int, int], set[bytes]] = {}  # of the files that were met more than once
         self._listing = listing
         self._urls: set[bytes] = set()
         is_plain_table = paths.reader == "table" and not raw and not paths.is_followed
@@ -419,7 +420,7 @@ class _Found:
             device = -1 - zlib.crc32(host.encode())  # no device of this machine
             if (device, inode) in self._seen or path in skipped:
                 continue
-            self._seen[device, inode] = [path]
+            self._seen[device, inode] = path
             source = Input(path, file.size, self._raw, FileState(device, inode, file.size, file.mtime_ns), packing)
             is_first = len(self.inputs) < start + LOOK_REMOTE_FILES
             if packing == UNREADABLE:
@@ -477,13 +478,18 @@ class _Found:
                 self.inputs.append(Input(STDIN, None, self._raw))
 
     def _is_new(self, path: bytes, status: os.stat_result) -> bool:
-        others = self._seen.setdefault((status.st_dev, status.st_ino), [])
-        if others and not stat.S_ISREG(status.st_mode):
+        inode = status.st_dev, status.st_ino
+        if inode not in self._seen:
+            self._seen[inode] = path
+            return True
+        if not stat.S_ISREG(status.st_mode):
             return False
-        if others and any(os.path.realpath(path) == os.path.realpath(other) for other in others):
-            return False
-        others.append(path)
-        return True
+        if inode not in self._real_paths:
+            self._real_paths[inode] = {os.path.realpath(self._seen[inode])}
+        real_path = os.path.realpath(path)
+        is_new = real_path not in self._real_paths[inode]
+        self._real_paths[inode].add(real_path)
+        return is_new
 
 
 def _remote_markers(host: str, folder: bytes) -> list[bytes]:

@@ -95,6 +95,11 @@ class Delivery:
             return False
         return isinstance(emit, Lines) and not emit.folders and self.sink.leave(fetch)
 
+    @property
+    def may_place(self) -> bool:
+        """Whether tasks may be able to write directly into the output; see :meth:`place`."""
+        return self._direct is not None
+
     def place(self, target: PartWrite, sizes: Sequence[int]) -> list[PartWrite]:
         """Returns the target of each task, if the tasks write the whole result in pieces of these sizes.
 

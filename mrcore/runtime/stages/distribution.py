@@ -58,7 +58,8 @@ def run_distribution(tasks: TextTasks) -> Reduced:
     spec = replace(whole, source=RunSource(is_unsorted=True))
     if is_joined and isinstance(whole.target, PartWrite):
         spec = replace(spec, target=whole.target.piece, sync=False)
-    is_placed = order is not None and not order.unique and delivery is not None and delivery.is_ordered
+    may_place = delivery is not None and delivery.is_ordered and delivery.may_place
+    is_placed = may_place and order is not None and not order.unique
 
     def reduce_specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
         targets: Sequence[Target] = [spec.target] * count
@@ -68,7 +69,8 @@ def run_distribution(tasks: TextTasks) -> Reduced:
 
     # Blocks that stay in the page cache are not compressed.
     compress = steps.options.cluster is not None or 2 * splits.size > resources.available_memory()
-    shuffle = ShuffleWrite(count, buckets=buckets, compress=compress or steps.options.tmp_limit is not None)
+    compress = compress or steps.options.tmp_limit is not None
+    shuffle = ShuffleWrite(count, buckets=buckets, compress=compress, reports_sizes=is_placed)
     merge = Merge("reduce", count, reduce_specs, is_known=not is_placed)
     step = Step("map", tasks.specs_writing(shuffle), merge, reads_input=tasks.reads_input, is_interim=is_joined)
     steps.executor.grow(min(steps.sizing.workers, count))

@@ -41,7 +41,9 @@ if TYPE_CHECKING:
 INPUT_BYTES_MIN = 4 * config.MIB  # of a stage's input, for each reduce task
 RANGE_BYTES_MIN = 512 * config.KIB  # of records in a range: a task also has to open every run file
 SHUFFLE_BYTES_MIN = 4 * config.MIB  # of all records: with fewer, joining pieces costs more than dividing saves
-SAMPLES_MIN = 32  # the fewest keys that are sampled from a run file
+SAMPLES_MIN = 32  # the fewest keys that are sampled from a run file, unless there are thousands of files
+RANGE_SAMPLES = 128  # for each range, of all run files together
+ALL_SAMPLES_MIN = 1 << 16  # of all run files together: a number that is never too large
 SAMPLES_MAX = 1024  # the most keys that are sampled from a run file
 ALL_COLUMNS = -1
 
@@ -98,7 +100,10 @@ def with_samples(steps: StageSteps, specs: Sequence[TaskSpec]) -> list[TaskSpec]
 def samples_for(ranges: int, files: int) -> int:
     """Returns how many keys to sample in each of some run files that may be divided into ranges."""
     # The error of a splitter grows with the square root of the number of files. This keeps it near 4 % of a range.
-    return min(SAMPLES_MAX, max(SAMPLES_MIN, 8 * ranges // math.isqrt(files or 1)))
+    wanted = min(SAMPLES_MAX, max(SAMPLES_MIN, 8 * ranges // math.isqrt(files or 1)))
+    # The driver holds all samples. With thousands of files, it accepts an error of 7 % to hold fewer.
+    affordable = max(ALL_SAMPLES_MIN, RANGE_SAMPLES * ranges) // (files or 1)
+    return min(wanted, max(2, affordable))
 
 
 def _sampled(specs: Sequence[TaskSpec], tasks: int) -> list[TaskSpec]:
