@@ -193,6 +193,8 @@ class WorkerProcess:
         code = os.waitstatus_to_exitcode(self._status or 0)
         if code >= 0:
             return f"exit status {code}: see its message in the job's log"
+        if self._is_killed and code == -signal.SIGKILL:
+            return "killed because it did not respond: check the machine's load"
         name = shown_signal(-code)
         hint = "the system may be out of memory: lower -j" if name == "SIGKILL" else "see the job's log"
         return f"killed by {name}: {hint}"

@@ -26,6 +26,7 @@ import msgspec
 from mrcore.errors import CorruptionError, WorkerLostError
 from mrcore.states import Machine
 from mrcore.storage.epochs.epoch_records import Epoch, Layout, PartitionCut, Record, Snapshot
+from mrcore.streaming.epochs.backlog import Backlog
 from mrcore.streaming.epochs.epoch import (
     CUT,
     DUE,
@@ -112,6 +113,7 @@ class Ledger:
         self._wants_cut = False
         self._losses = deque[int](maxlen=LOSSES_MAX)  # when workers were lost since the last new epoch
         self._cut_us = self._early_us = self._snapshot_us = 0  # when these happened last
+        self._backlog = Backlog(options.epoch_us, may_grow=not options.is_paced)
         self._go_back()
 
     def _go_back(self) -> None:
@@ -175,6 +177,8 @@ class Ledger:
             return self._take_sealed(event, now_us)
         if isinstance(event, Lost):
             return self._lose(event, now_us)
+        if self._state == READING:
+            self._backlog.note_reading(now_us)
         if isinstance(event, StopWanted):
             self._stop, self._stop_epoch = event, self.epoch
         elif isinstance(event, CutWanted):
@@ -253,6 +257,7 @@ class Ledger:
         if not is_forced and (not is_due or self._rest_us(now_us)):
             return [*assigned]
         self._is_early, self._is_last, self._is_wanted = is_early, is_last, self._wants_cut
+        self._backlog.note_cut(now_us, input_waits=self._input_waits)
         return [*assigned, *self._cut(None)]
 
     def _rest_us(self, now_us: int) -> int:
@@ -261,7 +266,10 @@ class Ledger:
         Rows that are due without a later watermark, such as single rows and corrections, would else make one each.
         """
         rest_us = self._cut_us + self._options.epoch_us - now_us
-        return rest_us if rest_us > 0 and (self._options.is_paced or self._due <= self.watermark) else 0
+        if rest_us > 0 and (self._options.is_paced or self._due <= self.watermark):
+            return rest_us
+        rest_us = self._backlog.rest_us(now_us)
+        return rest_us if rest_us and self._input_waits else 0
 
     @property
     def _due(self) -> int:

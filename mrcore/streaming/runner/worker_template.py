@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import select
+import time
 
 from mrcore.errors import WorkerLostError
 from mrcore.executors.worker_process import WorkerChannel, WorkerProcess, start_error
@@ -16,7 +17,9 @@ from mrcore.wire.frames import FrameDecoder
 
 MODULE = "mrcore.streaming.runner.worker_main"
 STARTS_MAX, START_S = 3, 30.0
-"""How many times the process may end before it has made a clone, and how long that may take."""
+"""How many times the process may end before it has made a clone, and how long the first start may take.
+Each further one gets twice as long."""
+_EXIT_S = 2.0  # from the end of its connection to its own
 
 
 class WorkerTemplate:
@@ -29,36 +32,47 @@ class WorkerTemplate:
         """Returns a new worker.
 
         Raises:
-            MrcoreError: the system has no room for it, or it ends at once.
+            MrcoreError: the system has no room for it, or it ends at once, or does not start.
         """
-        for _ in range(STARTS_MAX):
+        for start in range(STARTS_MAX):
             try:
                 channel = WorkerChannel()
             except OSError as error:
                 raise start_error(error) from error
             self._process.ask(encode_payload(Clone(channel.mark)), [channel])
-            pid = self._hear()
+            patience_s = START_S * 2**start
+            pid = self._hear(patience_s)
             if pid:
                 return WorkerProcess(clone=(channel, pid))
             how = self._end(channel)
             self._process = _start()
+        if pid is None:
+            how = "check the machine's load, and the file system with Python's packages"
+            raise WorkerLostError(f"worker processes did not start within {patience_s:g} s: {how}")
         raise WorkerLostError(f"worker processes exit during start-up: {how}")
 
-    def _hear(self) -> int:
-        """Returns the process id of a clone; 0: there is none."""
+    def _hear(self, patience_s: float) -> int | None:
+        """Returns the process id of a clone; 0: the process has ended; None: it is still silent."""
         poll, frames = select.poll(), FrameDecoder()
         poll.register(self._process.control, select.POLLIN)
-        while poll.poll(int(1000 * START_S)):
+        while poll.poll(int(1000 * patience_s)):
             with contextlib.suppress(BlockingIOError):
                 try:
                     data = self._process.control.recv(1 << 16)
                 except ConnectionError:
                     data = b""
                 if not data:
+                    self._await_exit()
                     return 0
                 for payload in frames.feed(data):
                     return int(decode_message(payload))
-        return 0
+        return None
+
+    def _await_exit(self) -> None:
+        """Lets a process that is ending do so, because a kill would hide the cause."""
+        give_up = time.monotonic() + _EXIT_S
+        while self._process.is_alive() and time.monotonic() < give_up:
+            time.sleep(0.005)
 
     def _end(self, channel: WorkerChannel) -> str:
         """Ends the process, and a clone that it had no time to tell of. Returns how it has ended."""
