@@ -1,4 +1,4 @@
-"""``mrcore cluster put``, ``ls``, ``get`` and ``rm``: files that live on the disks of workers, under a name."""
+"""``mrcore cluster put``, ``ls``, ``get``, ``check`` and ``rm``: named files on the disks of workers."""
 
 from __future__ import annotations
 
@@ -14,10 +14,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from mrcore.distributed.datasets.dataset_check import CheckedDataset, Finding
     from mrcore.distributed.datasets.dataset_writer import PartSource
     from mrcore.distributed.driver.driver_job import Cluster
 
 ANSWER_S = 30.0
+_CHECK = """\
+Each worker reads its own replicas. The exit status is 0 if every part has all its replicas in the end, and else 1.
+Workers also verify their replicas in the background: see --scrub-interval of 'mrcore worker'.
+"""
 
 
 def add_actions(actions: Commands) -> None:
@@ -40,6 +45,11 @@ def add_actions(actions: Commands) -> None:
     get.set_defaults(run=run_get)
     get.add_argument("name", metavar="NAME", help="dataset name")
     get.add_argument("folder", metavar="DIR", help="directory to create")
+    summary = "verify all replicas, and repair damaged ones"
+    check = add_command(actions, "check [options] [NAME ...]", summary, "mrcore cluster check books", _CHECK)
+    check.set_defaults(run=run_check)
+    check.add_argument("names", nargs="*", metavar="NAME", help="dataset name (default: all)")
+    check.add_argument("--json", action="store_true", help="print JSON")
     summary = "delete a dataset; jobs that read it fail"
     remove = add_command(actions, "rm [options] NAME", summary, "mrcore cluster rm books")
     remove.set_defaults(run=run_rm)
@@ -186,6 +196,56 @@ def run_get(arguments: argparse.Namespace, closed: set[int]) -> int:
     size = copy_dataset(_cluster(arguments), _name(arguments.name), os.fsencode(arguments.folder))
     write_out(f"{arguments.folder}: {size:,} bytes")
     return 0
+
+
+def run_check(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Verifies datasets, and prints what was wrong with them."""
+    from mrcore.distributed.datasets.dataset_check import check_dataset
+    from mrcore.distributed.driver.question import ask
+    from mrcore.wire.dataset_messages import DatasetsSeen, ListDatasets
+
+    cluster = _cluster(arguments)
+    listed = ask(cluster, ListDatasets(), DatasetsSeen, ANSWER_S).datasets
+    wanted = {dataset.name: dataset.replicas for dataset in listed}
+    checked = []
+    for name in [_name(given) for given in arguments.names] or wanted:
+        checked.append(check_dataset(cluster, name, wanted.get(name, 1)))
+        if not arguments.json:
+            write_out("\n".join(_check_lines(checked[-1], wanted.get(name, 1))))
+    if arguments.json:
+        from mrcore.cli.printing.json_output import write_json
+
+        described = [
+            dataset._asdict() | {"findings": [finding._asdict() for finding in dataset.findings]} for dataset in checked
+        ]
+        write_json({"datasets": described})
+    elif not checked:
+        write_out("no dataset")
+    return int(any(not finding.is_repaired for dataset in checked for finding in dataset.findings))
+
+
+def _check_lines(dataset: CheckedDataset, wanted_replicas: int) -> list[str]:
+    repaired = sum(finding.is_repaired for finding in dataset.findings)
+    faulty = len(dataset.findings) - repaired
+    outcome = ", ".join([f"{repaired:,} repaired"] * bool(repaired) + [f"{faulty:,} not intact"] * bool(faulty))
+    verified = f"{dataset.replicas:,} replica{'s' * (dataset.replicas != 1)} verified"
+    return [
+        *[f"cluster:{dataset.name}/{one.part}: {_told_finding(one, wanted_replicas)}" for one in dataset.findings],
+        f"cluster:{dataset.name}: {_count(dataset.parts)}, {verified}: {outcome or 'all intact'}",
+    ]
+
+
+def _told_finding(finding: Finding, wanted_replicas: int) -> str:
+    faults = [f"damaged on {', '.join(finding.damaged_on)}"] * bool(finding.damaged_on)
+    faults += [f"no answer from {', '.join(finding.unreachable_on)}"] * bool(finding.unreachable_on)
+    if finding.is_repaired:
+        return f"{', '.join(faults)}: repaired"
+    faults.append(f"{finding.intact} of {wanted_replicas} replicas are intact")
+    if finding.unreachable_on or not finding.damaged_on:
+        how = "start the workers that held it, or some on further hosts, and check again"
+    else:
+        how = "see the workers' logs, and check again" if finding.intact else "write the dataset again"
+    return f"{', '.join(faults)}: {how}"
 
 
 def run_rm(arguments: argparse.Namespace, closed: set[int]) -> int:

@@ -51,6 +51,10 @@ def add_parser(verbs: Commands) -> None:
     common.add_argument(
         "--idle-timeout", metavar="TIME", help="exit when no job has needed this worker for so long, such as 10m"
     )
+    common.add_argument(
+        "--scrub-interval", metavar="TIME",
+        help="how often stored datasets are verified; 0: never (default: 30s to 7d, by their size)",
+    )
     add_verbose(parser)
     network.add_argument(
         "--data-port", type=int, metavar="PORT",
@@ -99,6 +103,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         arguments.plain_data,
         chosen_data_port(arguments.data_port),
         idle_s,
+        seconds_of(arguments.scrub_interval, "--scrub-interval"),
     )
     return serve(
         arguments, lambda note: WorkerService(plan, note),

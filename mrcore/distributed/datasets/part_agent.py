@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from mrcore.distributed.contained import told
 from mrcore.distributed.datasets.part_port import PartPort
+from mrcore.distributed.datasets.part_scrubber import PartScrubber
 from mrcore.distributed.datasets.part_store import PartStore
 from mrcore.errors import InputError, MrcoreError
 from mrcore.ids import job_of_step
@@ -58,11 +59,12 @@ class PartAgent:
         disk: the budget of all files of the worker.
         say: takes what the coordinator is to hear, in this order. Any thread may call it, and does not wait.
         note: takes lines for the log.
+        scrub_s: see :class:`mrcore.distributed.datasets.part_scrubber.PartScrubber`.
     """
 
     def __init__(
         self, folder: bytes, addresses: tuple[str, ...], server: SegmentServer, disk: DiskBudget,
-        say: Callable[[DatasetNews], None], note: Callable[[str], None],
+        say: Callable[[DatasetNews], None], note: Callable[[str], None], scrub_s: float | None = None,
     ) -> None:  # fmt: skip
         self._jobs, self._addresses, self._say = os.path.join(folder, b"jobs"), addresses, say
         self._store = PartStore(
@@ -73,6 +75,7 @@ class PartAgent:
         self._port = PartPort(self._store, server)
         for dataset, key in self._store.keys().items():
             self._port.serve(dataset, key)
+        self._scrubber = PartScrubber(self._store, scrub_s)
         self._threads = ThreadPoolExecutor(THREADS, "mrcore-parts")
         self._making: dict[tuple[str, int], None] = {}
         self._claimed: dict[str, float] = {}  # datasets that drivers write, and when that was said last
@@ -108,10 +111,12 @@ class PartAgent:
         self._threads.submit(self._carry_out, order)
 
     def rest(self) -> None:
-        """Removes what drivers have left. It may be called several times a second."""
+        """Removes what drivers have left, and has parts checked. It may be called several times a second."""
         if time.monotonic() >= self._next_rest:
             self._next_rest = time.monotonic() + REST_S
             self._threads.submit(self._port.rest)
+            if self._store.keys():
+                self._scrubber.start()
             old = [one for one, said in self._claimed.items() if time.monotonic() - said >= CLAIMED_S]
             for dataset in old:
                 del self._claimed[dataset]
@@ -122,6 +127,7 @@ class PartAgent:
     def close(self) -> None:
         """Makes no more parts, also none that has begun to come. Those that are here stay."""
         self._is_over.set()
+        self._scrubber.close()
         self._threads.shutdown(cancel_futures=True)
         self._port.rest(0.0)
 

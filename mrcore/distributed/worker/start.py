@@ -48,6 +48,7 @@ class WorkerPlan(NamedTuple):
     is_plain: bool = False  # its data port speaks without TLS
     data_port: int | None = None  # None: the usual one, or the next free one
     idle_s: float | None = None  # after which it leaves; None: never
+    scrub_s: float | None = None  # how often it checks each part of a dataset; 0: never; None: the default
 
 
 class RunningWorker:
@@ -163,7 +164,7 @@ def start_worker(plan: WorkerPlan, note: Callable[[str], None], public_host: str
     start = PLAIN if plan.is_plain else ""
     options = WorkerOptions(
         plan.folder, plan.slots, plan.memory_bytes, plan.disk_bytes, tuple([f"{start}{one}" for one in reached]), note,
-        plan.host, has_members=True,
+        plan.host, has_members=True, scrub_s=plan.scrub_s,
     )  # fmt: skip
     leads = f", which must be forwarded to port {port} here" if plan.advertise else ""
     note(f"serving outputs at {', '.join(map(str, reached))}{leads}, {plan.slots} tasks at a time")

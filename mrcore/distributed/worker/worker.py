@@ -91,6 +91,7 @@ class WorkerOptions(NamedTuple):
         note: takes lines for the log.
         host: what dies with this worker: the machine.
         has_members: whether it speaks to other workers of its cluster.
+        scrub_s: how often it checks each part of a dataset; 0: never; None: the default.
     """
 
     folder: bytes
@@ -101,6 +102,7 @@ class WorkerOptions(NamedTuple):
     note: Callable[[str], None]
     host: str = ""
     has_members: bool = False
+    scrub_s: float | None = None
 
 
 class Worker:
@@ -148,7 +150,7 @@ class Worker:
         self._removal = Removal(self._disk, self)
         self._parts = PartAgent(
             options.folder, options.addresses, server, self._disk,
-            lambda news: self.soon(lambda: self._say_parts(news)), options.note,
+            lambda news: self.soon(lambda: self._say_parts(news)), options.note, options.scrub_s,
         )  # fmt: skip
         share = options.memory_bytes // options.slots
         self._place = Place(

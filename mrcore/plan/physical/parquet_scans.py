@@ -59,7 +59,7 @@ class _Bytes(NamedTuple):
 
 
 def plan_scan(source: Source, inputs: Sequence[Input], *, is_fused: bool) -> ParquetScan:
-    """Looks at the footers of up to some thousand files, and of fewer objects. Cost: about 0.1 ms for each with few row groups.
+    """Looks at the footers of a sample of the inputs. Cost: about 0.1 ms for each with few row groups.
 
     Args:
         is_fused: the stage of the source is, so its scan has only the columns that it needs.

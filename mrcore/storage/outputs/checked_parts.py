@@ -202,6 +202,11 @@ class CheckedFile:
         """Closes the file."""
         os.close(self._fd)
 
+    def drop_cache(self) -> None:
+        """Has later reads go to the disk, as far as the system allows."""
+        with contextlib.suppress(OSError):
+            os.posix_fadvise(self._fd, 0, 0, os.POSIX_FADV_DONTNEED)
+
     def read_into(self, view: memoryview, offset: int) -> int:
         """Reads bytes from an offset on until the buffer is full or the file ends, and returns how many.
 

@@ -3,16 +3,21 @@
 import contextlib
 import os
 import queue
+import random
 import socket
+from pathlib import Path
 
 import pytest
 
 from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
+from mrcore.distributed.datasets import part_upkeep
 from mrcore.distributed.driver.input_finder import look_where_told
 from mrcore.executors.local.pool import worker_pool
 from mrcore.net.addresses import parse_addresses
 from mrcore.storage.inputs import remote_files
 from tests.distributed.small_cluster import SmallCluster, wait_for
+
+DATA = random.Random(1).randbytes(1_500_000)
 
 
 class DatasetCluster(SmallCluster):
@@ -74,3 +79,24 @@ def say(capfd):
         return status, out.out, out.err
 
     return run
+
+
+@pytest.fixture
+def put(cluster, tmp_path, say, monkeypatch):
+    """Writes a dataset with so many copies; returns the paths of its part on the disks of workers."""
+    monkeypatch.setattr(part_upkeep, "AWAY_S", 0.5)  # after a start, nothing is copied for so long
+
+    def run(replicas):
+        (tmp_path / "a").write_bytes(DATA)
+        assert say("put", "logs", tmp_path / "a", "--replicas", replicas)[0] == 0
+        return [Path(os.fsdecode(path)) for number in range(3) for path in cluster.stored(number)]
+
+    return run
+
+
+def flip(path, place):
+    with open(path, "r+b") as file:
+        file.seek(place)
+        byte = file.read(1)[0]
+        file.seek(place)
+        file.write(bytes([byte ^ 1]))

@@ -5,34 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from mrcore.distributed.datasets import dataset_finder, part_sender, part_upkeep
+from mrcore.distributed.datasets import dataset_finder, part_sender
 from mrcore.errors import MrcoreError
 from mrcore.storage.outputs.checked_parts import SUMS
 from mrcore.wire.dataset_messages import Holder
+from tests.distributed.datasets.conftest import DATA, flip
 from tests.distributed.small_cluster import wait_for
-
-DATA = os.urandom(1_500_000)
-
-
-@pytest.fixture
-def put(cluster, tmp_path, say, monkeypatch):
-    """Writes a dataset with so many copies; returns the paths of its part on the disks of workers."""
-    monkeypatch.setattr(part_upkeep, "AWAY_S", 0.5)  # after a start, nothing is copied for so long
-
-    def run(replicas):
-        (tmp_path / "a").write_bytes(DATA)
-        assert say("put", "logs", tmp_path / "a", "--replicas", replicas)[0] == 0
-        return [Path(os.fsdecode(path)) for number in range(3) for path in cluster.stored(number)]
-
-    return run
-
-
-def flip(path, place):
-    with open(path, "r+b") as file:
-        file.seek(place)
-        byte = file.read(1)[0]
-        file.seek(place)
-        file.write(bytes([byte ^ 1]))
 
 
 @pytest.mark.slow
