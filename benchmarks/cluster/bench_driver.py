@@ -42,7 +42,7 @@ SLOTS_PER_WORKER = 32
 def write_small_files(folder: Path, extension: str, count: int) -> None:
     rows = [{"id": number, "user": f"u{number % 7}", "amount": number * 1.5} for number in range(10)]
     if extension == "parquet":
-        mr.from_items(rows).write_parquet(folder / "model.parquet")
+        mr.from_dicts(rows).write_parquet(folder / "model.parquet")
         content = (folder / "model.parquet").read_bytes()
     elif extension == "csv":
         content = ("id,user,amount\n" + "".join("{id},{user},{amount}\n".format(**row) for row in rows)).encode()

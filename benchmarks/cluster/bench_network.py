@@ -28,7 +28,8 @@ def by_id(paths):
     return mr.read_csv(paths).sort_by("id")
 
 def pairs(paths):
-    return mr.read_text(paths).map(lambda line: (line[:8], line)).group_by_key().map(lambda pair: min(pair[1]))
+    groups = mr.read_text(paths).map(lambda line: (line[:8], line)).group_by_key()
+    return groups.map(lambda pair: (pair[0], min(pair[1])))
 """
 JOBS = {
     "group-by": ("aggregate", "rows.csv", "--by", "id", "--agg", "sum:n"),
@@ -72,7 +73,7 @@ def main() -> None:
         centre, workers = start_cluster(lab, arguments.slots, arguments.rows)
         for name, words in JOBS.items():
             for reducers in arguments.reducers:
-                command = (*MRCORE, *words, "-R", str(reducers), "--overwrite", "--json", "-q")
+                command = (*MRCORE, *words, "--reducers", str(reducers), "--overwrite", "--json", "-q")
                 before = sum(worker.received() for worker in workers), centre.received()
                 report = json.loads(
                     centre.run(*command, "-o", "out/", "--executor", "cluster", "--coordinator", centre.address)

@@ -50,3 +50,12 @@ def test_outputs_of_jobs_take_the_way_that_was_asked_for(
     done = subprocess.run([sys.executable, "-P", "-c", _WITHOUT_SYNC, str(SCRIPTS / "bench_jobs.py"), *words],
                           check=False, capture_output=True, text=True)  # fmt: skip
     assert done.returncode == 0 and f"output {output}" in done.stdout, done.stderr
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("words", "lines"), [(("files", "--files=300"), 4), (("scale", "--terabytes=0.02", "--slots=64"), 6)]
+)
+def test_the_benchmark_of_the_driver_runs_all_its_jobs(words: tuple[str, ...], lines: int) -> None:
+    command = [sys.executable, "-c", _WITHOUT_SYNC, SCRIPTS / "bench_driver.py", *words]
+    assert len(subprocess.run(command, capture_output=True, check=True).stdout.splitlines()) == lines

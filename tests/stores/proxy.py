@@ -89,13 +89,14 @@ class Proxy:
         most_in_flight: the most requests that were unanswered at one time.
     """
 
-    def __init__(self, upstream: str, host: str = "127.0.0.1") -> None:
+    def __init__(self, upstream: str, listener: socket.socket | None = None) -> None:
         parts = urlsplit(upstream)
         if parts.scheme != "http" or parts.hostname != "127.0.0.1":
             raise ValueError(f"{upstream} is not an endpoint at http://127.0.0.1")
         self._upstream = ("127.0.0.1", parts.port)
-        self._listener = socket.create_server((host, 0), backlog=1024)
-        self.endpoint = f"http://{host}:{self._listener.getsockname()[1]}{parts.path}"
+        self._listener = listener or socket.create_server(("127.0.0.1", 0), backlog=1024)
+        host, port = self._listener.getsockname()
+        self.endpoint = f"http://{host}:{port}{parts.path}"
         self.requests: list[Request] = []
         self.most_in_flight = self._in_flight = 0
         self._rules: list[Rule] = []

@@ -14,6 +14,7 @@ from tests.net.ports import reserved_port
 from tests.stores.executor_jobs import (
     JOBS,
     KEYS,
+    by_worker,
     check_that_workers_move_the_data,
     put_inputs,
     results,
@@ -146,3 +147,19 @@ def test_a_detached_job_is_resumed_and_a_verified_one_is_refused(driver, server,
     succeed(driver, "wordcount", "text", "-R", "2", "-o", "out")
     assert results(stored(server, "out")) == results(local(driver.folder / "out"))
     assert sum(map(is_upload, proxy.requests)) == 2
+
+
+def test_an_outage_interrupts_a_job_on_a_cluster_and_its_finished_tasks_stay(driver, server, proxy, cluster):
+    cluster.add_worker(driver.own_keys)
+    store = "--store", f"{server.url},retry_timeout=1s"
+    words = "wordcount", f"{server.url}/text", "--split", "file", *store, "-o", "out/", *cluster.words
+    unreadable = {"2.txt"}
+    proxy.answer(503, "SlowDown", when=lambda one: by_worker(one) and one.path[-5:] in unreadable, times=None)
+    interrupted = driver.run(*words)
+    assert interrupted.status == 3 and b"--resume" in interrupted.err, interrupted
+    unreadable.clear()
+    proxy.reset()
+    succeed(driver, *words, "--resume")
+    assert {one.path.rpartition("/")[2] for one in proxy.requests if by_worker(one)} == {"2.txt"}
+    succeed(driver, "wordcount", "text", "-o", "here/")
+    assert results(local(driver.folder / "out")) == results(local(driver.folder / "here"))

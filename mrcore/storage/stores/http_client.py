@@ -100,7 +100,7 @@ class HttpClient:
     ) -> Response:
         origin = _origin_of(url)
         deadline = time.monotonic() + self._total_timeout_s
-        with self.network_errors():
+        with self.network_errors(self._router.shown_proxy(origin)):
             connection = self._idle_connection(origin) or self._router.connect(origin)
             try:
                 connection.sock.settimeout(max(0.001, min(timeout_s, self._total_timeout_s)))
@@ -131,8 +131,8 @@ class HttpClient:
             self._idle.setdefault(origin, []).append((connection, time.monotonic()))
 
     @contextlib.contextmanager
-    def network_errors(self) -> Iterator[None]:
-        """Explains the errors of sockets and of the protocol."""
+    def network_errors(self, proxy: str = "") -> Iterator[None]:
+        """Explains the errors of sockets and of the protocol, which may be those of a proxy."""
         try:
             yield
         except ssl.SSLCertVerificationError as error:
@@ -144,7 +144,8 @@ class HttpClient:
                 raise OSError(f"{self.address} does not speak TLS: {how}") from None
             raise no_answer(self.address, "connection lost") from None
         except (OSError, http.client.HTTPException) as error:
-            raise no_answer(self.address, _cause_of(error)) from None
+            address = f"{self.address} by way of the proxy {proxy}" if proxy else self.address
+            raise no_answer(address, _cause_of(error)) from None
 
     def __del__(self) -> None:
         for connections in getattr(self, "_idle", {}).values():

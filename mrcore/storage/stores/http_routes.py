@@ -73,6 +73,11 @@ class Router:
             raise
         return connection
 
+    def shown_proxy(self, origin: Origin) -> str:
+        """Returns the proxy for a server, without its login; empty if there is none."""
+        proxy = self._proxy_for(origin)
+        return "" if proxy is None else f"{proxy.scheme}://{proxy.netloc.rpartition('@')[2]}"
+
     def request_target(self, origin: Origin, url: str) -> tuple[str, dict[str, str]]:
         """Returns what the first line of a request says of a URL, and the headers that a proxy needs."""
         if origin[0] == "http" and (proxy := self._proxy_for(origin)) is not None:
