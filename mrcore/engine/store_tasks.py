@@ -26,7 +26,7 @@ from mrcore.storage.outputs.part_list import FolderPart, beside, read_list
 from mrcore.storage.outputs.partfile import PartWriter
 from mrcore.storage.stores import access
 from mrcore.storage.stores.object_reader import clear_cache
-from mrcore.storage.stores.read_ahead import BLOCK_MAX, BLOCKS, announced, expecting
+from mrcore.storage.stores.read_ahead import announced, expecting
 from mrcore.storage.stores.request_threads import in_parallel
 
 TYPE_CHECKING = False
@@ -53,7 +53,7 @@ def run_with_stores(run: Callable[[TaskSpec, TaskEnv], TaskResult], spec: TaskSp
     is_columnar = isinstance(rows, RowSource) and isinstance(rows.form, Columnar)
     ranges = _ranges_of(spec, is_columnar=is_columnar)
     held = read_ahead_bytes(spec.memory) if ranges else 0
-    window = held // FOOTERS_SHARE if is_columnar else min(held, BLOCKS * BLOCK_MAX)
+    window = held // FOOTERS_SHARE if is_columnar else held
     try:
         with expecting([[one] for one in ranges], window):
             sync = spec.sync and not spec.upload

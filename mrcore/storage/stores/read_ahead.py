@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 BLOCK_MIN, BLOCK_MAX = 64 << 10, 8 << 20
 SAMPLES_BYTES = 16 << 20  # the window of a sampler
-BLOCKS = 5  # in a window: the one that is read, and four in flight
+BLOCKS = 5  # in a window at least: the one that is read, and four in flight
 REUSED_MIN = 256 << 10  # bytes of a block whose buffer serves the next one
 BEHIND = 128 << 10  # so far a reader may go back without another request
 GAP_MAX = 1 << 10  # ranges of a group that are this close, or within a tenth of their size, share a request

@@ -51,8 +51,8 @@ if __name__ == "__main__":
     options = dict(scheduler_options={"host": "127.0.0.1", "dashboard_address": None}, job_directives_skip=["--mem"])
     with SLURMCluster(cores=1, processes=1, memory="1GiB", local_directory="tmp", **options) as cluster:
         cluster.adapt(minimum=0, maximum_jobs=2)
-        counts = mr.read_text("lines.txt").map(slowly).reduce_by_key(mr.Sum())
-        assert counts.collect(executor=mr.Dask(cluster.scheduler_address), split=10) == [("lines", 300)]
+        counts = mr.read_text("lines").map(slowly).reduce_by_key(mr.Sum())
+        counts.write_tsv("counts", split="file", executor=mr.Dask(cluster.scheduler_address))
         while cluster.scheduler.workers:
             time.sleep(0.1)
 """
@@ -88,6 +88,9 @@ def test_the_script_runs_a_job_and_leaves_nothing(tmp_path):
 
 def test_an_adaptive_cluster_of_dask_jobqueue_grows_from_zero_and_shrinks(tmp_path):
     pytest.importorskip("dask_jobqueue")
-    (tmp_path / "lines.txt").write_text("a\n" * 300)
+    (tmp_path / "lines").mkdir()
+    for number in range(300):
+        (tmp_path / "lines" / str(number)).write_text("a\n")
     (tmp_path / "program.py").write_text(JOBQUEUE)
     assert run_with_slurm(tmp_path, sys.executable, "program.py").count("Registered to") >= 2
+    assert [part.read_text() for part in tmp_path.glob("counts/part-*")] == ["lines\t300\n"]
