@@ -57,5 +57,5 @@ def test_outputs_of_jobs_take_the_way_that_was_asked_for(
     ("words", "lines"), [(("files", "--files=300"), 4), (("scale", "--terabytes=0.02", "--slots=64"), 6)]
 )
 def test_the_benchmark_of_the_driver_runs_all_its_jobs(words: tuple[str, ...], lines: int) -> None:
-    command = [sys.executable, "-c", _WITHOUT_SYNC, SCRIPTS / "bench_driver.py", *words]
+    command = [sys.executable, "-P", "-c", _WITHOUT_SYNC, SCRIPTS / "bench_driver.py", *words]
     assert len(subprocess.run(command, capture_output=True, check=True).stdout.splitlines()) == lines

@@ -121,6 +121,7 @@ PAGES: dict[str, dict[str, How]] = {
         "export MRCORE_COORDINATOR": How(NOT, HOSTS),
         "import mrcore as mr": How(NOT, HOSTS),
         "mrcore cluster put": How(NOT, HOSTS),
+        "sbatch": How(NOT, "needs Slurm: tests/cli/cluster/test_slurm.py has it"),
         "useradd": How(NOT, "changes the machine"),
         "runuser": How(NOT, "changes the machine"),
     },
@@ -132,6 +133,8 @@ PAGES: dict[str, dict[str, How]] = {
     },
     "docs/operations/result-verification.md": {"mrcore wordcount": How(NOT, HOSTS)},
     "docs/operations/dask-and-ray.md": {
+        "cluster = dask_jobqueue": How(NOT, "needs Slurm: tests/cli/cluster/test_slurm.py has it"),
+        "mrcore dedup s3://": How(NOT, "needs Ray and a store: tests/stores/test_dask_and_ray.py has them"),
         "pip install '.[dask]'": How(NOT, ENGINES),
         "import mrcore as mr": How(NOT, ENGINES),
     },

@@ -367,7 +367,7 @@ def test_messages_of_version_2_1_have_no_spans_and_no_counts():
 def test_fields_that_a_newer_peer_adds_inside_are_ignored():
     payload = msgspec.msgpack.encode(["lease_lost", 3])
     assert FROM_COORDINATOR.decode(payload) == wire.LeaseLost(3)
-    payload = msgspec.msgpack.encode(["goodbye", 3, "drained", "new"])
+    payload = msgspec.msgpack.encode(["goodbye", 3, "drained", "", "new"])
     assert FROM_WORKER.decode(payload) == wire.Goodbye(3, "drained")
 
 

@@ -277,10 +277,10 @@ class JobHere:
         elif isinstance(news, Fetched):
             output = parse_attempt(news.input.name)
             self._fetched[news.input.key] = step, news
-            readers = [name for name, one in self._waiting.items() if one.portion_of(output) == news.input.portion]
-            if readers:  # who shares a file with others has not moved it again
-                self._times[readers[0]].fetched_bytes += news.size
-            for attempt in readers:
+            attempts = [name for name, one in self._waiting.items() if one.portion_of(output) == news.input.portion]
+            if attempts:  # who shares a file with others has not moved it again
+                self._times[attempts[0]].fetched_bytes += news.size
+            for attempt in attempts:
                 self._go_on(attempt, functools.partial(self._offer, output=output, news=news))
         else:  # this machine cannot fetch any more: its disk is full, for example
             if (fetcher := self._fetchers.pop(step, None)) is not None:

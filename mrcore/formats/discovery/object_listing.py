@@ -114,7 +114,7 @@ class ObjectListing:
     def _check_finished(self, objects: Iterable[StoredObject]) -> None:
         """Refuses objects in partitions of an unfinished output, whose own folder the user may not have named."""
         outputs: dict[str, None] = {}
-        for folder in {one.url.rpartition("/")[0] for one in objects}:
+        for folder in dict.fromkeys([one.url.rpartition("/")[0] for one in objects]):
             while "=" in split_url(folder)[1].rpartition("/")[2]:  # an output may be named like a partition, too
                 folder = folder.rpartition("/")[0]
                 outputs[f"{folder}/"] = None

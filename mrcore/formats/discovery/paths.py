@@ -67,6 +67,7 @@ class Paths(tuple[str | bytes, ...]):
     is_followed = False
     is_from_shell = False
     is_quiet = False
+    known: KnownFiles | None = None  # pickles of earlier releases have none
     listing: list[ObjectListing] | None = None
     partition_filter: Callable[[Iterable[bytes]], Container[bytes]] | None = None
     schemas: tuple[int, ...] = ()

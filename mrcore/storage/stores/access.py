@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import importlib
 import io
@@ -41,7 +40,7 @@ from mrcore.urls import StoredObject, is_http, split_url, without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Sequence
     from typing import BinaryIO
 
     from typing_extensions import Buffer
@@ -119,7 +118,7 @@ def _factory_of(url: str) -> Factory:
 
         for point in entry_points(group="mrcore.stores", name=scheme):
             return point.load()  # type: ignore[no-any-return]
-    module, _, name = BUILT_IN.get(scheme, "fsspec_store.open_store").partition(".")
+    module, _, name = BUILT_IN.get(scheme, "fsspec_schemes.open_store").partition(".")
     return getattr(importlib.import_module(f"{__package__}.{module}"), name)  # type: ignore[no-any-return]
 
 
@@ -194,14 +193,14 @@ def is_denied(error: MrcoreError) -> bool:
     return isinstance(error.__context__, PermissionError)
 
 
-@contextlib.contextmanager
-def suppress_denial() -> Iterator[None]:
+class suppress_denial:  # noqa: N801 - it is used as contextlib.suppress is
     """Lets a job do without a request that its rights do not cover."""
-    try:
-        yield
-    except MrcoreError as error:
-        if not is_denied(error) or isinstance(error, StoreUnavailableError):
-            raise
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: object) -> bool:
+        return isinstance(error, MrcoreError) and is_denied(error) and not isinstance(error, StoreUnavailableError)
 
 
 # ---- reading ------------------------------------------------------------------------------------

@@ -9,7 +9,6 @@ import threading
 from typing import Any, TypeVar
 
 from mrcore.errors import InputError, UsageError, shown
-from mrcore.extras import install_advice
 from mrcore.storage.stores.base import UNVERSIONED, ObjectInfo, Store
 from mrcore.storage.stores.retries import OPTIONS as RETRY_OPTIONS
 from mrcore.storage.stores.retries import RetryPolicy, TransientError
@@ -23,47 +22,12 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-REFUSED = (
-    "async_wrapper", "asynclocal", "asyncwrapper", "blockcache", "cached", "dask", "data", "dir", "dvc", "file",
-    "filecache", "generic", "git", "libarchive", "local", "memory", "reference", "simplecache", "tar", "zip",
-)  # fmt: skip
-"""They reach this machine's files or memory, or wrap another file system."""
 _SIGNS_OF_CHANGE = (
     "ETag", "etag", "sha", "xet_hash", "content_hash", "md5Checksum", "mtime", "modify", "modified",
     "modificationTime", "last_modified", "LastModified", "timeModified",
 )  # fmt: skip
 """fsspec has no standard name for a version. The first of these that a file system reports is used."""
 _KNOWN_HOSTS = "~/.ssh/known_hosts", "/etc/ssh/ssh_known_hosts"
-
-
-def open_store(root: str, settings: StoreSettings) -> Store:
-    """Returns the store of a scheme that mrcore has no client for.
-
-    Raises:
-        UsageError: the scheme is unknown or refused, or a library is missing.
-    """
-    scheme = root.partition("://")[0]
-    unknown = f"unknown URL scheme: {shown(root)}: use s3://, gs://, az://, hdfs://, http:// or https://"
-    if scheme in REFUSED:
-        why = "it stands for local data, or wraps another URL: use a plain path, or the URL of the file itself"
-        raise UsageError(f"unsupported URL scheme: {shown(root)}: {why}")
-    try:
-        import fsspec
-    except ImportError:
-        remedy = install_advice("stores")
-        raise UsageError(f"{unknown}; others, such as hf:// and sftp://, need fsspec: {remedy}") from None
-    try:
-        kind = fsspec.get_filesystem_class(scheme)
-    except ValueError:
-        raise UsageError(f"{unknown}, or install an fsspec plug-in for {scheme}://") from None
-    except ImportError as error:
-        name = (getattr(error.__cause__, "name", None) or "").partition(".")[0]
-        raise UsageError(f"{shown(root)} needs a library: {error.args[0] or f'install {name}'}") from None
-    if scheme == "hf" and root != "hf://buckets":
-        from mrcore.storage.stores.hub import Hub
-
-        return Hub(root, settings, kind)
-    return (Sftp if scheme in ("sftp", "ssh") else FsspecStore)(root, settings, kind)
 
 
 class FsspecStore(Store):

@@ -131,7 +131,7 @@ class Router:
             return context
         context.load_default_certs()
         defaults = ssl.get_default_verify_paths()
-        if defaults.cafile is None and (bundle := next(filter(os.path.exists, _SYSTEM_AUTHORITIES), None)):
+        if not defaults.cafile and (bundle := next(filter(os.path.exists, _SYSTEM_AUTHORITIES), None)):
             context.load_verify_locations(bundle)
         try:
             for certificate in self._authorities:

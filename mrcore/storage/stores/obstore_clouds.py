@@ -11,8 +11,7 @@ from obstore.store import AzureStore, GCSStore, S3Store
 from mrcore.errors import UsageError, shown
 from mrcore.storage.stores.aws_credentials import take_access_options
 from mrcore.storage.stores.obstore_store import ObstoreStore
-from mrcore.storage.stores.s3 import COPY_BYTES_MAX
-from mrcore.storage.stores.s3_options import with_variables
+from mrcore.storage.stores.s3_options import COPY_BYTES_MAX, with_variables
 from mrcore.storage.stores.settings import bucket_of
 
 TYPE_CHECKING = False

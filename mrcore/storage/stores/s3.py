@@ -19,7 +19,7 @@ from mrcore.storage.stores.client_options import ASSEMBLY_TIMEOUT_S, take_client
 from mrcore.storage.stores.http_client import HttpClient
 from mrcore.storage.stores.http_objects import range_header, read_range, size_in, version_from, version_in
 from mrcore.storage.stores.retries import RetryPolicy
-from mrcore.storage.stores.s3_options import SUPPORTED, S3Options, content_md5, with_variables
+from mrcore.storage.stores.s3_options import COPY_BYTES_MAX, SUPPORTED, S3Options, content_md5, with_variables
 from mrcore.storage.stores.s3_requests import Bucket
 from mrcore.storage.stores.s3_uploads import MultipartUpload
 from mrcore.storage.stores.service_errors import NoRangesError, RefusalError, error_for
@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from mrcore.storage.stores.base import StoreSettings
     from mrcore.storage.stores.http_client import Response
 
-COPY_BYTES_MAX = 5 << 30
 DELETES_MAX = 1000  # keys in one request
 
 

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 CUSTOMER_KEY = "sse_customer_key_base64"
+COPY_BYTES_MAX = 5 << 30  # of an object that one request copies
 SUPPORTED = (
     "server_side_encryption", "sse_kms_key_id", "sse_bucket_key_enabled", CUSTOMER_KEY, "request_payer",
     "skip_signature", "unsigned_payload", "virtual_hosted_style_request", "disable_bulk_delete",

@@ -266,6 +266,10 @@ class CoordinatorNode(Observer):
         """Removes the output of an attempt that does not count."""
         self._context.outputs.remove(str(attempt))
 
+    def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
+        """Must not happen, because simulated workers report no local faults."""
+        raise AssertionError(f"job {job} was interrupted by {attempt}: {error}")
+
     def end_job(self, job: str, outcome: str, error: str, attempt: AttemptId | None) -> None:
         """Remembers how a job ended."""
         self._world.say(COORDINATOR, "end", job, outcome, error)

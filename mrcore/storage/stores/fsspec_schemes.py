@@ -1,0 +1,47 @@
+"""Chooses the store for a scheme that only fsspec knows."""
+
+from __future__ import annotations
+
+from mrcore.errors import UsageError, shown
+from mrcore.extras import install_advice
+from mrcore.storage.stores.fsspec_store import FsspecStore, Sftp
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.storage.stores.base import Store, StoreSettings
+
+REFUSED = (
+    "async_wrapper", "asynclocal", "asyncwrapper", "blockcache", "cached", "dask", "data", "dir", "dvc", "file",
+    "filecache", "generic", "git", "libarchive", "local", "memory", "reference", "simplecache", "tar", "zip",
+)  # fmt: skip
+"""They reach this machine's files or memory, or wrap another file system."""
+
+
+def open_store(root: str, settings: StoreSettings) -> Store:
+    """Returns the store of a scheme that mrcore has no client for.
+
+    Raises:
+        UsageError: the scheme is unknown or refused, or a library is missing.
+    """
+    scheme = root.partition("://")[0]
+    unknown = f"unknown URL scheme: {shown(root)}: use s3://, gs://, az://, hdfs://, http:// or https://"
+    if scheme in REFUSED:
+        why = "it stands for local data, or wraps another URL: use a plain path, or the URL of the file itself"
+        raise UsageError(f"unsupported URL scheme: {shown(root)}: {why}")
+    try:
+        import fsspec
+    except ImportError:
+        remedy = install_advice("stores")
+        raise UsageError(f"{unknown}; others, such as hf:// and sftp://, need fsspec: {remedy}") from None
+    try:
+        kind = fsspec.get_filesystem_class(scheme)
+    except ValueError:
+        raise UsageError(f"{unknown}, or install an fsspec plug-in for {scheme}://") from None
+    except ImportError as error:
+        name = (getattr(error.__cause__, "name", None) or "").partition(".")[0]
+        raise UsageError(f"{shown(root)} needs a library: {error.args[0] or f'install {name}'}") from None
+    if scheme == "hf" and root != "hf://buckets":
+        from mrcore.storage.stores.hub import Hub
+
+        return Hub(root, settings, kind)
+    return (Sftp if scheme in ("sftp", "ssh") else FsspecStore)(root, settings, kind)
