@@ -72,6 +72,7 @@ _DEFINED_IN = {
             "MrcoreError", "UsageError", "InputError", "BadRecordError", "OutputExistsError", "BudgetError",
             "DiskFullError", "UserCodeError", "SerializationError", "CorruptionError", "WorkerLostError",
             "JobCancelledError", "ProtocolError", "AuthenticationError", "StoreUnavailableError",
+            "InputUnavailableError", "OutputUnavailableError",
         ),
         "mrcore.errors",
     ),
@@ -224,9 +225,11 @@ if TYPE_CHECKING:
     from mrcore.errors import CorruptionError as CorruptionError
     from mrcore.errors import DiskFullError as DiskFullError
     from mrcore.errors import InputError as InputError
+    from mrcore.errors import InputUnavailableError as InputUnavailableError
     from mrcore.errors import JobCancelledError as JobCancelledError
     from mrcore.errors import MrcoreError as MrcoreError
     from mrcore.errors import OutputExistsError as OutputExistsError
+    from mrcore.errors import OutputUnavailableError as OutputUnavailableError
     from mrcore.errors import ProtocolError as ProtocolError
     from mrcore.errors import SerializationError as SerializationError
     from mrcore.errors import StoreUnavailableError as StoreUnavailableError

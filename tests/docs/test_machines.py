@@ -65,7 +65,8 @@ class Host(Reader):
 @pytest.mark.slow
 def test_the_commands_of_the_page(tmp_path):
     host = Host(tmp_path)
-    ours = [block.text for block in blocks(PAGE) if block.language and not re.search("ssh|/etc/mrcore", block.text)]
+    elsewhere = "ssh|/etc/mrcore|sbatch"
+    ours = [block.text for block in blocks(PAGE) if block.language and not re.search(elsewhere, block.text)]
     try:
         *_, top, lengths, datasets = [host.follow(text) for text in ours]
         assert len(host.services) == 2

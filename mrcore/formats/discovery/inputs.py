@@ -339,13 +339,17 @@ class _Found:
         self._urls.update([source.path for source in inputs])
         self.inputs += inputs
         if self._paths.reader == "table" and not self._paths.all_files:
-            tables = [source.path.decode() for source in sampled(inputs) if source.content in TABLES]
+            tables = [source.path.decode() for source in sampled(inputs) if self._is_table_file(source)]
             listing.check_unversioned(tables, self._paths, are_named=named is not None)
         if named is None:
             self._check_listed(inputs)
         else:
             listing.check_named(text, self.skipping)
             self._named += inputs
+
+    def _is_table_file(self, source: Input) -> bool:
+        """Goes by the name if no object was fetched, as when a reader finds the partitions of a table."""
+        return source.path.endswith(b".parquet") if self._raw else source.content in TABLES
 
     def add_all(self, paths: Iterable[bytes]) -> None:
         """Adds the files of a folder or a pattern, in the order of the bytes of their paths."""

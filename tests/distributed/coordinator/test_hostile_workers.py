@@ -91,7 +91,7 @@ def test_a_worker_that_does_not_wait_is_checked_once_and_not_heard_without_an_en
     )  # fmt: skip
     server = SimpleNamespace(
         coordinator=coordinator, ports=SimpleNamespace(check=lambda *what: checks.append(what)),
-        note=notes.append, ends={}, clock=ProcessClock(), time=time,
+        note=notes.append, ends={}, clock=ProcessClock(), time=time, public_host="",
     )  # fmt: skip
     end = WorkerEnd(server, Known(None, None, b""))
     data = FRAMES.encode(wire.FROM_WORKER.encode(register("host:1"))) * 20_000
@@ -143,7 +143,7 @@ def test_one_who_talks_without_an_end_is_heard_for_a_while_and_then_others_are()
     coordinator = SimpleNamespace(admit=lambda *_: session, receive=lambda one, data, now_ns: taken.append(data))
     server = SimpleNamespace(
         coordinator=coordinator, ports=SimpleNamespace(check=lambda worker, addresses, then: then("")), ends={},
-        clock=ProcessClock(), time=time,
+        clock=ProcessClock(), time=time, public_host="", refusals={},
     )  # fmt: skip
     beat = FRAMES.encode(wire.FROM_WORKER.encode(wire.Heartbeat(1, 1, (), 0)))
     end = WorkerEnd(server, Known(SimpleNamespace(receive=lambda size_max: beat), None, b""))

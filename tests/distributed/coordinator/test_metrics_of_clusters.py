@@ -122,6 +122,9 @@ class Bare:
         self.coordinator, self.driver_sessions, self.ends, self.now_ns = self, {}, {}, 0
         self.metrics = ClusterMetrics(self)
 
+    def recent_refusals(self):
+        return {}
+
     def handle(self, event):
         self.metrics.on_event(event)
         made = self.scheduler.handle(event, self.now_ns)
