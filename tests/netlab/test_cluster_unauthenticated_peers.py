@@ -29,7 +29,8 @@ def classified(paths):
 @pytest.mark.slow
 def test_a_cluster_needs_no_names_and_says_which_one_leads_nowhere(cluster):  # N15
     centre, where = cluster.centre, ("--coordinator", "headquarters")
-    for command in (("worker", "--dir", "other"), ("wordcount", "text", "--executor", "cluster")):
+    worker = "worker", "--dir", "other", "--idle-timeout", "5s"  # so long it waits for the name
+    for command in (worker, ("wordcount", "text", "--executor", "cluster")):
         said = centre.run(*MRCORE, *command, *where, status=2)
         assert b"no such host: headquarters" in said and said.endswith(b": check the name\n")
     with (centre.room.root / "etc/hosts").open("a") as hosts:

@@ -117,10 +117,16 @@ def test_on_a_cluster(driver, server, proxy, cluster):
         check_that_workers_move_the_data(server, proxy, job)
 
 
+def check_lacks_credentials(done):
+    avoided, error = done.err.decode().splitlines()
+    assert done.status == 3 and "avoiding worker" in avoided
+    assert "no credentials" in error and "forward" in error
+
+
 def test_workers_without_credentials_get_those_of_the_driver_on_request(driver, server, proxy, cluster):
     cluster.add_worker({})
     words = "wordcount", f"{server.url}/text", "-o", f"{server.url}/out", *cluster.words
-    assert driver.run(*words).failed(3, "no credentials", "forward")
+    check_lacks_credentials(driver.run(*words))
     assert server.keys("out") == []
     secret, held = driver.env["AWS_SECRET_ACCESS_KEY"], proxy.stall(when=is_upload)
     with Running(driver, *words, "--store", f"{server.url},forward") as running:
@@ -133,7 +139,7 @@ def test_workers_without_credentials_get_those_of_the_driver_on_request(driver, 
     assert not files_with(secret, Path(driver.env["XDG_STATE_HOME"]))
     succeed(driver, "wordcount", "text", "-o", "out")
     assert results(stored(server, "out")) == results(local(driver.folder / "out"))
-    assert driver.run(*words, "--overwrite").failed(3, "no credentials", "forward")
+    check_lacks_credentials(driver.run(*words, "--overwrite"))
 
 
 def test_a_detached_job_is_resumed_and_a_verified_one_is_refused(driver, server, proxy, cluster):

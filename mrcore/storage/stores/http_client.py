@@ -108,7 +108,10 @@ class HttpClient:
                 # A server may refuse an upload and close before it has read the body. Its answer has the reason.
                 with contextlib.suppress(BrokenPipeError, ConnectionResetError):
                     connection.request(method, target, body, {**headers, **proxy_headers})
-                return Response(self, origin, connection, deadline)
+                response = Response(self, origin, connection, deadline)
+                # Having refused a body, MinIO may close the connection a moment later, without saying so.
+                response.keeps_connection = not body or response.status < 300
+                return response
             except BaseException:
                 connection.close()
                 raise
@@ -165,6 +168,7 @@ class Response:
         self._deadline = deadline
         self._body = connection.getresponse()
         self.status = self._body.status
+        self.keeps_connection = True  # for the next request
 
     def header(self, name: str) -> str:
         """Returns the first value of a header; empty if there is none."""
@@ -224,7 +228,7 @@ class Response:
             return
         is_complete = self._body.length == 0 or (self._body.chunked and self._body.isclosed())
         self._body.close()
-        if is_complete and connection.sock is not None:
+        if is_complete and self.keeps_connection and connection.sock is not None:
             self._client.keep(self._origin, connection)
         else:
             connection.close()
