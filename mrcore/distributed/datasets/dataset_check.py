@@ -14,6 +14,7 @@ from typing import Literal, NamedTuple
 from mrcore.distributed.datasets.part_upkeep import AWAY_S
 from mrcore.distributed.driver.question import ask
 from mrcore.errors import InputError
+from mrcore.notes import note
 from mrcore.transfer.remote_reader import CUT, DataConnection
 from mrcore.wire.dataset_messages import DatasetFound, FindDataset, Holder, list_name
 from mrcore.wire.fetch_messages import Kind
@@ -31,6 +32,7 @@ _REPAIR_BYTES_PER_S = 10 << 20  # at least
 _RANGE_BYTES = 64 << 20  # of one request, which a slow disk reads before the connection counts as silent
 _WORKERS_AT_ONCE = 64
 _PAUSE_S_MAX = 5.0
+_TELL_S = 5.0
 
 State = Literal["intact", "damaged", "unreachable"]
 Replicas = dict[Holder, State]
@@ -113,7 +115,11 @@ def _await_repairs(
     patience_s = REPAIR_S + largest / _REPAIR_BYTES_PER_S
     give_up = time.monotonic() + patience_s
     pause_s = 0.25
+    tell_at = time.monotonic() + _TELL_S
     while goals and time.monotonic() < give_up:
+        if time.monotonic() > tell_at:
+            note(f"dataset {name}: waiting for repairs: {len(goals):,} of {len(found.parts):,} parts")
+            tell_at += patience_s
         time.sleep(pause_s)
         pause_s = min(_PAUSE_S_MAX, 2 * pause_s)
         now = _find(cluster, name)

@@ -28,7 +28,7 @@ SETTLED_S = 5.0
 REFUSED_S = 30.0
 """For how long a worker gets no order after one that it could not carry out."""
 MEND_S = 600.0
-"""After this time, a worker is to mend the same copy again. It reads all of it."""
+"""After this time, a worker is to mend a copy again that it could not mend. It reads all of it."""
 ORDERS_MAX = 256  # that a worker has at a time; it makes a few parts at once
 LOOKS_MAX = 5000  # parts that are looked at in one go: about 10 ms
 SOURCES_MAX = 8
@@ -178,6 +178,8 @@ class PartUpkeep:
             all_holders = self.places.holders(wanted.dataset, number)
             bad = [one for one in all_holders if one in self.present and one not in here]
             hosts = {self.present[one].host for one in here}
+            for worker in here:  # if it has mended its copy, it can do so again
+                self._mending.pop((wanted.dataset, number, worker), None)
             if here and len(hosts) >= least:
                 for worker in bad:
                     self._remove(worker, wanted.dataset, number)
@@ -189,7 +191,8 @@ class PartUpkeep:
                 continue
             if here or (is_written and bad):
                 away = {known.host for one in holders if one not in self.present and (known := self.know(one))}
-                if not waits and len(hosts | away) < least:
+                can_mend = here and bad  # for which no further holder has to come back
+                if (can_mend or not waits) and len(hosts | away) < least:
                     self._copy(wanted, number, here, bad, now)
             elif not make(number):
                 missing.append(number)

@@ -53,7 +53,8 @@ def wait_for_workers(place: ClusterPlace, count: int, timeout_s: float | None) -
                 return ready
             shortfall = f"{ready} ready: {_reason(view)}"
         if time.monotonic() >= deadline:
-            raise WorkerLostError(f"gave up waiting for {count} workers after {timeout_s:g} s: {shortfall}")
+            workers = "a worker" if count == 1 else f"{count} workers"
+            raise WorkerLostError(f"gave up waiting for {workers} after {timeout_s:g} s: {shortfall}")
         time.sleep(_PAUSE_S)
 
 

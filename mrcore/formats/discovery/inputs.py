@@ -358,6 +358,10 @@ class _Found:
         for number, path in enumerate(sorted(paths)):
             if source := self._add(path, look=look or (is_text and (number < LOOK_FILES or has_binary_name(path)))):
                 look |= source.content in TABLES  # the names of Hive's and Hadoop's files do not tell
+        if not (self._paths.all_files or self._paths.is_followed):
+            from mrcore.formats.discovery.unfinished_output import check_committed
+
+            check_committed([source.path for source in self.inputs[start:]])
         self._check_listed(self.inputs[start:])
 
     def add(self, path: bytes) -> None:
@@ -452,6 +456,11 @@ class _Found:
         paths = self._paths
         for source in self._named:
             check_content(source.path, source.content, paths.reader, is_named=True)
+        work = next((path for path in self.skipping.skipped if path.endswith(b"/" + OUTPUT_WORK)), None)
+        if work and not self.inputs and not paths.is_followed and os.path.lexists(work + b"/lock"):
+            from mrcore.formats.discovery.unfinished_output import unfinished
+
+            raise unfinished(os.path.dirname(work))
         self.skipping.tell()
         if self.skipping.extras:
             from mrcore.formats.discovery.report_files import reports_note

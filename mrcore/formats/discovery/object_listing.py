@@ -13,6 +13,7 @@ import re
 
 from mrcore.errors import InputError, StoreUnavailableError, shown, suppress_unless_outage
 from mrcore.formats.discovery.skipping import INCLUDE, TABLE_LOGS, format_by_log, tell_versioned
+from mrcore.formats.discovery.unfinished_output import unfinished
 from mrcore.storage.inputs.remote_files import remember_object
 from mrcore.storage.stores import access
 from mrcore.storage.stores.base import Store
@@ -121,7 +122,7 @@ class ObjectListing:
         unseen = sorted([folder for folder in outputs if folder not in self._levels], key=len)[:_FOLDERS_MAX]
         for folder, has_lease in zip(unseen, in_parallel(_has_lease, unseen), strict=True):
             if has_lease and access.head(f"{folder}_SUCCESS") is None:
-                raise _unfinished(folder)
+                raise unfinished(folder)
 
     def check_named(self, url: str, skipping: Skipping) -> None:
         """See :meth:`mrcore.formats.discovery.skipping.Skipping.check_named`."""
@@ -218,7 +219,7 @@ class ObjectListing:
             self._load([f"{folder}_work/"], deep=False)
             names = self._levels[f"{folder}_work/"]
             if any(re.fullmatch(LEASE, name) for name in names):
-                raise _unfinished(folder)
+                raise unfinished(folder)
             hidden = {"_work"} if all(re.fullmatch(_OF_WORK, name) for name in names) else hidden
         for name, one in level.items():
             is_marker = not one.size and f"{name}/" in level
@@ -294,11 +295,6 @@ def _has_lease(folder: str) -> bool:
         work = f"{folder}_work/"
         return bool(leases_in(work, access.list_folder(work, deep=False)))
     return False
-
-
-def _unfinished(folder: str) -> InputError:
-    how = "wait for the job, or continue it with --resume"
-    return InputError(f"output of an unfinished job: {shown(folder)}: it has no _SUCCESS: {how}")
 
 
 def _check_keys(objects: Iterable[StoredObject]) -> None:

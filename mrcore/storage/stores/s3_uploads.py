@@ -10,6 +10,8 @@ import queue
 import threading
 from xml.etree import ElementTree
 
+from mrcore.errors import shown
+from mrcore.notes import note
 from mrcore.storage.stores.request_threads import cleaning_up, is_cancelled, start_thread
 from mrcore.storage.stores.retries import OutageError, RetryPolicy, TransientError
 
@@ -134,7 +136,12 @@ class MultipartUpload:
         def abort() -> None:
             self._bucket.send("DELETE", self._key, {"uploadId": self._id}).close()
 
-        if self._id:
-            with contextlib.suppress(OSError):
-                # A new context has no cancelled caller, which would allow no retry.
-                contextvars.Context().run(RetryPolicy({"max_retries": ABORT_RETRIES, "retry_timeout": 2}).run, abort)
+        if not self._id:
+            return
+        try:
+            # A new context has no cancelled caller, which would allow no retry.
+            contextvars.Context().run(RetryPolicy({"max_retries": ABORT_RETRIES, "retry_timeout": 2}).run, abort)
+        except PermissionError:
+            note(f"an unfinished multipart upload of {shown(self._key)} stays: grant s3:AbortMultipartUpload")
+        except OSError:
+            pass

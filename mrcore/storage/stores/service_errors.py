@@ -76,7 +76,7 @@ def error_for(status: int, code: str, retry_after_s: float = 0.0) -> OSError:
     if code.startswith("KMS."):
         return PermissionError(f"{answer}: the KMS key cannot be used: check that it is enabled, and its policy")
     if status in (401, 403) or code == "AccessDenied":
-        return PermissionError(f"{answer}: access denied: check the credentials with mrcore doctor URL")
+        return PermissionError(f"{answer}: access denied: check credentials and rights with mrcore doctor URL")
     if status == 301:
         return OSError(f"{answer}: {WRONG_REGION}")
     if status == 404:

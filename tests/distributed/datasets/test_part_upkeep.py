@@ -152,3 +152,15 @@ def test_a_copy_that_nobody_can_mend_is_read_once_in_a_while():
     story.meet("ab", MEND_S)
     story.look()
     assert [worker for worker, _ in story.said] == ["a"]
+
+
+def test_a_damaged_copy_is_mended_at_once_after_a_start_and_each_time():
+    story = Story(2, hosts="ab")
+    story.now = 0.0
+    story.hold("b")
+    for _ in range(3):
+        story.hold("a", is_damaged=True)
+        story.look()
+        assert [worker for worker, _ in story.said] == ["a"]
+        story.hold("a")
+        assert story.look() == 0
