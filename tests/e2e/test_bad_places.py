@@ -154,7 +154,8 @@ def test_no_memory_is_a_budget_error(shell, workers, memory):
     shell.env["MALLOC_ARENA_MAX"] = "1"
     with open(shell.folder / "word", "wb") as file:
         file.truncate(64 << 20)
-    done = shell.run("wordcount", "-j", workers, "word", *ONCE, prefix=["prlimit", f"--as={memory}"])
+    words = "wordcount", "-j", workers, "--memory", "1GiB", "word", *ONCE  # the default budget follows the limit
+    done = shell.run(*words, prefix=["prlimit", f"--as={memory}"])
     assert done.failed(5, "out of memory")
 
 

@@ -211,7 +211,8 @@ def _feed_stream(
         if last:
             return total
         held = seen = held - fed
-        buffer[:held] = buffer[fed : fed + held]
+        if fed:  # else a long token would be copied onto itself
+            buffer[:held] = buffer[fed : fed + held]
 
 
 def _feed_packed(

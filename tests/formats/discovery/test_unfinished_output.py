@@ -29,7 +29,7 @@ def test_half_a_commit_is_refused_until_the_job_is_resumed(shell, is_replaced):
     (shell.folder / "rows.csv").write_text("k,v\n" + "".join(f"{key},1\n" for key in range(9)))
     if is_replaced:
         assert shell.run(*CONVERT).status == 0
-    command = [sys.executable, "-c", KILLED, *CONVERT, "--overwrite"]
+    command = [sys.executable, "-P", "-c", KILLED, *CONVERT, "--overwrite"]
     assert subprocess.run(command, cwd=shell.folder, env=shell.env, check=False).returncode == 9
     partition, *others = sorted(path.parent.name for path in shell.folder.glob("out/k=*/part*"))
     assert 0 < len(others) < 8
