@@ -85,6 +85,7 @@ cdef class Arena:
     cdef uint8_t *bytes
     cdef size_t room
     cpdef int reserve(self, size_t size, size_t kept=*) except -1
+    cdef Py_ssize_t append(self, size_t used, const uint8_t *data, size_t size) except -1
 
 
 cdef class Records:
@@ -124,11 +125,15 @@ cdef class Documents:
     cdef readonly list reasons
     cdef readonly dict edits, notes
     cdef public dict columns
+    cdef public list added
     cdef void begin(self, size_t count) except *
+    cdef int check_texts(self) except -1
     cdef mr_string text(self, size_t index) noexcept
     cdef mr_string value(self, size_t index, size_t field) except *
     cdef mr_string id(self, size_t index) except *
     cdef int emit(self, write, const uint8_t *data, size_t size) except -1
+    cdef int emit_text(self, write, size_t index) except -1
+    cdef int emit_line(self, write, size_t index, bint is_edited, bytes members) except -1
     cdef int flush(self, write) except -1
 
 

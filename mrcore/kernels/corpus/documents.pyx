@@ -49,6 +49,13 @@ cdef class Arena:
         self.view, self.bytes, self.room = view, &made[0], room
         return 0
 
+    cdef Py_ssize_t append(self, size_t used, const uint8_t *data, size_t size) except -1:
+        """Writes bytes behind the first ``used`` ones, and returns their end."""
+        if used + size > self.room:
+            self.reserve(used + size, used)
+        memcpy(self.bytes + used, data, size)
+        return used + size
+
 
 cdef class Records:
     """A cursor on sorted records whose keys have at least 8 bytes. Iteration yields their keys and values."""
@@ -204,6 +211,7 @@ cdef class Documents:
         edits: by index, the reasons for which a text has lost lines.
         notes: by index, a dict of further values for a mark.
         columns: by field, values in JSON that replace those of the lines.
+        added: for each document, the members that models add to its object, or None; None if no model adds any.
     """
 
     def __init__(self, allocate, names, bint is_json, bint keeps_last, uint64_t task):
@@ -227,6 +235,7 @@ cdef class Documents:
 
     cdef void begin(self, size_t count) except *:
         self.count, self.field, self.reasons, self.edits, self.notes, self.columns = count, -2, [None] * count, {}, {}, {}
+        self.added = None
 
     def split(self, size_t at, size_t stop, size_t end, uint64_t base):
         """Takes the lines of ``raw[at:end]`` that begin before ``stop``, and returns the offset behind them.
@@ -251,6 +260,29 @@ cdef class Documents:
             self.position += 1
         self.begin(count)
         return at
+
+    def append_line(self, size_t used, bytes head not None, const uint8_t[::1] text not None, bytes tail not None):
+        """Writes a text as the content of a JSON string into ``raw`` at ``used``, between two pieces of JSON.
+
+        Returns:
+            The end of the line; -1 if the text is not UTF-8.
+        """
+        cdef size_t at = 0, size, total = text.shape[0]
+        used = self.raw.append(min(used, self.raw.room), head, len(head))
+        self.out.used = 0
+        self.out.reserve(7 * PIECE + 2 * MR_DOCUMENT_SLACK)
+        cdef uint8_t *piece = self.out.bytes  # a copy, because kernels read beyond the end
+        cdef uint8_t *escaped = piece + <size_t>PIECE + MR_DOCUMENT_SLACK
+        while at < total:
+            size = min(<size_t>PIECE, total - at)
+            while at + size < total and size > PIECE - 3 and text[at + size] & 0xC0 == 0x80:
+                size -= 1
+            memcpy(piece, &text[at], size)
+            if not self.path.is_utf8(piece, size):
+                return -1
+            used = self.raw.append(used, escaped, self.path.escape(piece, size, escaped))
+            at += size
+        return self.raw.append(used, tail, len(tail))
 
     def load(self, uint64_t first, list sizes not None):
         """Takes rows of a table, from its row ``first`` on, whose texts have these sizes."""
@@ -322,6 +354,32 @@ cdef class Documents:
     def places(self):
         """The offset of each line in its file, or the number of each row."""
         return [self.rows[index].place for index in range(self.count)]
+
+    @property
+    def positions(self):
+        """Of each document."""
+        return [self.rows[index].position for index in range(self.count)]
+
+    def strings(self):
+        """Returns the text of each document that is kept, and None for the others."""
+        cdef size_t index
+        cdef mr_string text
+        cdef list strings = [None] * self.count
+        self.check_texts()
+        for index in range(self.count):
+            if self.reasons[index] is None:
+                text = self.text(index)
+                strings[index] = (<const char *>text.at)[:text.size].decode()
+        return strings
+
+    def forget_texts(self):
+        """Makes the next reader of a field decode it again."""
+        self.field = -2
+
+    cdef int check_texts(self) except -1:
+        if self.field < 0:
+            raise ValueError("no field is decoded")
+        return 0
 
     def record(self, size_t index):
         """Returns the position and the place of a document, and the first bytes of its line."""
@@ -488,6 +546,23 @@ cdef class Documents:
                 self.reasons[index] = log.value.at[:log.value.size]
                 log.advance()
 
+    def receive(self, Records records not None):
+        """Returns what an earlier pass has sent under the position of each document, or None."""
+        cdef size_t index
+        cdef list received = [None] * self.count
+        for index in range(self.count):
+            while records.first < self.rows[index].position:
+                records.advance()
+            if records.first != self.rows[index].position:
+                continue
+            self.out.used = 0
+            self.out.reserve(0)
+            while records.first == self.rows[index].position:
+                self.out.put(records.value.at, records.value.size)
+                records.advance()
+            received[index] = self.out.bytes[:self.out.used]
+        return received
+
     # ---- output
 
     def account(self, dict totals not None, list groups):
@@ -540,51 +615,71 @@ cdef class Documents:
         self.out.used = 0
         return 0
 
+    cdef int emit_text(self, write, size_t index) except -1:
+        """Writes a text as the content of a JSON string."""
+        cdef mr_string text = self.text(index)
+        cdef size_t at = 0
+        while at < text.size:
+            self.emit(write, NULL, 0)
+            self.out.reserve(6 * PIECE + MR_DOCUMENT_SLACK)
+            self.out.used += self.path.escape(text.at + at, min(<size_t>PIECE, text.size - at),
+                                              self.out.bytes + self.out.used)
+            at += PIECE
+        return 0
+
+    cdef int emit_line(self, write, size_t index, bint is_edited, bytes members) except -1:
+        """Writes an object of JSON, with its text as it is now if it is edited, and with further last members."""
+        cdef Row *row = &self.rows[index]
+        cdef const uint8_t *start = row.line
+        cdef const uint8_t *end = row.line + row.size
+        cdef const uint8_t *last = end - 1
+        cdef mr_string old
+        if is_edited:
+            old = self.values[index * self.parser.count + self.field]
+            self.emit(write, start, old.at + 1 - start)
+            self.emit_text(write, index)
+            start = old.at + old.size - 1
+        if members:
+            while last > start and last[0] != b"}":
+                last -= 1
+            while last > start and last[-1] in b" \t\r":
+                last -= 1
+            self.emit(write, start, last - start)
+            self.out.put(b",", last > row.line and last[-1] != b"{")
+            put_bytes(self.out, members)
+            start = last
+        return self.emit(write, start, end - start)
+
     def write(self, write, list marks=None, size_t start=0, size_t stop=ROWS):
         """Writes the lines that are kept, and returns how many. A view is valid only during the call that gets it.
 
         Args:
             marks: instead, write all objects that have a mark, which is a last member.
         """
-        cdef size_t index, at, count = 0
-        cdef mr_string old, new
-        cdef const uint8_t *end
-        cdef const uint8_t *last
-        cdef Row *row
+        cdef size_t index, count = 0
+        cdef bint is_edited
         self.out.used = 0
         for index in range(start, min(stop, self.count)):
-            row = &self.rows[index]
             if (self.reasons[index] is not None) if marks is None else (marks[index] is None):
                 continue
-            count, end = count + 1, row.line + row.size
+            count += 1
+            is_edited = marks is None and self.edits and index in self.edits
+            members = None if self.added is None else self.added[index]
             if marks is not None:
-                last = end - 1
-                while last > row.line and last[0] != b"}":
-                    last -= 1
-                while last > row.line and last[-1] in b" \t\r":
-                    last -= 1
-                self.emit(write, row.line, last - row.line)
-                self.out.put(b",", last > row.line and last[-1] != b"{")
-                put_bytes(self.out, marks[index])
-                self.emit(write, last, end - last)
-            elif not (self.edits and index in self.edits):
-                self.emit(write, row.line, row.size)
-            elif self.is_json:
-                old, new = self.values[index * self.parser.count + self.field], self.text(index)
-                self.emit(write, row.line, old.at + 1 - row.line)
-                at = 0
-                while at < new.size:
-                    self.emit(write, NULL, 0)
-                    self.out.reserve(6 * PIECE + MR_DOCUMENT_SLACK)
-                    self.out.used += self.path.escape(new.at + at, min(<size_t>PIECE, new.size - at),
-                                                      self.out.bytes + self.out.used)
-                    at += PIECE
-                self.emit(write, old.at + old.size - 1, end - (old.at + old.size - 1))
-            else:
+                members = marks[index] if members is None else members + b"," + marks[index]
+            if self.is_json:
+                self.emit_line(write, index, is_edited, members)
+            elif is_edited:
                 self.emit(write, self.text(index).at, self.text(index).size)
                 put_bytes(self.out, b"\n")
+            else:
+                self.emit(write, self.rows[index].line, self.rows[index].size)
         self.flush(write)
         return count
+
+    def shuffle_keys(self, uint64_t salt):
+        """Returns the number by which :meth:`scatter` orders each document."""
+        return [shuffle_key(salt, self.rows[index].place) for index in range(self.count)]
 
     def scatter(self, BucketWriter to not None, uint32_t first, uint64_t salt, int file, record_of):
         """Sends the kept records, in pieces, to the partitions from ``first`` on, by a hash of salt and place.
@@ -596,23 +691,42 @@ cdef class Documents:
         cdef size_t index
         cdef Reference line
         cdef Scattered record = Scattered()
-        cdef uint64_t[2] both = [salt, 0]
         record.to = to
         for index in range(self.count):
             if self.reasons[index] is not None:
                 continue
-            both[1] = self.rows[index].place
-            put(record.key, _c.mr_hash_xxh3(<uint8_t *>both, 16, 0))
+            put(record.key, shuffle_key(salt, self.rows[index].place))
             record.partition = first + scaled(get(record.key), to.buffer.partitions - first)
             if record_of is not None:
                 record.write(record_of(index))
-            elif self.edits and index in self.edits:
+            elif self.added is not None or (self.edits and index in self.edits):
                 self.write(record.write, None, index, index + 1)
             elif file >= 0 and REFERRED_LEAST <= self.rows[index].size <= 8 * OUT_BYTES:
                 line = Reference(ord("\n"), file, self.rows[index].size, self.rows[index].place)
                 record.add(<uint8_t *>&line, sizeof(Reference))
             else:
                 record.add(self.rows[index].line, self.rows[index].size)
+
+
+cdef inline uint64_t shuffle_key(uint64_t salt, uint64_t place) noexcept:
+    cdef uint64_t[2] both = [salt, place]
+    return _c.mr_hash_xxh3(<uint8_t *>both, 16, 0)
+
+
+def send(BucketWriter to not None, uint32_t partition, key, bytes record not None):
+    """Writes a record of any size in pieces, under a key that is a number or at least 8 bytes."""
+    cdef size_t at = 0, size = len(record)
+    cdef uint8_t[8] number
+    cdef mr_string key_bytes = mr_string(&number[0], 8)
+    if isinstance(key, bytes):
+        key_bytes = mr_string(<bytes>key, len(<bytes>key))
+    else:
+        put(number, key)
+    while True:
+        to.add_to(partition, key_bytes.at, key_bytes.size, <const uint8_t *>record + at, min(<size_t>PIECE, size - at))
+        at += PIECE
+        if at >= size:
+            return
 
 
 cdef class Scattered:

@@ -1,0 +1,125 @@
+#include "corpus/mr_addresses.h"
+
+#include <string.h>
+
+static int is_digit(uint8_t byte)
+{
+    return byte >= '0' && byte <= '9';
+}
+
+static int is_ascii_letter(uint8_t byte)
+{
+    return (byte | 0x20) >= 'a' && (byte | 0x20) <= 'z';
+}
+
+/* Whether a byte begins a character from U+00C0 to U+053F, which has two: Latin, Greek and Cyrillic. */
+static int begins_letter(uint8_t byte)
+{
+    return byte >= 0xC3 && byte <= 0xD4;
+}
+
+static size_t start_of_local_part(const uint8_t *text, size_t from, size_t sign)
+{
+    size_t start = sign;
+    while (start > from) {
+        const uint8_t byte = text[start - 1];
+        if (is_ascii_letter(byte) || is_digit(byte) || (byte && strchr("._%+-", byte)))
+            start--;
+        else if (start - from >= 2 && begins_letter(text[start - 2]))
+            start -= 2;
+        else
+            break;
+    }
+    while (start < sign && text[start] == '.')
+        start++;
+    return start;
+}
+
+/* Returns the end of the longest domain that begins at `start`; 0 if none does. */
+static size_t end_of_domain(const uint8_t *text, size_t size, size_t start)
+{
+    size_t end = 0;
+    for (size_t label = start;;) {
+        size_t at = label;
+        size_t letters_end = label;
+        while (at < size) {
+            const size_t letter_bytes = begins_letter(text[at]) && at + 1 < size ? 2 : (size_t)is_ascii_letter(text[at]);
+            if (!letter_bytes && !is_digit(text[at]) && text[at] != '-')
+                break;
+            letters_end += letters_end == at ? letter_bytes : 0;
+            at += letter_bytes ? letter_bytes : 1;
+        }
+        if (label > start && letters_end - label >= 2)
+            end = at - label > 4 && !memcmp(text + label, "xn--", 4) ? at : letters_end;
+        if (at == label || at == size || text[at] != '.')
+            return end;
+        label = at + 1;
+    }
+}
+
+mr_string mr_find_email(const uint8_t *text, size_t size, size_t from)
+{
+    for (const uint8_t *found; from < size && (found = memchr(text + from, '@', size - from));) {
+        const size_t sign = (size_t)(found - text);
+        const size_t start = start_of_local_part(text, from, sign);
+        const size_t end = start < sign ? end_of_domain(text, size, sign + 1) : 0;
+        if (end)
+            return (mr_string){text + start, end - start};
+        from = sign + 1;
+    }
+    return (mr_string){NULL, 0};
+}
+
+static int is_public(uint32_t address)
+{
+    static const struct {
+        uint32_t first;
+        int prefix_bits;
+    } special[] = {
+        {0x00000000, 8},  {0x0A000000, 8},  {0x64400000, 10}, {0x7F000000, 8},  {0xA9FE0000, 16},
+        {0xAC100000, 12}, {0xC0000000, 24}, {0xC0000200, 24}, {0xC0A80000, 16}, {0xC6120000, 15},
+        {0xC6336400, 24}, {0xCB007100, 24}, {0xE0000000, 3},
+    };
+    for (size_t i = 0; i < sizeof special / sizeof *special; i++)
+        if (!((address ^ special[i].first) >> (32 - special[i].prefix_bits)))
+            return 0;
+    return 1;
+}
+
+/* Returns the end of the public address that begins at `at`; 0 if none does. */
+static size_t end_of_ipv4(const uint8_t *text, size_t size, size_t at)
+{
+    uint32_t address = 0;
+    for (int part = 0; part < 4; part++) {
+        if (part && (at == size || text[at++] != '.'))
+            return 0;
+        const size_t first = at;
+        uint32_t number = 0;
+        while (at < size && at - first < 4 && is_digit(text[at]))
+            number = 10 * number + (uint32_t)(text[at++] - '0');
+        if (at == first || number > 255 || (text[first] == '0' && at - first > 1))
+            return 0;
+        address = address << 8 | number;
+    }
+    const int goes_on = at < size && (is_ascii_letter(text[at]) || (text[at] == '.' && at + 1 < size && is_digit(text[at + 1])));
+    return goes_on || !is_public(address) ? 0 : at;
+}
+
+mr_string mr_find_ipv4(const uint8_t *text, size_t size, size_t from)
+{
+    const uint8_t *found;
+    for (size_t next = from; next < size && (found = memchr(text + next, '.', size - next)); next = (size_t)(found - text) + 1) {
+        const size_t point = (size_t)(found - text);
+        size_t start = point;
+        while (start > from && point - start < 4 && is_digit(text[start - 1]))
+            start--;
+        if (start == point || (start > 0 && is_ascii_letter(text[start - 1])))
+            continue;
+        if (start > 1 && text[start - 1] == '.' && is_digit(text[start - 2]))
+            continue;
+        const size_t end = end_of_ipv4(text, size, start);
+        if (end)
+            return (mr_string){text + start, end - start};
+    }
+    return (mr_string){NULL, 0};
+}

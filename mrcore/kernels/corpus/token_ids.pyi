@@ -1,0 +1,6 @@
+from collections.abc import Iterable
+from typing import Any
+
+class TokenPacker:
+    def __init__(self, width: int, entries: int, special_ids: Iterable[int]) -> None: ...
+    def pack(self, exporter: Any) -> bytes | None: ...

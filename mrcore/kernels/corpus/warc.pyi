@@ -1,0 +1,5 @@
+from typing_extensions import Buffer
+
+INCOMPLETE: int
+
+def parse_header(record: Buffer) -> tuple[int, int, bytes, bytes, bytes, bytes] | int: ...
