@@ -9,46 +9,11 @@ from html import escape
 
 from msgspec.structs import replace
 
-from mrcore.bench.plots import bar_plot, colours_of, legend, line_plot
+from mrcore.bench.plots import bar_plot, colours_of, definitions, legend, line_plot, page_head
 from mrcore.bench.report import Report, Result, Spread, number
 from mrcore.bench.table import by_job, label_of, table_of
 from mrcore.config import show_size
 
-_HEAD = """\
-<!doctype html>
-<html lang="en">
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
-<title>mrcore benchmark</title>
-<style>
-:root { color-scheme: light dark; --line: #8b949e55 }
-body { font: 15px/1.45 system-ui, sans-serif; max-width: 74rem; margin: auto; padding: 1rem; overflow-wrap: anywhere }
-h2 { font: bold 1.15rem ui-monospace, monospace; margin-top: 2.5rem }
-dl { display: grid; grid-template-columns: max-content 1fr; gap: .2rem 1rem }
-dd { margin: 0 }
-dt, small, text { opacity: .75 }
-.warning, .failure { padding: .5rem .8rem; border-left: 4px solid #e08a1e; background: #e08a1e22 }
-.failure { border-color: #d1503c; background: #d1503c22 }
-.plots { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(20rem, 100%), 1fr)); gap: 1rem }
-figure { margin: 0; padding: .8rem; border: 1px solid var(--line); border-radius: 6px }
-small { display: block; margin-bottom: .5rem }
-svg { display: block; width: 100%; max-height: 18rem }
-text { font-size: 12px; fill: currentColor }
-polyline, path { fill: none }
-polyline { stroke-width: 2 }
-.grid { stroke: var(--line) }
-.bar, .legend { display: flex; gap: 0 1rem; margin-top: .5rem; font-size: 13px }
-.bar :last-child { margin-left: auto; white-space: nowrap }
-.legend { flex-wrap: wrap }
-i { display: inline-block; width: .75em; height: .75em; margin-right: .4em }
-.plots, .table { margin-top: 1rem; overflow-x: auto }
-table { border-collapse: collapse; width: 100%; font-size: 13px; font-variant-numeric: tabular-nums }
-th, td { padding: .3rem .5rem; border-bottom: 1px solid var(--line); text-align: right; white-space: nowrap }
-tr > :first-child { text-align: left; white-space: normal; min-width: 9rem }
-td:last-child { font-family: ui-monospace, monospace }
-</style>
-<h1>mrcore benchmark</h1>"""
 _PATHS_SHOWN = 3
 _OUTSIDE = "start-up and exit"
 _AXES: dict[str, tuple[str, str, Callable[[Result], tuple[float, str]]]] = {  # two titles; a result's place and tick
@@ -73,7 +38,7 @@ def page_of(report: Report) -> str:
         "Started": report.started,
         "Figures": f"median (range) of {repeat} interleaved runs" if repeat > 1 else "one run of each setting",
     }
-    parts = [_HEAD, "<dl>", *[f"<dt>{name}</dt><dd>{escape(text)}</dd>" for name, text in facts.items()], "</dl>"]
+    parts = [page_head("mrcore benchmark"), definitions(facts)]
     for kind, texts in ("failure", report.failures), ("warning", report.warnings):
         parts += [f'<p class="{kind}"><b>{kind.title()}:</b> {escape(text)}</p>' for text in texts]
     for job, results in by_job(report).items():

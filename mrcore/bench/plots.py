@@ -1,9 +1,12 @@
-"""Draws plots as inline SVG. Names are HTML beside them, so that they wrap at any length and width."""
+"""Draws plots as inline SVG, and begins the pages that show them: those of benchmarks and of corpus jobs.
+
+Names are HTML beside the plots, so that they wrap at any length and width.
+"""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from html import escape
 
 from mrcore.bench.report import Spread, number
@@ -12,8 +15,55 @@ _COLOURS = ("#2a7fc9", "#e08a1e", "#2a9d75", "#c9568f", "#8468d1", "#d1503c", "#
 _GREY = "#8b949e"
 _LEFT, _RIGHT, _TOP, _BOTTOM = 48, 330, 26, 190
 _CHARACTER_WIDTH = 7.5
+_STYLE = """\
+:root { color-scheme: light dark; --line: #8b949e55 }
+body { font: 15px/1.45 system-ui, sans-serif; max-width: 74rem; margin: auto; padding: 1rem; overflow-wrap: anywhere }
+h2 { font: bold 1.15rem ui-monospace, monospace; margin-top: 2.5rem }
+dl { display: grid; grid-template-columns: max-content 1fr; gap: .2rem 1rem }
+dd { margin: 0 }
+dt, small, text { opacity: .75 }
+.warning, .failure { padding: .5rem .8rem; border-left: 4px solid #e08a1e; background: #e08a1e22 }
+.failure { border-color: #d1503c; background: #d1503c22 }
+.plots { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(20rem, 100%), 1fr)); gap: 1rem }
+figure { margin: 0; padding: .8rem; border: 1px solid var(--line); border-radius: 6px }
+small { display: block; margin-bottom: .5rem }
+svg { display: block; width: 100%; max-height: 18rem }
+text { font-size: 12px; fill: currentColor }
+polyline, path { fill: none }
+polyline { stroke-width: 2 }
+.grid { stroke: var(--line) }
+.bar, .legend { display: flex; gap: 0 1rem; margin-top: .5rem; font-size: 13px }
+.bar :last-child { margin-left: auto; white-space: nowrap }
+.legend { flex-wrap: wrap }
+i { display: inline-block; width: .75em; height: .75em; margin-right: .4em }
+.plots, .table { margin-top: 1rem; overflow-x: auto }
+table { border-collapse: collapse; width: 100%; font-size: 13px; font-variant-numeric: tabular-nums }
+th, td { padding: .3rem .5rem; border-bottom: 1px solid var(--line); text-align: right; white-space: nowrap }
+tr > :first-child { text-align: left; white-space: normal; min-width: 9rem }
+td:last-child { font-family: ui-monospace, monospace }
+"""
 
 Points = Sequence[tuple[float, Spread]]
+
+
+def page_head(title: str, more_style: str = "") -> str:
+    """Returns a page up to its heading. Its policy lets it run no script and fetch nothing."""
+    return f"""\
+<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
+<title>{title}</title>
+<style>
+{_STYLE}{more_style}</style>
+<h1>{title}</h1>"""
+
+
+def definitions(facts: Mapping[str, str]) -> str:
+    """Returns a list of names with their texts."""
+    items = [f"<dt>{name}</dt><dd>{escape(text)}</dd>" for name, text in facts.items()]
+    return "\n".join(["<dl>", *items, "</dl>"])
 
 
 def colours_of(names: Iterable[str]) -> dict[str, str]:
@@ -61,17 +111,26 @@ def line_plot(
 
 def bar_plot(bars: Sequence[tuple[str, Mapping[str, float], Spread]], colours: Mapping[str, str]) -> str:
     """Plots stacked bars. Each has a label, the seconds of its segments, and its total."""
-    longest, parts = max(sum(segments.values()) for _, segments, _ in bars), []
+    timed = [(label, segments, f"{total} s") for label, segments, total in bars]
+    return stacked_bars(timed, colours, lambda seconds: f"{number(seconds)} s")
+
+
+def stacked_bars(
+    bars: Sequence[tuple[str, Mapping[str, float], str]], colours: Mapping[str, str], show: Callable[[float], str]
+) -> str:
+    """Plots bars, each with a label, the sizes of its segments, and a text for its total. ``show`` writes a size."""
+    longest = max(sum(segments.values()) for _, segments, _ in bars) or 1
+    parts = []
     for label, segments, total in bars:
-        parts.append(f'<div class="bar"><span>{escape(label)}</span><span>{escape(str(total))} s</span></div>')
+        parts.append(f'<div class="bar"><span>{escape(label)}</span><span>{escape(total)}</span></div>')
         parts.append(f'<svg height="14" role="img" aria-label="{escape(label)}">')
         start = 0.0
-        for name, seconds in segments.items():
+        for name, size in segments.items():
             parts.append(
-                f'<rect x="{start / longest:.2%}" width="{seconds / longest:.2%}" height="14" '
-                f'fill="{colours.get(name, _GREY)}"><title>{escape(f"{name}: {number(seconds)} s")}</title></rect>'
+                f'<rect x="{start / longest:.2%}" width="{size / longest:.2%}" height="14" '
+                f'fill="{colours.get(name, _GREY)}"><title>{escape(f"{name}: {show(size)}")}</title></rect>'
             )
-            start += seconds
+            start += size
         parts.append("</svg>")
     return "".join(parts)
 
