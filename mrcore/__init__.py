@@ -33,6 +33,7 @@ _DEFINED_IN = {
         ("DataFrame", "from_arrow", "from_dict", "from_dicts", "from_pandas", "from_polars"),
         "mrcore.dataflow.readers.frames"
     ),
+    **dict.fromkeys(("mix", "read_documents", "read_warc"), "mrcore.dataflow.readers.corpora"),
     "data_file": "mrcore.storage.inputs.attachments",
     **dict.fromkeys(("ObjectInfo", "Store", "StoreSettings"), "mrcore.storage.stores.base"),
     **dict.fromkeys(("configure_store", "register_store"), "mrcore.storage.stores.settings"),
@@ -161,6 +162,9 @@ if TYPE_CHECKING:
     from mrcore.dataflow.expr.time_functions import duration as duration
     from mrcore.dataflow.expr.time_functions import from_epoch as from_epoch
     from mrcore.dataflow.mapreduce import MapReduce as MapReduce
+    from mrcore.dataflow.readers.corpora import mix as mix
+    from mrcore.dataflow.readers.corpora import read_documents as read_documents
+    from mrcore.dataflow.readers.corpora import read_warc as read_warc
     from mrcore.dataflow.readers.frames import DataFrame as DataFrame
     from mrcore.dataflow.readers.frames import from_arrow as from_arrow
     from mrcore.dataflow.readers.frames import from_dict as from_dict

@@ -1,34 +1,42 @@
-"""``mrcore dedup``, ``quality``, ``decontaminate``, ``stats`` and ``shuffle``, which prepare a corpus."""
+"""The options of the commands that prepare a corpus. :mod:`mrcore.cli.corpus_run` runs them."""
 
 from __future__ import annotations
 
 import argparse
-import os
 
-from mrcore.cli.arguments.input_options import add_columnar, columnar_form_of
-from mrcore.cli.arguments.options import (
-    add_compression,
-    add_execution,
-    add_verb,
-    check_streams,
-    options_of,
-    settle_output,
-)
+from mrcore.cli.arguments.input_options import add_columnar
+from mrcore.cli.arguments.options import add_compression, add_execution, add_verb
 from mrcore.cli.arguments.output_options import add_output_compression, add_raw_control_chars
 from mrcore.cli.overview import COMMANDS
 from mrcore.cli.parser import Commands, Parser
-from mrcore.cli.printing.output import check_open, write_out
-from mrcore.errors import UsageError, shown
-from mrcore.notes import note
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from mrcore.corpus.steps import Verb
-    from mrcore.plan.nodes import Scan, Table
-    from mrcore.runtime.results import JobResult
-
+_EXTRACT = """\
+mrcore extract -o pages/ crawl/
+mrcore extract --whole-files -o books/ 'library/**/*.txt'
+"""
+_CLASSIFY = """\
+mrcore classify --model lid.176.ftz --keep en,de --min 0.65 -o kept/ crawl/
+mrcore classify --model lid.176.ftz --column lang --partition-by lang -o languages/ crawl/
+mrcore classify --model quality.bin --label hq --min 0.9 -o good/ crawl/
+"""
+_SCORE = """\
+mrcore score models.py:Educational --column edu --min 3 -o good/ crawl/ -- model.onnx
+"""
+_BLOCK = """\
+mrcore block --domains adult/domains --urls adult/urls -o allowed/ crawl/
+"""
+_MASK = """\
+mrcore mask -o masked/ crawl/
+mrcore mask --email '<email>' --no-ip -o masked/ crawl/
+"""
+_MIX = """\
+mrcore mix web/=0.7 code/=0.3 --tokens 10B --tokenizer tokenizer/ -o mixed/
+mrcore mix web/=0.7 code/=0.3 --tokens 10B --tokenizer tokenizer/ --to megatron -o shards/
+"""
+_TOKENIZE = """\
+mrcore tokenize --tokenizer tokenizer/ --to megatron --seed 1 -o shards/ clean/
+mrcore tokenize --tokenizer openai-community/gpt2 --eos '<|endoftext|>' -o train.bin clean/
+"""
 _DEDUP = """\
 mrcore dedup -o unique/ crawl/
 mrcore dedup --near --keep longest --by source -o near/ crawl/
@@ -55,10 +63,26 @@ Kept records are copied unchanged. -o DIR gets a file for each input file, with 
 _removed.jsonl with the reason for each removal, and the totals in _report.json; --report DIR puts these
 elsewhere.
 """
+_MODELS = """\
+NAME is a class, of which each worker makes one object, or a function. It is called with a list of texts, and returns a
+number or a dict for each. Arguments after -- are passed as strings to the class, or to the function after the texts.
+"""
+_SHARDS = """\
+-o DIR gets the shards, each with a .csv.gz that maps its tokens back to the documents, and the reports. A name that
+ends in .bin or .npy is one file of ids, as nanoGPT reads it. Text that spells a special token stays text.
+"""
+_TOKENIZER_HELP = "a tokenizer.json, its folder, or a model such as openai-community/gpt2"
 
 
 def add_parser(verbs: Commands) -> None:
     """Adds the commands."""
+    _add_common(_add(verbs, "extract", _EXTRACT, "Make JSON lines of WET or WARC files, or of whole files."), "extract")
+    _add_filters(verbs)
+    _add_models(verbs)
+    _add_statistics_and_orders(verbs)
+
+
+def _add_filters(verbs: Commands) -> None:
     parser = _add(verbs, "dedup", _DEDUP, "Remove documents, paragraphs or lines that equal or resemble a kept one.")
     parser.optional_numbers = (("--near", "0.8"),)
     add = parser.common.add_argument
@@ -102,11 +126,55 @@ def add_parser(verbs: Commands) -> None:
     )
     _add_common(parser, "decontaminate")
 
+    parser = _add(verbs, "block", _BLOCK, "Remove documents whose domain or URL is on a list.")
+    add = parser.common.add_argument
+    add("--domains", action="append", metavar="FILE", help="a domain in each line, with its subdomains; repeatable")
+    add("--urls", action="append", metavar="FILE", help="a URL in each line; repeatable")
+    add("--url-field", default="url", metavar="COLUMN", help="the column of the URL (default: url)")
+    _add_common(parser, "block")
+
+    parser = _add(verbs, "mask", _MASK, "Replace e-mail addresses and public IPv4 addresses. That is no anonymization.")
+    add = parser.common.add_argument
+    add("--email", default="email@example.com", metavar="TEXT", help="their replacement (default: email@example.com)")
+    add("--ip", default="192.0.2.1", metavar="TEXT", help="their replacement (default: 192.0.2.1)")
+    add("--no-email", dest="email", action="store_const", const=None, help="keep e-mail addresses")
+    add("--no-ip", dest="ip", action="store_const", const=None, help="keep IP addresses")
+    _add_common(parser, "mask")
+
+
+def _add_models(verbs: Commands) -> None:
+    parser = _add(verbs, "classify", _CLASSIFY, "Label documents with a fastText model, and remove the unwanted ones.")
+    add = parser.common.add_argument
+    add("--model", required=True, metavar="FILE|NAME", help="a .bin or .ftz file, or OWNER/NAME on the Hub")
+    add("--keep", metavar="LABELS", help="the labels to keep, with commas")
+    add("--min", type=float, metavar="N", help="the least probability")
+    add("--label", metavar="NAME", help="take the probability of this label, not the best one's")
+    add("--column", metavar="COLUMN", help="add the label as this column, and COLUMN_score")
+    _add_common(parser, "classify")
+
+    about = "Score documents with a model written in Python, and remove those outside the limits."
+    parser = _add(verbs, "score", _SCORE, about, _MODELS + _RECORDS, "FILE.py[:NAME] [PATH ...] [-- ARG ...]")
+    parser.set_defaults(job_arguments=[])
+    add = parser.common.add_argument
+    add("--column", metavar="COLUMN", help="add the score as this column")
+    add("--min", type=float, metavar="N", help="the least score")
+    add("--max", type=float, metavar="N", help="the greatest score")
+    add = parser.group("model").add_argument
+    add("--batch-size", type=int, default=32, metavar="N", help="the most texts in a call (default: 32)")
+    add("--model-memory", metavar="SIZE", help="what the model takes in each worker, out of --memory")
+    add("--model-version", metavar="TEXT", help="change it when the model changes, but not its code or arguments")
+    _add_common(parser, "score")
+
+
+def _add_statistics_and_orders(verbs: Commands) -> None:
     parser = _add(verbs, "stats", _STATS, "Print the size, text lengths and share of duplicates of a corpus.", "")
     parser.common.add_argument(
         "--tokens",
         metavar="FILE|NAME",
         help="count tokens with a tokenizer.json, or a model such as openai-community/gpt2",
+    )
+    parser.common.add_argument(
+        "--special-as-text", action="store_true", help="count the spelling of a special token as text, as tokenize does"
     )
     _add_common(parser, "stats")
 
@@ -115,14 +183,46 @@ def add_parser(verbs: Commands) -> None:
     parser.common.add_argument("-R", "--reducers", type=int, metavar="N", help="part files (default: one per 256 MiB)")
     _add_common(parser, "shuffle")
 
+    about = "Take a share of a token budget from each source, and write the documents or their tokens, shuffled."
+    parser = _add(verbs, "mix", _MIX, about, "", "PATH=WEIGHT ...")
+    add = parser.common.add_argument
+    add("--tokens", required=True, metavar="N", help="the budget, such as 500M or 10B")
+    add("--tokenizer", required=True, metavar="FILE|NAME", help=_TOKENIZER_HELP)
+    add("--max-epochs", type=float, default=4, metavar="N", help="repeat a source at most so often (default: 4)")
+    add("--seed", type=int, default=0, metavar="N", help="of the sample and the order (default: 0)")
+    add("-R", "--reducers", type=int, metavar="N", help="part files (default: one per 256 MiB)")
+    _add_shards(parser, "write token shards instead of documents")
+    _add_common(parser, "mix")
 
-def _add(verbs: Commands, verb: str, examples: str, about: str, notes: str = _RECORDS) -> Parser:
-    usage, summary = f"{verb} [options] [PATH ...]", COMMANDS["corpora"][verb]
+    parser = _add(verbs, "tokenize", _TOKENIZE, "Write the token ids of documents as shards for a trainer.", _SHARDS)
+    parser.common.add_argument("--tokenizer", required=True, metavar="FILE|NAME", help=_TOKENIZER_HELP)
+    parser.common.add_argument("--seed", type=int, metavar="N", help="shuffle the documents (default: keep the order)")
+    _add_shards(parser, "(default: megatron; npy is OLMo's)")
+    _add_common(parser, "tokenize")
+
+
+def _add_shards(parser: Parser, about_layouts: str) -> None:
+    parser.common.add_argument("--to", choices=("megatron", "nanotron", "npy"), help=about_layouts)
+    add = parser.group("shards").add_argument
+    add("--eos", metavar="TOKEN", help="behind each document (default: that of tokenizer_config.json)")
+    add("--no-eos", dest="eos", action="store_const", const=False, help="write no end token")
+    add("--bos", metavar="TOKEN", help="before each document (default: none)")
+    add("--dtype", choices=("uint16", "int32", "uint32"), help="of the ids (default: the smallest that fits)")
+    add("--shard-tokens", metavar="N", help="a shard ends once it has so many, such as 100M (default: 2^30)")
+
+
+def _add(
+    verbs: Commands, verb: str, examples: str, about: str, notes: str = _RECORDS, operands: str = "[PATH ...]"
+) -> Parser:
+    usage, summary = f"{verb} [options] {operands}", COMMANDS["corpora"][verb]
     parser = add_verb(verbs, usage, summary, examples, notes, about=about, takes_bytes=verb == "shuffle")
-    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="JSON Lines, Parquet, Arrow or text files")
+    if verb == "score":
+        parser.add_argument("job", metavar="FILE.py[:NAME]", help="Python file, and the class or function in it")
+    kinds = "WET or WARC files" if verb == "extract" else "JSON Lines, Parquet, Arrow, text, WET or WARC files"
+    parser.add_argument("paths", nargs="*", metavar="PATH=WEIGHT" if verb == "mix" else "PATH", default=[], help=kinds)
     parser.set_defaults(
         run=run, output=None, field=None, mark=None, by=None, reducers=None, against=None, against_field=None,
-        report=None,
+        report=None, partition_by=None, html=False, tokenizer=None, to=None,
     )  # fmt: skip
     return parser
 
@@ -134,24 +234,37 @@ def _add_against(group: argparse._ActionsContainer, what: str, *, required: bool
 
 def _add_common(parser: Parser, verb: str) -> None:
     add, output, given = parser.common.add_argument, parser.group("output"), parser.group("input")
+    if verb not in ("shuffle", "extract", "block"):
+        add("--field", metavar="COLUMN", help="the text column, such as page.body, or several a,b (default: text)")
     if verb != "shuffle":
-        add("--field", metavar="COLUMN", help="the text column, such as content or page.body (default: text)")
         add("--by", metavar="COLUMN", help="report the totals for each value of this column")
-    if verb not in ("shuffle", "stats"):
+    if verb in ("dedup", "quality", "decontaminate", "block", "classify", "score"):
         output.add_argument("--mark", metavar="COLUMN", help="remove nothing, and add the verdict as this column")
+    if verb not in ("shuffle", "stats"):
         output.add_argument("--report", metavar="PATH", help="a directory or a URL for the reports (default: -o DIR)")
+        output.add_argument("--html", action="store_true", help="add _report.html, with plots and examples")
+    if verb not in ("shuffle", "stats", "mix", "tokenize"):
+        output.add_argument("--tokenizer", metavar="FILE|NAME", help="count tokens for --html, instead of bytes")
+        output.add_argument("--partition-by", metavar="COLUMN", help="write a folder COLUMN=VALUE for each value")
     if verb != "stats":
-        add("-o", "--output", metavar="PATH", help="a directory, a file or a URL (default: standard output)")
+        default = "" if verb == "tokenize" else " (default: standard output)"
+        add("-o", "--output", metavar="PATH", help=f"a directory, a file or a URL{default}")
         add("--overwrite", action="store_true", help="replace existing output")
         add("--resume", action="store_true", help="resume the job in -o DIR; do nothing if it is done")
         output.add_argument("--single", action="store_true", help="write -o as one file; reports need --report")
+    if verb == "tokenize":
+        parser.set_defaults(output_compression="auto", raw_control_chars=False)
+    elif verb != "stats":
         add_output_compression(output)
         add_raw_control_chars(output)
     add("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores; 0: none)")
     add("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
     given.add_argument(
-        "--format", choices=("jsonl", "parquet", "arrow", "text"), help="(default: by file name, else by content)"
+        "--format",
+        choices=("jsonl", "parquet", "arrow", "text", "warc"),
+        help="(default: by file name, else by content)",
     )
+    given.add_argument("--whole-files", action="store_true", help="each file is a document, with its path as id")
     given.add_argument(
         "--duplicates",
         choices=("error", "last"),
@@ -163,116 +276,8 @@ def _add_common(parser: Parser, verb: str) -> None:
     add_execution(parser)
 
 
-def _step_of(given: argparse.Namespace, field: str) -> Verb:
-    from mrcore.corpus import steps
-    from mrcore.corpus.quality_rules import quality_rules
-
-    if given.against_field is not None and not given.against:
-        raise UsageError("--against-field requires reference documents: add --against PATH")
-    fields = steps.against_fields(given.against_field, field) if given.against else ()
-    if given.verb == "dedup":
-        minhash = {name: getattr(given, name) for name in ("ngram", "bands", "rows", "seed", "clusters")}
-        return steps.dedup_step(
-            field, given.of, given.near, given.normalize, given.keep, given.within, fields, given.unicode_form,
-            **minhash,
-        )  # fmt: skip
-    if given.verb == "decontaminate":
-        return steps.Decontaminate(field, fields, given.n, given.ignore_common)
-    if given.verb == "shuffle":
-        return steps.Shuffle(given.seed)
-    from mrcore.plan.stop_words import read_words
-
-    words = None if given.stop_words is None else list(map(os.fsdecode, read_words(given.stop_words)))
-    settings = dict([one.partition("=")[::2] for one in given.set])
-    return steps.Quality(quality_rules([*filter(None, given.rules.split(","))], settings, words, given.words), field)
-
-
-def _files_of(arguments: argparse.Namespace, paths: Sequence[str], form: str | None, field: str | None) -> Scan | Table:
-    from msgspec.structs import replace
-
-    from mrcore.corpus.sources import documents_in
-    from mrcore.formats.row_form import Columnar, file_format
-
-    files = documents_in(
-        paths, form, field, all_files=arguments.all_files, raw=arguments.compression == "none",
-        keeps_last=arguments.duplicates == "last",
-    )  # fmt: skip
-    if isinstance(files.form, Columnar):
-        return replace(files, form=columnar_form_of(arguments, file_format(files.form).name))
-    return files
-
-
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs one of the verbs and returns the exit status."""
-    from mrcore.cli.jobs.graph_run import perform, refuse_terminal, report, sink_of
-    from mrcore.corpus import sources, steps
-    from mrcore.corpus.planning import curated, ended
-    from mrcore.formats.arrow.arrow_library import NumPy
-    from mrcore.formats.row_form import Columnar
-    from mrcore.plan.physical.lower import graph_of
-    from mrcore.runtime.sinks.spelling import COMMAND
+    from mrcore.cli.corpus_run import run_verb
 
-    NumPy.is_wanted = not arguments.requests.is_installed
-    settle_output(arguments)
-    check_streams(arguments, closed)
-    if arguments.output is None or arguments.json or arguments.dry_run:
-        check_open()
-    field, sink = steps.name_of("--field", "text" if arguments.field is None else arguments.field), None
-    step = None if arguments.verb == "stats" else _step_of(arguments, field)
-    if step is not None and arguments.json and arguments.output is None:
-        raise UsageError("--json requires an output path: add -o PATH")
-    files = _files_of(arguments, arguments.paths, arguments.format, arguments.field)
-    reports = None
-    if step is None:
-        end = ended(files, steps.stats_step(field, arguments.by, arguments.tokens))
-    else:
-        against = arguments.against and _files_of(arguments, arguments.against, None, arguments.against_field)
-        if (sink := sink_of(arguments)) is not None and isinstance(files.form, Columnar):
-            refuse_terminal(sink, "columnar data")
-        if arguments.report is not None:
-            reports = sources.report_sink(
-                os.fsencode(arguments.report), arguments.target, COMMAND._replace(output="--report"),
-                overwrite=arguments.overwrite, resume=arguments.resume,
-            )  # fmt: skip
-        write = sources.write_step(
-            arguments.target, arguments.output_compression, arguments.mark, arguments.by, arguments.reducers,
-            has_report_folder=reports is not None,
-        )  # fmt: skip
-        end = ended(curated(files, step, against), write)
-    graph, options = graph_of(end), options_of(arguments)
-    result = None if arguments.dry_run else perform(graph, options, arguments, sink, report_sink=reports)
-    report(graph, options, arguments, result)
-    if result is not None and step is None and not arguments.json:
-        _print_rows(result)
-    elif result is not None and arguments.verb not in ("stats", "shuffle") and not arguments.quiet:
-        note(_summary(arguments, result.counters))
-    return 0
-
-
-def _print_rows(result: JobResult) -> None:
-    from mrcore.cli.printing.tables import table
-
-    def cell(value: object, is_key: bool) -> str:
-        return (
-            "null"
-            if value is None
-            else shown(str(value))
-            if is_key
-            else f"{value:{',' if type(value) is int else '.3f'}}"
-        )
-
-    if rows := result.elements:
-        has_key = next(iter(rows[0])) != "documents"
-        cells = [[cell(value, has_key and not at) for at, value in enumerate(row.values())] for row in rows]
-        write_out("\n".join(table(list(map(shown, rows[0])), cells)))
-
-
-def _summary(arguments: argparse.Namespace, counters: dict[str, int]) -> str:
-    removed, changed = counters["documents_removed"], counters["documents_changed"]
-    total = counters["records_out"] + (0 if arguments.mark else removed)
-    said = f"{removed:,} of {total:,} documents {'marked for removal' if arguments.mark else 'removed'}"
-    said += f", and lines of {changed:,} more" * bool(changed)
-    if arguments.mark or not removed + changed:
-        return said
-    folder = arguments.report or (None if arguments.single else arguments.output)
-    return f"{said}: " + (f"see {shown(os.path.join(folder, '_removed.jsonl'))}" if folder else "-o DIR lists them")
+    return run_verb(arguments, closed)

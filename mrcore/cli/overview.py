@@ -20,11 +20,18 @@ COMMANDS = {
         "convert": "convert between file formats",
     },
     "corpora": {
+        "extract": "make documents of WET, WARC or whole files",
+        "block": "remove documents by lists of domains",
+        "classify": "label documents with a fastText model",
+        "score": "score documents with a Python model",
         "quality": "filter documents by quality rules",
         "dedup": "remove exact or near duplicates",
         "decontaminate": "remove documents that contain test examples",
+        "mask": "replace e-mail and IP addresses",
         "stats": "count documents, words and tokens",
         "shuffle": "put records in random order",
+        "mix": "mix sources by weights and a token budget",
+        "tokenize": "write token shards for a trainer",
     },
     "jobs": {
         "run": "run a batch job written in Python",

@@ -28,6 +28,11 @@ def line_of(element: Any) -> bytes:
     return b" " * kind + json.dumps(row).encode()
 
 
+def same_row(row: dict[str, Any]) -> dict[str, Any]:
+    """Returns a row as it is. Behind a function, the planner assumes nothing about columns."""
+    return row
+
+
 def element_of(line: bytes) -> Any:
     """Undoes :func:`line_of`, on a temporary file of this program."""
     row, kind = json.loads(line), line.index(b"{")

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-import itertools
 from typing import Any
 
 import msgspec
 
+from mrcore.corpus import steps
 from mrcore.corpus.quality_rules import QualityFilter
 from mrcore.corpus.steps import Decontaminate, Dedup, Filter, Quality, Sample, Where
+from mrcore.corpus.values import value_of
 from mrcore.kernels.base.hash import drawn
 from mrcore.kernels.corpus.documents import Arena
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Sequence
 
     from mrcore.corpus.scan import Scan
 
@@ -23,11 +24,42 @@ _END = 1 << 64
 
 def filter_of(scan: Scan, number: int, step: Filter) -> Callable[[], None]:
     """Returns what applies the job's filter with this number."""
-    if isinstance(step, Quality):
-        return _quality(scan, step)
-    if isinstance(step, Where):
-        return _Where(scan, step).apply
-    return _sample(scan, step) if isinstance(step, Sample) else _verdicts(scan, number, step)
+    match step:
+        case Quality():
+            return _quality(scan, step)
+        case Where():
+            return _Where(scan, step, added_in(step, scan.task.job.filters[:number])).apply
+        case Sample():
+            return _sample(scan, step)
+        case Dedup() | Decontaminate():
+            return _verdicts(scan, number, step)
+        case steps.Extract():
+            from mrcore.corpus.extraction.readers import removed_pages
+
+            return removed_pages(scan) if step.kind == "warc" else lambda: None
+        case steps.Classify():
+            from mrcore.corpus.classifier import by_predictions
+
+            return by_predictions(scan, number, step)
+        case steps.Score():
+            from mrcore.corpus.scoring import by_scores
+
+            return by_scores(scan, number, step)
+        case steps.Block():
+            from mrcore.corpus.blocklist import by_lists
+
+            return by_lists(scan, number, step)
+        case steps.Mask():
+            from mrcore.corpus.masking import masking
+
+            return masking(scan, step)
+
+
+def added_in(step: Where, earlier: Sequence[Filter]) -> list[str]:
+    """Returns the columns of a condition that models have added, or that lie inside those. No file has them."""
+    models = [model for model in earlier if isinstance(model, steps.Classify | steps.Score)]
+    added = tuple([f"{name}." for model in models for name, _ in model.new_columns])
+    return [column.name for column in step.reads if f"{column.name}.".startswith(added)]
 
 
 def _members(**values: Any) -> bytes:
@@ -95,10 +127,13 @@ def _sample(scan: Scan, step: Sample) -> Callable[[], None]:
 class _Where:
     """Reads the columns of a condition with the reader of tables, so that types mean what they do in other jobs."""
 
-    def __init__(self, scan: Scan, step: Where) -> None:
+    def __init__(self, scan: Scan, step: Where, added: Sequence[str]) -> None:
         from mrcore.engine.functions.row_functions import Condition
 
-        self._scan, self._step, self._holds = scan, step, Condition(step.condition)
+        self._scan = scan
+        self._holds = Condition(step.condition)
+        self._added = added
+        self._read_columns = tuple([column for column in step.reads if column.name not in added])
         self._span: object = None
         self._rows: Iterator[tuple[int, Any]] = iter(())
         self._next: tuple[int, Any] = -1, None
@@ -107,28 +142,36 @@ class _Where:
         from mrcore.engine.scan.row_reader import reader_of
 
         scan = self._scan
-        if not self._step.reads:
-            yield from zip(itertools.count(scan.batch.places[0]), itertools.repeat({}))
-        source = msgspec.structs.replace(scan.source, spans=(scan.span,), columns=self._step.reads)
+        source = msgspec.structs.replace(scan.source, spans=(scan.span,), columns=self._read_columns)
         reader = reader_of(source, scan.task.memory, folder=scan.task.env.folder)
         for _ in reader.batches(scan.span):
             rows, places = reader.rows_at()
             yield from zip(places, rows, strict=True)
+
+    def _row_at(self, place: int) -> dict[str, Any] | None:
+        """Returns the columns that the file has; None if the reader has refused the row."""
+        if not self._read_columns:
+            return {}
+        while self._next[0] < place:
+            self._next = next(self._rows, (_END, None))
+        return self._next[1] if self._next[0] == place else None
 
     def apply(self) -> None:
         scan, reasons = self._scan, self._scan.batch.reasons
         scan.decode()
         if self._span is not scan.span:
             self._span, self._rows, self._next = scan.span, self._read(), (-1, None)
+        added = {name: scan.column(name) for name in self._added}
         for index, place in enumerate(scan.batch.places):
-            while self._next[0] < place:
-                self._next = next(self._rows, (_END, None))
+            row = self._row_at(place)
             if reasons[index] is not None:
                 continue
-            if self._next[0] > place:
+            if row is None:
                 scan.skip(index, ("a value that does not fit the type of its column", "state the type with types="))
                 continue
+            for name, values in added.items():
+                row[name] = value_of(values[index])
             try:
-                reasons[index] = None if self._holds(self._next[1]) else b',"rule":"where"'
+                reasons[index] = None if self._holds(row) else b',"rule":"where"'
             except (ArithmeticError, TypeError, ValueError) as error:
                 scan.skip(index, (f"the condition failed ({error})", "fix the record"))

@@ -8,11 +8,9 @@ from __future__ import annotations
 
 import os
 
-import msgspec
-
 from mrcore import config
 from mrcore.corpus import names
-from mrcore.corpus.task import Summary
+from mrcore.corpus.task import summary_of
 from mrcore.engine.spec import NO_DOCUMENT, Span
 from mrcore.formats.row_form import Columnar
 from mrcore.runtime.stages.intermediate_files import concatenate
@@ -22,6 +20,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from mrcore.corpus.corpus_files import CorpusFiles
     from mrcore.corpus.job import CorpusJob
     from mrcore.corpus.report import Report
     from mrcore.engine.spec import TaskResult
@@ -39,15 +38,17 @@ class IntermediateOutput:
 
     is_single = False
 
-    def __init__(self, job: CorpusJob, report: Report, steps: StageSteps, index: int) -> None:
-        splits = steps.sizing.splits[index, 0]
+    def __init__(self, job: CorpusJob, report: Report, steps: StageSteps, index: int, corpus: CorpusFiles) -> None:
+        splits = corpus.splits
         inputs = splits.inputs
         self._job = job
         self._steps = steps
         self._index = index
         self._report = report
         self.parts = config.reducers(splits.text_bytes)
-        if job.shuffle is None:
+        if job.extracts and not job.filters:  # the next stage writes and reports under the names of the inputs
+            self._names = [f"{number:09d}/{name}" for number, name in enumerate(corpus.names)]
+        elif job.shuffle is None:
             self._names = [names.stored_name(number, source, job.form) for number, source in enumerate(inputs)]
         else:
             self._names = [names.part_name(number, job.form, "") for number in range(self.parts)]
@@ -57,9 +58,8 @@ class IntermediateOutput:
 
     def take(self, result: TaskResult, places: Places | None = None, *, are_pieces: bool) -> None:
         """Takes what a task has written. No removal is listed, so the places of documents are not needed."""
-        summary = msgspec.msgpack.decode(result.summary, type=Summary)
-        if summary.totals:
-            self._report.add(summary.totals)
+        summary = summary_of(result)
+        self._report.add(summary)
         start = 0
         for number, size in summary.pieces:
             piece = Span(os.path.basename(result.output), start, start + size, result.bytes_out, NO_DOCUMENT, raw=True)

@@ -7,7 +7,21 @@ import itertools
 from msgspec.structs import replace
 
 from mrcore.config import GIB, MIB
-from mrcore.corpus.steps import Decontaminate, Dedup, Filter, Shuffle, Stats, Step, Write, share_found
+from mrcore.corpus.steps import (
+    Classify,
+    Decontaminate,
+    Dedup,
+    Extract,
+    Filter,
+    Mix,
+    Score,
+    Shuffle,
+    Stats,
+    Step,
+    Tokenize,
+    Write,
+    share_found,
+)
 from mrcore.engine.scan.splits import plan_splits
 from mrcore.errors import UsageError
 from mrcore.formats.codecs.compressed import READABLE, kind_of
@@ -20,6 +34,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from mrcore.engine.operators.task_plan import TaskPlan
     from mrcore.engine.spec import Span
     from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.physical.input_splits import Splits
@@ -28,26 +43,83 @@ if TYPE_CHECKING:
 FRAME = MIB  # compressed frames end before the first record from each multiple of this offset of the input on
 SPLIT_LEAST, SPLIT_MOST, FILE_MOST = 4 * MIB, 256 * MIB, 16 * GIB
 TASKS_MAX = 1 << 16  # each has a partition of the verdicts
-TASK_LEAST, TOKENIZER_BYTES = 16 * MIB, 128 * MIB
+TASK_LEAST = 16 * MIB
+SCORE_SPLIT_MOST = 16 * MIB  # a neural model takes minutes for that, and a resumed job repeats whole tasks
+EXTRACTION_BYTES = {"warc": 48 * MIB}  # the HTML parser, and the tree of an ordinary page
+READERS = {"warc": "read_warc", "files": "read_documents"}  # by the kind of extraction
 _SAMPLED_FILES, _SAMPLED_BYTES = 4, 256 << 10
 
 
 class CorpusJob(MultiPass, frozen=True):
     """The steps of a stage.
 
-    The first source of its stage is the corpus, which has ``form``. The others are the reference documents of the
-    steps that have some.
+    The first source of its stage is the corpus, which has ``form``; a mix has several. The others are the reference
+    documents of the steps that have some.
+
+    Attributes:
+        extracts: the kind of :class:`Extract` by which its tasks make JSON lines of their input; empty: they do not.
     """
 
     form: RowForm
     filters: tuple[Filter, ...]
-    shuffle: Shuffle | None
-    end: Write | Stats
+    shuffle: Shuffle | Mix | None
+    end: Write | Tokenize | Stats
+    extracts: str = ""
 
     @property
     def mark(self) -> str:
         """The key for verdicts, if nothing is removed."""
         return self.end.mark if isinstance(self.end, Write) else ""
+
+    @property
+    def html(self) -> bool:
+        """Whether the reports include a page."""
+        return isinstance(self.end, Write) and self.end.html
+
+    @property
+    def has_reports(self) -> bool:
+        """Whether there is anything to report. A plain shuffle removes nothing."""
+        return bool(self.filters or self.end.by or self.tokenizer or not self.shuffle)
+
+    @property
+    def partition_by(self) -> str:
+        """The column by which the output is divided among folders, if any."""
+        return self.end.partition_by if isinstance(self.end, Write) else ""
+
+    @property
+    def extracted(self) -> str:
+        """The kind of files of which the documents were made, by this stage or by the one before; else empty."""
+        first = self.steps[0]
+        return first.kind if isinstance(first, Extract) else self.extracts
+
+    @property
+    def tokenizer(self) -> str:
+        """The name of the tokenizer of its shards, its mix or its page; else empty."""
+        if isinstance(self.shuffle, Mix):
+            return self.shuffle.tokenizer
+        return self.end.tokenizer if isinstance(self.end, Write) else ""
+
+    @property
+    def repeats_all(self) -> bool:
+        """Whether each pass applies all filters again, because marks and the page need more than their reasons."""
+        return bool(self.mark) or self.html
+
+    def repeats(self, number: int) -> bool:
+        """Whether each later pass applies a filter again. Otherwise they read the reasons that the first one logs."""
+        step = self.filters[number]
+        adds_columns = isinstance(step, Classify | Score) and bool(step.column)
+        return self.repeats_all or step.rewrites or adds_columns
+
+    @property
+    def calls_user(self) -> bool:
+        return any(isinstance(step, Score) for step in self.filters)
+
+    def task_plans(self) -> tuple[TaskPlan, ...]:
+        return tuple([step.model.task_plan for step in self.filters if isinstance(step, Score)])
+
+    @property
+    def slowdown(self) -> int:
+        return max([16 if self.extracts == "warc" else 1, *[step.slowdown for step in self.steps]])
 
     @property
     def steps(self) -> tuple[Step, ...]:
@@ -57,16 +129,27 @@ class CorpusJob(MultiPass, frozen=True):
     @property
     def method(self) -> str:
         is_stored = isinstance(self.end, Write) and self.end.is_stored
-        return ", ".join([step.name for step in (self.steps[:-1] if is_stored else self.steps)])
+        return ", ".join([step.name for step in (self.steps[:-1] if is_stored else self.steps)]) or "extract"
+
+    @property
+    def _shown_steps(self) -> tuple[Step, ...]:
+        """The steps without a plain write, which has nothing to tell."""
+        return self.steps[:-1] if type(self.end) is Write else self.steps
 
     def describe(self) -> str:
-        return " ▸ ".join([step.describe() for step in self.steps if not isinstance(step, Write)])
+        return " ▸ ".join([step.describe() for step in self._shown_steps]) or "extract()" * bool(self.extracts)
 
     @property
     def phases(self) -> int:
         count = 1 + bool(self.shuffle) * (1 + bool(self.filters))
+        if isinstance(self.end, Tokenize) or self.partition_by:
+            count = 3 + bool(self.filters) * (not self.partition_by)
+        if isinstance(self.shuffle, Mix):
+            count += 3
         for step in self.filters:
-            if isinstance(step, Dedup):
+            if isinstance(step, Classify | Score):
+                count += 1
+            elif isinstance(step, Dedup):
                 count += (5 if step.near else 2) + bool(step.against_field)
             elif isinstance(step, Decontaminate):
                 count += 4 + 2 * bool(step.ignore_common)
@@ -77,17 +160,23 @@ class CorpusJob(MultiPass, frozen=True):
         ending: dict[str, object] = {"mark": self.mark or None, "by": self.end.by or None}
         if isinstance(self.end, Write) and self.end.has_report_folder:
             ending["report"] = True
-        *others, last = self.steps[:-1] if isinstance(self.end, Write) and self.steps[1:] else self.steps
+        if self.html:
+            ending["html"] = True
+        if self.partition_by:
+            ending["partition"] = self.partition_by
+        *others, last = self._shown_steps or self.steps
         if not others:
-            return {"verb": last.name, **({} if isinstance(last, Write) else last.options), **ending}
+            verb = "tokenize" if isinstance(last, Tokenize) else last.name
+            return {"verb": verb, **({} if type(last) is Write else last.options), **ending}
         steps = [{"verb": step.name, **step.options} for step in (*others, last)]
-        name = ".".join([f"read_{file_format(self.form).method}", *[step.name for step in self.steps]])
+        reader = READERS.get(self.extracted) or f"read_{file_format(self.form).method}"
+        name = ".".join([reader, *[step.name for step in self.steps]])
         return {"verb": "run", "name": name, "steps": steps, **ending}
 
     def dry_run(self) -> list[str]:
         lines = []
-        for step in self.steps:
-            lines += [] if isinstance(step, Write) else [f"step       {step}"]
+        for step in self._shown_steps:
+            lines.append(f"step       {step}")
             if isinstance(step, Dedup) and step.near:
                 tenths = [number / 10 for number in range(max(1, min(5, round(10 * step.near) - 2)), 10)]
                 curve = [f"{share_found(one, step.bands, step.rows):.1%} at {one}" for one in tenths]
@@ -96,10 +185,12 @@ class CorpusJob(MultiPass, frozen=True):
 
     def compression_of(self, source: Input) -> str:
         """Returns that of the output for an input."""
-        if isinstance(self.form, Columnar) or not isinstance(self.end, Write):
+        if isinstance(self.form, Columnar) or type(self.end) is not Write:
             return ""
         if self.end.compression is not None:
             return self.end.compression
+        if self.extracted:
+            return "gzip" if self.extracted == "warc" else ""
         kind = kind_of(source.packing)
         return kind if kind in ENDINGS else "zstd" * (kind in READABLE)
 
@@ -107,10 +198,18 @@ class CorpusJob(MultiPass, frozen=True):
         """Divides inputs among tasks. Pieces have to be joined, so a file is cut only if workers would be idle."""
         from mrcore.formats.codecs.packed_blocks import find_entries
 
+        if self.extracts:
+            from mrcore.corpus.extraction.splits import split_files
+
+            return split_files(found, self.extracts, slots)
         share = max(SPLIT_LEAST, -(-found.size // (2 * slots if slots > 1 else 1)))
+        if self.calls_user:
+            share = max(FRAME, min(SCORE_SPLIT_MOST, found.size // (8 * slots)))
+        elif self.slowdown > 1:
+            share = max(FRAME, -(-found.size // (4 * slots if slots > 1 else 1)))
         size = split or max(min(share, SPLIT_MOST), 4 * found.size // TASKS_MAX)
-        if getattr(self.end, "compression", ""):
-            size += -size % FRAME
+        if getattr(self.end, "compression", "") or self.calls_user or self.extracted:
+            size += -size % FRAME  # compressed frames and the batches of models end there
         if found.size // size > TASKS_MAX:
             raise UsageError(f"too many map tasks: splits of {size:,} bytes: write a larger --split")
         largest = found.size if split == 0 else split or min(share + share // 2, FILE_MOST)
@@ -128,9 +227,8 @@ class CorpusJob(MultiPass, frozen=True):
 
     def least_memory(self, stage: Stage, splits: Splits, partitions: int) -> int:
         writer = max([MEMORY[self.compression_of(source)] for source in splits.inputs], default=0)
-        return (
-            TASK_LEAST + 2 * MIB * len(self.filters) + writer + TOKENIZER_BYTES * bool(getattr(self.end, "tokens", ""))
-        )
+        reserved = max([EXTRACTION_BYTES.get(self.extracts, 0), *[step.reserved_bytes for step in self.steps]])
+        return TASK_LEAST + 2 * MIB * len(self.filters) + writer + reserved
 
     def shuffled_bytes(self, stage: Stage, splits: Splits) -> int:
         return self.tmp_bytes(splits)
@@ -140,7 +238,8 @@ class CorpusJob(MultiPass, frozen=True):
         steps = self.steps if steps is None else steps
         dedups = [step for step in steps if isinstance(step, Dedup)]
         documents, lines = _estimate_counts(found, self.form) if dedups else (0, 0)
-        return (self.shuffle in steps) * found.text_bytes + sum(
+        is_divided = self.end in steps and (isinstance(self.end, Tokenize) or bool(self.partition_by))
+        return (self.shuffle in steps or is_divided) * found.text_bytes + sum(
             documents * (16 + step.bands * (18 + 2 * step.rows)) if step.near
             else 32 * (lines if step.of == "lines" else documents)
             for step in dedups

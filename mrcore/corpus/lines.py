@@ -25,12 +25,13 @@ if TYPE_CHECKING:
     from mrcore.kernels.corpus.documents import Documents
 
 WINDOW, LINE_MAX = 256 << 10, 1 << 30
+NOT_UTF8 = 4
 NO_TEXT = 6
 FAULTS = {  # by mr_document_fault, with remedies
     1: ("a line that is not a JSON object", "fix the line"),
     2: ("objects and arrays nested more than 1,000 deep", "fix the line"),
     3: ("an invalid escape or an unescaped control character", "fix the line"),
-    4: ("text that is not UTF-8", "convert the file, as iconv does"),
+    NOT_UTF8: ("text that is not UTF-8", "convert the file, as iconv does"),
     5: ("an object with a duplicate key", "keep the last value with --duplicates last (duplicates='last')"),
     NO_TEXT: ("a text that is missing or is no string", "fix the record"),
 }

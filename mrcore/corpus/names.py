@@ -58,6 +58,13 @@ def with_compression(name: str, source: Input, compression: str) -> str:
     return (os.path.splitext(name)[0] if has_packed_name(os.fsencode(name)) else name) + ENDINGS.get(compression, "")
 
 
+def extracted_name(name: str, compression: str) -> str:
+    """Returns the name of the JSON lines that are made of a file: ``a.jsonl.gz`` for ``a.warc.wet.gz``."""
+    stem = os.path.splitext(name)[0] if has_packed_name(os.fsencode(name)) else name
+    stem = re.sub(r"(?i)(?<=[^/])(\.warc|\.wet|\.warc\.wet|\.jsonl)$", "", stem)
+    return f"{stem}.jsonl{ENDINGS.get(compression, '')}"
+
+
 def stored_name(number: int, source: Input, form: RowForm) -> str:
     """Returns a name that sorts by number, and has the Hive partitions of an input."""
     folders = [folder for folder in os.fsdecode(source.path).split("/")[:-1] if "=" in folder]

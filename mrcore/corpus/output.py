@@ -7,11 +7,13 @@ import itertools
 import os
 from typing import Any
 
+import msgspec
+
 from mrcore import config
 from mrcore.corpus import names
 from mrcore.corpus.lines import LineWriter
-from mrcore.corpus.steps import Write
-from mrcore.corpus.task import REMOVED, SUMMARY
+from mrcore.corpus.steps import Tokenize, Write
+from mrcore.corpus.task import NAMED, REMOVED, SUMMARY, Summary
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import PartWrite, TaskResult
 from mrcore.errors import UsageError, shown
@@ -31,36 +33,40 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
+    from mrcore.corpus.corpus_files import CorpusFiles
     from mrcore.corpus.job import CorpusJob
     from mrcore.corpus.report import Report
     from mrcore.corpus.tables import Layout
     from mrcore.engine.parts import Part
     from mrcore.kernels.corpus.documents import Places
     from mrcore.runtime.stages.stage_steps import StageSteps
+    from mrcore.storage.outputs.part_list import FolderPart
 
-_REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED = REPORTS
+_REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED, _PAGE = REPORTS
+FILES_MAX = 400_000  # that a manifest can list
 
 
 class Output:
     """Takes the results of the tasks that write, in their order.
 
     Args:
-        relative: the names of the inputs.
         layout_of: returns the layout of an input that is a table, by its number.
         stack: closes its files after an error.
 
     Attributes:
         parts: the number of a shuffle's files.
         compressions: of each output.
+        names: of the outputs. Partitions and shards have their own, which tasks tell.
+        job: the driver replaces it when it learns the types of a model's columns.
     """
 
     def __init__(
-        self, job: CorpusJob, report: Report, steps: StageSteps, index: int, relative: Sequence[str],
+        self, job: CorpusJob, report: Report, steps: StageSteps, index: int, corpus: CorpusFiles,
         layout_of: Callable[[int], Layout], stack: contextlib.ExitStack,
     ) -> None:  # fmt: skip
-        splits = steps.sizing.splits[index, 0]
+        splits = corpus.splits
         inputs = splits.inputs
-        self._job = job
+        self.job = job
         self._steps = steps
         self._inputs = inputs
         self._delivery = steps.deliveries[index]
@@ -70,10 +76,11 @@ class Output:
         self._report = report
         self.is_single = end.single
         self._report_sink: Any = steps.report_sink or self._sink
-        self._has_reports = end.writes_reports and bool(job.filters or end.by or not job.shuffle)
+        self._has_reports = end.writes_reports and job.has_reports
         self.parts = end.reducers or config.reducers(splits.text_bytes)
         self.compressions = [job.compression_of(source) for source in inputs]
-        self._names = self._choose_names(end, relative)
+        self.names = self._choose_names(end, corpus.names)
+        self._are_named_by_tasks = isinstance(end, Tokenize) or bool(end.partition_by)
         self._files = stack.enter_context(contextlib.ExitStack())
         self._joined = stack.enter_context(contextlib.ExitStack())
         self._lists: dict[str, Part] = {}
@@ -83,22 +90,22 @@ class Output:
 
     def _choose_names(self, end: Write, relative: Sequence[str]) -> list[str]:
         inputs = self._inputs
-        form = self._job.form
+        form = self.job.form
         changed = [
             file for file, new in zip(inputs, self.compressions, strict=True) if new and new != kind_of(file.packing)
         ]
-        if changed and end.compression is None:
+        if changed and end.compression is None and not self.job.extracted:
             note(
                 f"mrcore cannot write {kind_of(changed[0].packing)}, so the output of {shown(changed[0].path)} is zstd"
             )
         for compression in dict.fromkeys(filter(None, self.compressions)):
             Compressor(compression)  # its library may be missing
         folders = columns_in([folder for name in relative for folder in os.fsencode(name).split(b"/")[:-1]])
-        if folders and self._sink is not None and (end.single or self._job.shuffle):
+        if folders and self._sink is not None and (end.single or self.job.shuffle) and not isinstance(end, Tokenize):
             how = "to keep it, put it into the records with mrcore convert first"
             note(f"the output lacks the Hive partition column {next(iter(folders))!r}: {how}")
         if end.writes_reports and isinstance(self._report_sink, DirectorySink):
-            self._report_sink.check_free(REPORTS)
+            self._report_sink.check_free([name for name in REPORTS if name != _PAGE or end.html])
         if end.single:
             if end.by and not end.writes_reports:
                 how = "write to a directory, or add --report DIR (report=)"
@@ -108,13 +115,18 @@ class Output:
             raise UsageError(
                 f"corpus jobs write no cluster dataset: {shown(self._sink.path)}: name a directory or a URL"
             )
-        if self._job.shuffle:
+        if isinstance(end, Tokenize):
+            return []
+        if self.job.shuffle:
             self.compressions = [next(filter(None, self.compressions), "")] * self.parts
             file_names = [names.part_name(number, form, codec) for number, codec in enumerate(self.compressions)]
+        elif self.job.extracted:
+            file_names = list(map(names.extracted_name, relative, self.compressions))
+            names.check_distinct(file_names, inputs)
         else:
             file_names = list(map(names.with_compression, relative, inputs, self.compressions))
             names.check_distinct(file_names, inputs)
-        if isinstance(self._sink, DirectorySink):
+        if isinstance(self._sink, DirectorySink) and not end.partition_by:
             self._sink.check_free(file_names)
         return file_names
 
@@ -123,19 +135,40 @@ class Output:
         for path, part in listed_parts(result):
             if part.folder == SUMMARY:
                 with local_copy(path, must_exist=True) as copy:
-                    self._report.add(b"".join(pieces_of_part(copy)))
+                    self._report.add(msgspec.msgpack.decode(b"".join(pieces_of_part(copy)), type=Summary))
             elif part.folder == REMOVED:
                 if part.size and places is not None:
                     self._add_removed(path, places)
+            elif part.folder.startswith(NAMED):
+                self._take_named(part.folder.removeprefix(NAMED), path, part, result.uploaded)
             elif are_pieces:
                 self._begin(number := 0 if self.is_single else int(part.folder))
                 self._writer.append(path)
-                self._records[self._names[number]] += part.records
+                self._records[self.names[number]] += part.records
             else:
-                self._records[name := self._names[int(part.folder)]] = part.records
+                self._records[name := self.names[int(part.folder)]] = part.records
                 self._publish(name, path, part.size, part.check, result.uploaded)
             if self.is_single:
                 remove_file(path, self._steps.execution.disk)
+
+    def _take_named(self, name: str, path: bytes, part: FolderPart, uploaded: int | None) -> None:
+        """Takes a file of a partition or of a shard. Beside a single file of ids, their map is a report."""
+        if not self.is_single:
+            if len(self._records) >= FILES_MAX:
+                raise UsageError(f"an output of more than {FILES_MAX:,} files: partition by a column with fewer values")
+            if isinstance(self._sink, DirectorySink):
+                self._sink.check_free([name])
+            self._records[name] = part.records
+            self._publish(name, path, part.size, part.check, uploaded)
+        elif part.records:
+            self._records[""] = part.records
+            for piece in pieces_of_part(path):
+                self._send(piece)
+        elif self._has_reports:
+            self._records[name] = 0
+            with self._file(name) as file:
+                for piece in pieces_of_part(path):
+                    file.write(piece)
 
     def _add_removed(self, path: bytes, places: Places) -> None:
         rest = b""
@@ -160,15 +193,15 @@ class Output:
 
     def _begin(self, number: int) -> None:
         """Makes this process the writer of an output, unless that has been begun."""
-        if (name := self._names[number]) in self._records:
+        if (name := self.names[number]) in self._records:
             return
         self._end()
         self._records[name] = 0
         write = self._send if self.is_single else self._joined.enter_context(self._file(name)).write
-        if isinstance(self._job.form, Columnar):
+        if isinstance(self.job.form, Columnar) and not self._are_named_by_tasks:
             from mrcore.corpus.tables import TableWriter
 
-            self._writer = TableWriter(write, self._layout_of(number), self._job)
+            self._writer = TableWriter(write, self._layout_of(number), self.job)
         else:
             self._writer = LineWriter(write, self.compressions[number])
         self._joined.callback(self._writer.abandon)
@@ -190,18 +223,23 @@ class Output:
         self._publish(name, path, file.size, file.check)
 
     def _publish(self, name: str, path: bytes, size: int, check: str, uploaded: int | None = None) -> None:
-        sink = self._report_sink if name in REPORTS else self._sink
+        is_report = self.is_single or name in REPORTS
+        sink = self._report_sink if is_report else self._sink
         sink.take(TaskResult(0, path, 0, size, 0, self._records[name], check, folder=name, uploaded=uploaded))
-        self._delivery.bytes += size * (name not in REPORTS)
+        self._delivery.bytes += 0 if is_report else size
 
     def finish(self) -> int:
         """Writes the outputs of empty inputs and the report; returns the number of outputs."""
-        for number in range(len(self._names)):
+        if self._are_named_by_tasks and not self.is_single:
+            self.names = [name for name in self._records if name not in REPORTS]
+        for number in range(len(self.names)):
             self._begin(number)
         self._end()
-        self._delivery.records = sum(self._records[name] for name in self._names)
-        if not self._job.mark:
+        self._delivery.records = sum(self._records[name] for name in self.names)
+        if not self.job.mark:
             self._list(_REMOVED, b"")
         self._list(_REPORT, self._report.encode())
+        if self.job.html:
+            self._list(_PAGE, self._report.page())
         self._files.close()
-        return len(self._names)
+        return len(self.names)

@@ -16,23 +16,37 @@ from typing import Any
 import msgspec
 
 from mrcore import config, resources
+from mrcore.corpus.corpus_files import files_of_stage
+from mrcore.corpus.fields import parts_of
 from mrcore.corpus.intermediate import IntermediateOutput
 from mrcore.corpus.job import TASKS_MAX, CorpusJob
-from mrcore.corpus.names import relative_names
 from mrcore.corpus.output import Output
-from mrcore.corpus.report import Report
-from mrcore.corpus.scan import check_groups
+from mrcore.corpus.report import Report, check_groups
 from mrcore.corpus.sources import note_text_files
-from mrcore.corpus.steps import SELECTED_FIELDS_MAX, Decontaminate, Dedup, Stats, Write
-from mrcore.corpus.task import FIRST, LOG, OWN, Arguments
+from mrcore.corpus.steps import (
+    SELECTED_FIELDS_MAX,
+    Block,
+    Classify,
+    Decontaminate,
+    Dedup,
+    Filter,
+    Mask,
+    Mix,
+    Score,
+    Stats,
+    Tokenize,
+    Write,
+)
+from mrcore.corpus.task import FIRST, LOG, OWN, Arguments, summary_of
 from mrcore.engine.needs import WHOLE
 from mrcore.engine.spec import CorpusTask, ElementSource, PartWrite, RowSource, ShuffleWrite, TaskSpec
-from mrcore.errors import BudgetError, DiskFullError, InputError, UsageError, shown
+from mrcore.errors import BudgetError, DiskFullError, InputError, UsageError, plain_text, shown
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import Columnar, TextLines
 from mrcore.kernels.corpus.documents import POSITION_BITS, Places
 from mrcore.notes import note
 from mrcore.plan.physical.describe import describe_inputs
+from mrcore.plan.physical.scans import Documents
 from mrcore.runtime.stages.delivery import listed_parts
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
@@ -45,7 +59,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.corpus.tables import Layout
-    from mrcore.engine.spec import Span, TaskResult
+    from mrcore.engine.spec import Code, Span, TaskResult
     from mrcore.runtime.stages.runner import StageRunner
 
     Results = Sequence[TaskResult]
@@ -64,19 +78,19 @@ FILES_MAX = 256  # that a task of a shuffle keeps open
 _NOTHING = ElementSource(())
 
 
-def _read(name: str, results: Results, partition: int) -> Read:
+def read_of(name: str, results: Results, partition: int) -> Read:
     """Returns the input that consists of one partition of these tasks' outputs, without the empty files."""
     return name, tuple([os.path.basename(result.output) for result in results if result.records_out]), partition
 
 
 def _partitions_of(name: str, results: Results, partitions: range) -> list[list[Read]]:
     """Returns the inputs of a task for each partition. All share one tuple of file names, which may be long."""
-    _, files, _ = _read(name, results, WHOLE)
+    _, files, _ = read_of(name, results, WHOLE)
     return [[(name, files, partition)] for partition in partitions]
 
 
 class Passes(StageTasks):
-    """The tasks of a stage whose reducer is a :class:`CorpusJob`."""
+    """The tasks of a stage whose reducer is a :class:`CorpusJob`. Mixes and token shards run theirs through it."""
 
     last_phase = "commit"
 
@@ -84,16 +98,14 @@ class Passes(StageTasks):
         super().__init__(runner, index)
         steps = self.steps
         assert isinstance(self.stage.reducer, CorpusJob)
-        self._job = self.stage.reducer
+        self.job = self.stage.reducer
         self._work = steps.execution.work
-        self._sources: list[Any] = [source.read for source in self.stage.sources]
-        self._splits = [steps.sizing.splits[index, number] for number in range(len(self._sources))]
-        self._input_bytes = sum(splits.size for splits in self._splits)
-        self._names = [
-            relative_names(source.paths, splits.inputs, source.form)
-            for source, splits in zip(self._sources, self._splits, strict=True)
-        ]
-        self._tasks = len(self._splits[0].tasks)
+        reads: list[Any] = [source.read for source in self.stage.sources]
+        splits = [steps.sizing.splits[index, number] for number in range(len(reads))]
+        self._sources = files_of_stage(self.job, reads, splits)
+        self.corpus = self._sources[0]
+        self._input_bytes = sum(source.splits.size for source in self._sources)
+        self._tasks = len(self.corpus.splits.tasks)
         slots = steps.sizing.slots
         slots = min(slots, max(FEW_PARTITIONS, self._input_bytes // PARTITION_LEAST))  # a task has a fixed cost
         self._partitions = min(PARTITIONS_MAX, slots * (1 + self._input_bytes // PARTITION_BYTES // slots))
@@ -106,9 +118,12 @@ class Passes(StageTasks):
         self._reference = 0  # the last source of reference documents that was scanned; source 0 is the corpus
         self._log: Results = ()  # the results of the last pass, whose outputs list the removals so far
         self._verdicts: dict[int, Callable[[int], list[Read]]] = {}  # by filter: gives the files of a task's verdicts
+        self._tokenizer: list[Read] = []  # the file with its definition, if the job has one
+        self._counts: Results = ()  # of the tokenizer's pass, while later ones need the lengths of the documents
+        self._epochs: tuple[int, ...] = ()  # of a mix, as Arguments has them
         self._scanned: list[TaskResult] = []  # of all passes
         self._unread: list[bytes] = []  # outputs that only this stage reads
-        self._report = Report(self._job)
+        self.report = Report(self.job)
         self._output: Output | IntermediateOutput
 
     def tasks_most(self) -> int:
@@ -116,39 +131,72 @@ class Passes(StageTasks):
 
     def run_instead(self) -> int:
         """Runs all passes and shuffles, and returns the number of output files."""
-        job = self._job
+        job = self.job
         self._check()
-        for source, splits in zip(self._sources, self._splits, strict=True):
-            if isinstance(source.form, TextLines):
-                note_text_files(source.paths, splits.inputs)
+        for number, source in enumerate(self.stage.sources):
+            if isinstance(source.read, Documents) and isinstance(source.read.form, TextLines):
+                note_text_files(source.read.paths, self.steps.sizing.splits[self.index, number].inputs)
         with contextlib.ExitStack() as stack:
             if self.delivery is None:
-                self._output = IntermediateOutput(job, self._report, self.steps, self.index)
+                self._output = IntermediateOutput(job, self.report, self.steps, self.index, self.corpus)
             else:
-                self._output = Output(job, self._report, self.steps, self.index, self._names[0], self._layout_of, stack)
+                self._output = Output(job, self.report, self.steps, self.index, self.corpus, self._layout_of, stack)
             for self._step, step in enumerate(job.filters):
-                if isinstance(step, Dedup):
-                    self._deduplicate(step)
-                elif isinstance(step, Decontaminate):
-                    self._decontaminate(step)
+                self._prepare(step)
             self._step = len(job.filters)
             if isinstance(job.end, Stats):
                 self._measure(job.end)
                 return 0
-            if job.shuffle is not None:
-                self._shuffle()
-                self._step += 1
-            if job.shuffle is None or job.filters or job.end.by:
-                self._write()
+            self._end()
             files = self._output.finish() if isinstance(self._output, Output) else self._leave(self._output)
-        self._report.warn()
-        self.steps.counters.add_own(self._report.counters())
+        self.report.warn()
+        self.steps.counters.add_own(self.report.counters())
         return files
+
+    def _prepare(self, step: Filter) -> None:
+        """Runs what a filter needs before passes can apply it."""
+        match step:
+            case Dedup():
+                self._deduplicate(step)
+            case Decontaminate():
+                self._decontaminate(step)
+            case Classify():
+                self._classify(step)
+            case Score():
+                self._score(step)
+            case Block():
+                from mrcore.corpus.blocklist import sorted_hashes
+
+                _, files, _ = self.share("hashes", sorted_hashes(step))
+                hashes: Read = f"hashes {self._step}", files, WHOLE
+                self._verdicts[self._step] = lambda task: [hashes]
+
+    def _end(self) -> None:
+        """Runs the passes that write the output and the reports."""
+        job = self.job
+        if job.tokenizer:
+            from mrcore.corpus.tokens.driver import shared_tokenizer
+
+            self._tokenizer = [shared_tokenizer(self)]
+        if isinstance(job.shuffle, Mix):
+            from mrcore.corpus.mix_shares import plan_epochs
+
+            self._counts, self._epochs = plan_epochs(self, job.shuffle, self._tokenizer[0])
+        needs_pass = job.has_reports
+        if isinstance(job.end, Tokenize):
+            needs_pass = self._tokenize(job.end)
+        elif job.shuffle is not None:
+            self._shuffle()
+        elif job.partition_by:
+            self._partition()
+        self._step = len(job.steps) - 1
+        if needs_pass:
+            self._write()
 
     def _check(self) -> None:
         """Fails early if there is no input, an option is unsupported, or the disk space will not suffice."""
-        job = self._job
-        splits = self._splits[0]
+        job = self.job
+        splits = self.corpus.splits
         options = self.steps.options
         if not splits.inputs and splits.places is None:
             raise InputError(f"no input files: {self._paths(0)}: name the files of the corpus")
@@ -165,7 +213,8 @@ class Passes(StageTasks):
             raise BudgetError(
                 "intermediate files would take about {}, but the limit is {}: raise --tmp-limit".format(*sizes)
             )
-        keeps_all = isinstance(job.end, Write) and (job.mark or not job.filters) and job.end.compression is None
+        keeps_all = type(job.end) is Write and (job.mark or not job.filters) and job.end.compression is None
+        keeps_all = keeps_all and not isinstance(job.shuffle, Mix)
         output = sum(file.size or 0 for file in splits.inputs) if keeps_all and not options.uploads else 0
         disk = os.statvfs(self._work.path)
         if disk.f_blocks and least + output > (free := disk.f_bavail * disk.f_frsize):
@@ -175,7 +224,7 @@ class Passes(StageTasks):
             raise DiskFullError(f"not enough space: {shown(self._work.path)}: {what} are free: write to another disk")
 
     def _paths(self, source: int) -> str:
-        return shown(", ".join(describe_inputs([self._sources[source]])))
+        return shown(", ".join(describe_inputs(self._sources[source].reads)))
 
     def _file_name(self, name: str) -> str:
         """Returns the name of a file that the driver writes for this stage."""
@@ -193,30 +242,55 @@ class Passes(StageTasks):
 
     def _can_read_again(self) -> bool:
         """Whether the input is a few plain files that stay in the page cache, so that any line is cheap to read."""
-        inputs = self._splits[0].inputs
-        if self._splits[0].places is not None:  # a task gets only the intermediate files that it scans
+        inputs = self.corpus.splits.inputs
+        if self.corpus.splits.places is not None:  # a task gets only the intermediate files that it scans
             return False
         is_plain = not (
-            isinstance(self._job.form, Columnar) or any(file.packing or is_remote(file.path) for file in inputs)
+            isinstance(self.job.form, Columnar) or any(file.packing or is_remote(file.path) for file in inputs)
         )
         return is_plain and not self._compress and len(inputs) <= min(FILES_MAX, resources.descriptors() // 4)
 
-    def _share(self, name: str, data: bytes) -> Read:
+    def share(self, name: str, data: bytes | memoryview) -> Read:
         """Writes a file to the job's folder, and returns the input by which tasks read it."""
-        write_sealed(path := self._work.file(self._file_name(f"{name}-{self._step}")), data)
+        write_sealed(path := self._work.file(self._file_name(f"{name}-{self._step}")), bytes(data))
         return name, (os.path.basename(path),), WHOLE
 
     # ---- steps
 
-    def _runs(self, partitions: int) -> ShuffleWrite:
+    def runs(self, partitions: int) -> ShuffleWrite:
+        """Returns the target of a task that writes a run file."""
         return ShuffleWrite(max(1, partitions), compress=self._compress)
 
-    def _arguments(self, **more: Any) -> bytes:
+    def arguments(self, **more: Any) -> bytes:
+        """Returns the encoded :class:`Arguments` for the present step, with further fields."""
         run_bytes = max(RUN_LEAST, self._input_bytes // RUNS_AIM)
-        return msgspec.msgpack.encode(Arguments(self._job, self._step, run_bytes=run_bytes, **more))
+        # Models and lists of the user's reach the tasks in files, so here they become None.
+        arguments = Arguments(self.job, self._step, run_bytes=run_bytes, **more)
+        return msgspec.msgpack.encode(arguments, enc_hook=lambda _: None)
 
-    def _spec(self, name: str, task: int, source: Any, reads: list[Read], target: Any, arguments: bytes) -> TaskSpec:
-        operator = CorpusTask(name, arguments, tuple(reads))
+    def _own_arguments(self, name: str, task: int) -> dict[str, Any]:
+        """Returns the fields of :class:`Arguments` that differ between the tasks of a pass over the corpus."""
+        corpus = self.corpus
+        own: dict[str, Any] = {}
+        if corpus.ids:
+            own["names"] = tuple(map(os.fsencode, corpus.ids[task]))
+        if isinstance(self.job.shuffle, Mix):
+            own |= {"source": corpus.source_of[task], "epochs": self._epochs}
+        if self.job.html and name in ("write", "report"):
+            numbers = [span.document for span in corpus.splits.tasks[task]]
+            own["origins"] = {number: plain_text(corpus.names[number].partition("/")[0]) for number in numbers}
+        return own
+
+    def _outputs_of(self, task: int, source: int = 0) -> Sequence[Span]:
+        """Returns a span for each file that a task reads. Whole files together count as one."""
+        files = self._sources[source]
+        return files.splits.tasks[task][:1] if files.ids else files.splits.tasks[task]
+
+    def _spec(
+        self, name: str, task: int, source: Any, reads: list[Read], target: Any, arguments: bytes,
+        code: Code | None = None,
+    ) -> TaskSpec:  # fmt: skip
+        operator = CorpusTask(name, arguments, tuple(reads), code)
         # Only final output is synced. A resumed run verifies intermediate files, and rewrites damaged ones.
         is_synced = getattr(target, "is_result", False)
         return TaskSpec(task, source, (operator,), target, self.steps.grant.memory, is_synced)
@@ -233,24 +307,32 @@ class Passes(StageTasks):
             self._unread += [result.output for result in results]
         return results
 
-    def _reduce(
+    def reduce(
         self, name: str, reads: Sequence[list[Read]], target: Any, *, is_interim: bool = False,
         take: Callable[[TaskResult], None] | None = None, **more: Any,
     ) -> Results:  # fmt: skip
         """Runs a task for each list of inputs."""
-        arguments = self._arguments(**more)  # shared by all tasks, because they may list every input file
+        arguments = self.arguments(**more)  # shared by all tasks, because they may list every input file
         specs = [self._spec(name, task, _NOTHING, some, target, arguments) for task, some in enumerate(reads)]
         results = self._run(specs, take, is_interim=is_interim)
         self.steps.counters.add_reduces(results, native=True)
         return results
 
-    def _each(self, results: Results, first: int = 0) -> list[list[Read]]:
+    def write_named(self, name: str, reads: Sequence[list[Read]], arguments_of: Callable[[int], bytes]) -> None:
+        """Runs a task for each list of inputs, which writes output files under names of its own choice."""
+        output = self._output
+        target = self._files(are_results=not output.is_single)
+        specs = [self._spec(name, task, _NOTHING, some, target, arguments_of(task)) for task, some in enumerate(reads)]
+        results = self._run(specs, lambda result: output.take(result, are_pieces=False))
+        self.steps.counters.add_reduces(results, native=True)
+
+    def each_partition(self, results: Results, first: int = 0) -> list[list[Read]]:
         """Returns the inputs of one reduce task for each partition of a shuffle, starting at partition ``first``."""
         return _partitions_of("runs", results, range(first, first + self._partitions))
 
-    def _scan(
+    def scan(
         self, name: str, target: Any, columns: Sequence[str] = (), reads: Sequence[Read] = (), *, source: int = 0,
-        take: Callable[[TaskResult], None] | None = None, **more: Any,
+        take: Callable[[TaskResult], None] | None = None, code: Code | None = None, **more: Any,
     ) -> Results:  # fmt: skip
         """Runs a pass: one task for each split of a source.
 
@@ -261,21 +343,24 @@ class Passes(StageTasks):
             reads: further inputs of every task.
             source: 0 for the corpus; later sources are reference documents, which are scanned only once.
             take: called with the result of each task.
+            code: the model of the user's that the tasks call.
             more: fields of :class:`Arguments`.
         """
         steps = self.steps
         specs = []
+        files = self._sources[source]
         is_first = bool(source) or self._logged < 0
         more |= {"first_task": self._first_task(source), "logged": -1 if source else self._logged}
-        arguments = self._arguments(**more)
-        for task, spans in enumerate(self._splits[source].tasks):
-            rows = RowSource(spans, self._sources[source].form, (), skips=steps.options.retries.skip_bad)
+        shared_arguments = self.arguments(**more)
+        for task, spans in enumerate(files.splits.tasks):
+            rows = RowSource(spans, files.form_of(task), (), skips=steps.options.retries.skip_bad)
+            own = {} if source else self._own_arguments(name, task)
             if target is None:
-                more["outputs"] = tuple(map(self._form_of, spans))
-                arguments = self._arguments(**more)
-            own = target or self._files(are_results=not any(is_piece for _, is_piece in more["outputs"]))
-            earlier = [] if is_first else self._earlier(task)
-            specs.append(self._spec(name, task, rows, [*reads, *earlier], own, arguments))
+                own["outputs"] = tuple(map(self._form_of, self._outputs_of(task)))
+            arguments = self.arguments(**more, **own) if own else shared_arguments
+            written = target or self._files(are_results=not any(is_piece for _, is_piece in own["outputs"]))
+            earlier = [] if source else self._earlier(task)
+            specs.append(self._spec(name, task, rows, [*reads, *earlier], written, arguments, code))
 
         def took(result: TaskResult) -> None:
             if is_first:
@@ -283,17 +368,30 @@ class Passes(StageTasks):
             if take is not None:
                 take(result)
 
-        reads_input = is_first and self.stage.sources[source].reads_input
+        reads_input = is_first and files.splits.places is None
         results = self._run(specs, took, reads_input=reads_input)
         if source or not is_first:
             steps.counters.add_reduces(results, native=False)
         else:
             steps.counters.add_row_maps(results)
+        if not source:
+            columns = [*columns, *self._columns_first_read(results)]
         self._check_scanned(source, results, columns, is_first=is_first)
         if not source:
             self._log = results
             self._logged = self._step
         return results
+
+    def _columns_first_read(self, results: Results) -> list[str]:
+        """Returns columns of which each document may lack some, so that a misspelled one shows only after a pass."""
+        columns = []
+        for number, step in enumerate(self.job.steps[max(0, self._logged) : self._step + 1], max(0, self._logged)):
+            parts = parts_of(getattr(step, "field", ""))
+            if any(part in result.types for part in parts for result in results):
+                columns += parts
+            if isinstance(step, Block) and number < self._step:
+                columns.append(step.url_field)
+        return columns
 
     def _check_scanned(self, source: int, results: Results, columns: Sequence[str], *, is_first: bool) -> None:
         """Raises if a pass has skipped too many rows, has found no text, or has never seen one of the columns."""
@@ -303,13 +401,16 @@ class Passes(StageTasks):
         ]
         self.steps.check_skipped(self._scanned)
         if not any(result.records_in for result in results):
+            if self.job.extracts == "warc" and any(result.bytes_in for result in results):
+                how = "name WET files, or WARC files with responses; WAT files have only metadata"
+                raise InputError(f"no record has a text or a web page: {self._paths(source)}: {how}")
             if source or any(result.skipped for result in results):
                 option = "--against-field (against_field=)" if source else "--field (field=)"
                 raise InputError(f"no document has a text: {self._paths(source)}: check the path and {option}")
             return
         for name in columns:
             if name and not any(name in result.types for result in results):
-                is_text = source and name in self._job.filters[self._step].against_field  # type: ignore[union-attr]
+                is_text = source and name in self.job.filters[self._step].against_field  # type: ignore[union-attr]
                 what = "--against-field (against_field=)" if is_text else "the name"
                 how = f"correct {what}; mrcore schema lists the columns"
                 raise InputError(f"no document has the column {name!r}: {self._paths(source)}: {how}")
@@ -317,29 +418,34 @@ class Passes(StageTasks):
     def _earlier(self, task: int) -> list[Read]:
         """Returns the inputs with which a task replays earlier filters: the last pass's log, and newer verdicts.
 
-        Filters that rewrite texts or mark documents run again in every pass, so their verdicts are always included.
+        Some filters run again in every pass, so their verdicts are always included.
         """
         reads = [
             read for number, reads_of in self._verdicts.items() for read in reads_of(task)
-            if number >= self._logged or self._job.mark or self._job.filters[number].rewrites
+            if number >= self._logged or self.job.repeats(number)
         ]  # fmt: skip
-        log = [_read("log", [self._log[task]], LOG)] * bool(self._logged or self.steps.options.retries.skip_bad)
-        # A verdict names its cause by position, which the places translate to a file and a row.
-        return [*log, *reads, *[self._places] * bool(reads)]
+        if reads:  # a verdict names its cause by position, which the places translate to a file and a row
+            reads.append(self._places)
+        may_have_removed = self._logged or self.job.tokenizer or self.steps.options.retries.skip_bad
+        if self._log and may_have_removed:
+            reads.insert(0, read_of("log", [self._log[task]], LOG))
+        if self._counts:
+            reads.append(read_of("counts", [self._counts[task]], OWN))
+        return reads
 
     def _first_task(self, source: int) -> int:
         """Returns the number of a source's first task in positions, which count the tasks of all sources."""
-        return sum(len(splits.tasks) for splits in self._splits[:source])
+        return sum(len(files.splits.tasks) for files in self._sources[:source])
 
     def _spans_of(self, source: int, result: TaskResult) -> list[tuple[int, int, bytes]]:
         """Returns the entries of :class:`Places` for a task of a first pass. Call it in the order of the tasks."""
         position = (self._first_task(source) + result.task) << POSITION_BITS
         spans = []
-        for span, count in zip(self._splits[source].tasks[result.task], result.sizes, strict=True):
+        for span, count in zip(self._outputs_of(result.task, source), result.sizes, strict=True):
             before = self._rows.get((source, span.document), 0)
-            name = self._names[source][span.document]
+            name = self._sources[source].names[span.document]
             head = json.dumps(name).encode() + b',"against":true' * (
-                source > 0 and isinstance(self._job.steps[self._step], Dedup)
+                source > 0 and isinstance(self.job.steps[self._step], Dedup)
             )
             spans += [(position, before, head)] * (count > 0)
             self._rows[source, span.document] = before + count
@@ -350,42 +456,68 @@ class Passes(StageTasks):
         """Runs the pass over the reference documents of a filter, which are the next source of the stage."""
         self._reference += 1
         fields = step.against_field
-        if len(fields) > 1 and not isinstance(self._sources[self._reference].form, TextLines):
+        if len(fields) > 1 and not isinstance(self._sources[self._reference].reads[0].form, TextLines):
             columns = [*fields, *columns]  # a document may lack some of them, so a misspelled one shows only here
         if len(fields) > SELECTED_FIELDS_MAX:
             note(
                 f"of {len(fields)} fields of reference documents, only adjacent ones are joined: name at most "
                 f"{SELECTED_FIELDS_MAX} to compare every selection of them"
             )
-        return self._scan("against", self._runs(FIRST + partitions), columns, source=self._reference)
+        return self.scan("against", self.runs(FIRST + partitions), columns, source=self._reference)
 
-    def _share_places(self) -> None:
+    def share_places(self) -> Read:
+        """Returns the input by which tasks find the file and the row of each position so far."""
         self._spans.sort()
-        self._places = self._share("places", msgspec.msgpack.encode(self._spans))
+        self._places = self.share("places", msgspec.msgpack.encode(self._spans))
+        return self._places
 
     # ---- filters
+
+    def _classify(self, step: Classify) -> None:
+        """Runs the model's pass, and registers its predictions for later passes."""
+        from mrcore.corpus.classifier import check_unchanged
+
+        check_unchanged(step)
+        results = self.scan("predict", self.runs(FIRST), reads=[("model", (os.fsencode(step.path),), WHOLE)])
+        check_unchanged(step)
+        name = f"predictions {self._step}"
+        self._verdicts[self._step] = lambda task: [read_of(name, [results[task]], OWN)]
+
+    def _score(self, step: Score) -> None:
+        """Does the same for a model of the user's, and learns the types of its values."""
+        from mrcore.corpus.scoring import with_members
+
+        assert self.runner.plan_files is not None
+        results = self.scan("score", self.runs(FIRST), code=self.runner.plan_files.code_of(step.model.task_plan))
+        name = f"scores {self._step}"
+        self._verdicts[self._step] = lambda task: [read_of(name, [results[task]], OWN)]
+        filters = list(self.job.filters)
+        filters[self._step] = with_members(step, [summary_of(result).members for result in results])
+        self.job = msgspec.structs.replace(self.job, filters=tuple(filters))
+        if isinstance(self._output, Output):
+            self._output.job = self.job
 
     def _deduplicate(self, step: Dedup) -> None:
         """Finds exact or near duplicates, and registers the verdicts for later passes."""
         others = self._scan_references(step, self._partitions, [step.within]) if step.against_field else []
-        own = self._scan("minhash" if step.near else "hash", self._runs(FIRST + self._partitions), step.columns)
-        keys = self._each([*own, *others], FIRST)
+        own = self.scan("minhash" if step.near else "hash", self.runs(FIRST + self._partitions), step.columns)
+        keys = self.each_partition([*own, *others], FIRST)
         name = f"verdicts {self._step}"
-        to_tasks = self._runs(self._tasks)
-        self._share_places()
+        to_tasks = self.runs(self._tasks)
+        self.share_places()
         if step.near:
             labels = self._components(keys, sum(result.records_in for result in (*own, *others)))
             # Join each document's root with its signature, shuffle by root, and compare within each component.
             signed = [*enumerate(own), *enumerate(others, self._first_task(self._reference))]
             roots = _partitions_of("runs", labels, range(self._first_task(self._reference + 1)))
-            reads = [[*roots[task], _read("signatures", [result], OWN)] for task, result in signed]
-            members = self._reduce("gather", reads, self._runs(self._partitions), is_interim=True)
-            verdicts = self._reduce("check", self._each(members), to_tasks)
+            reads = [[*roots[task], read_of("signatures", [result], OWN)] for task, result in signed]
+            members = self.reduce("gather", reads, self.runs(self._partitions), is_interim=True)
+            verdicts = self.reduce("check", self.each_partition(members), to_tasks)
             counts, largest = zip(*[result.sizes for result in verdicts], strict=True)
-            self._report.add_components(sum(counts), max(largest), is_checked=bool(step.least))
+            self.report.add_components(sum(counts), max(largest), is_checked=bool(step.least))
         else:
-            verdicts = self._reduce("compare", keys, to_tasks)
-        repeats = [[_read(f"repeats {self._step}", [result], OWN)] * step.rewrites for result in own]
+            verdicts = self.reduce("compare", keys, to_tasks)
+        repeats = [[read_of(f"repeats {self._step}", [result], OWN)] * step.rewrites for result in own]
         removals = _partitions_of(name, verdicts, range(self._tasks))
         self._verdicts[self._step] = lambda task: [*removals[task], *repeats[task]]
 
@@ -394,18 +526,18 @@ class Passes(StageTasks):
 
         Returns the root of each such document, partitioned by the task that has read the document.
         """
-        to_nodes = self._runs(self._partitions)
-        to_tasks = self._runs(self._first_task(self._reference + 1))
-        edges = self._reduce("link", bands, to_nodes, is_interim=True)
+        to_nodes = self.runs(self._partitions)
+        to_tasks = self.runs(self._first_task(self._reference + 1))
+        edges = self.reduce("link", bands, to_nodes, is_interim=True)
         most = self._table_bytes() // NODE_BYTES
         # Union-find runs in one task. While the graph is too large for that, parallel rounds turn it into stars.
         while (nodes := min(documents, sum(result.sizes[0] for result in edges))) > most:
-            small = self._reduce("small-star", self._each(edges), to_nodes, is_interim=True)
-            edges = self._reduce("large-star", self._each(small), to_nodes, is_interim=True)
+            small = self.reduce("small-star", self.each_partition(edges), to_nodes, is_interim=True)
+            edges = self.reduce("large-star", self.each_partition(small), to_nodes, is_interim=True)
             if not any(result.sizes[1] for result in (*small, *edges)):  # no edge has moved: each component is a star
-                return self._reduce("label", self._each(edges), to_tasks, is_interim=True)
-        reads = [[_read("runs", edges, WHOLE)]]
-        return self._reduce("union-find", reads, to_tasks, is_interim=True, numbers=(nodes, self._partitions))
+                return self.reduce("label", self.each_partition(edges), to_tasks, is_interim=True)
+        reads = [[read_of("runs", edges, WHOLE)]]
+        return self.reduce("union-find", reads, to_tasks, is_interim=True, numbers=(nodes, self._partitions))
 
     def _decontaminate(self, step: Decontaminate) -> None:
         """Finds the documents that share an n-gram with an example, and registers the verdicts for later passes."""
@@ -417,22 +549,22 @@ class Passes(StageTasks):
             raise InputError(f"{what}: name more fields with --against-field (against_field=), or lower -n")
         # The examples are divided among indexes that fit in memory, and the corpus is searched once for each.
         passes = []
-        for index in self._reduce(
-            "index", [[_read("runs", examples, OWN)]] * -(-size // most), PartWrite(), numbers=(most,)
+        for index in self.reduce(
+            "index", [[read_of("runs", examples, OWN)]] * -(-size // most), PartWrite(), numbers=(most,)
         ):
             reads: list[Read] = [("index", (os.path.basename(index.output),), WHOLE)]
             if step.ignore_common:
-                counts = self._scan("count", self._runs(FIRST + 1), reads=reads)
+                counts = self.scan("count", self.runs(FIRST + 1), reads=reads)
                 reads.append(
-                    _read("common", self._reduce("common", [[_read("runs", counts, FIRST)]], self._runs(1)), 0)
+                    read_of("common", self.reduce("common", [[read_of("runs", counts, FIRST)]], self.runs(1)), 0)
                 )
-            passes.append(self._scan("search", self._runs(FIRST + 1), reads=reads))
-        self._share_places()
-        self._verdicts[self._step] = lambda task: [_read(name, [results[task] for results in passes], OWN)]
+            passes.append(self.scan("search", self.runs(FIRST + 1), reads=reads))
+        self.share_places()
+        self._verdicts[self._step] = lambda task: [read_of(name, [results[task] for results in passes], OWN)]
         searches = [result for results in passes for result in results]
-        lists = [[_read("runs", results, FIRST), self._places] for results in (searches, examples)]
-        contaminated, unchecked = self._reduce("list", lists, PartWrite())
-        self._report.add_examples(
+        lists = [[read_of("runs", results, FIRST), self._places] for results in (searches, examples)]
+        contaminated, unchecked = self.reduce("list", lists, PartWrite())
+        self.report.add_examples(
             sum(result.records_in for result in examples), contaminated.records_out, unchecked.records_out
         )
         if isinstance(self._output, Output):  # intermediate files have no reports
@@ -452,15 +584,15 @@ class Passes(StageTasks):
 
     def _common_layout(self) -> bytes:
         """Returns the encoded layout that all inputs must have if their rows are mixed; no bytes for lines."""
-        return msgspec.msgpack.encode(self._layout_of(0)) if isinstance(self._job.form, Columnar) else b""
+        return msgspec.msgpack.encode(self._layout_of(0)) if isinstance(self.job.form, Columnar) else b""
 
     def _layout_of(self, number: int) -> Layout:
         from mrcore.corpus.tables import open_table
 
-        corpus = self._splits[0]
+        corpus = self.corpus.splits
         (source,) = self.steps.local_inputs(corpus._replace(inputs=[corpus.inputs[number]]))
         with open_input(source.path) as fd:
-            return open_table(fd, source.path, self._job.form)[1]
+            return open_table(fd, source.path, self.job.form)[1]
 
     def _leave(self, output: IntermediateOutput) -> int:
         """Registers the output for later stages, deletes the tasks' other files, and returns the number of files."""
@@ -474,7 +606,7 @@ class Passes(StageTasks):
         """Runs a task for each columnar input file, which concatenates the pieces of its output."""
         specs: list[TaskSpec] = []
         for number, pieces in tables.items():
-            arguments = self._arguments(layout=msgspec.msgpack.encode(self._layout_of(number)))
+            arguments = self.arguments(layout=msgspec.msgpack.encode(self._layout_of(number)))
             reads: list[Read] = [("pieces", tuple(pieces), WHOLE)]
             specs.append(self._spec("join", len(specs), _NOTHING, reads, PartWrite(), arguments))
         return self._run(specs)
@@ -485,8 +617,8 @@ class Passes(StageTasks):
         from mrcore.formats.text.token_counts import definition_of
 
         statistics = Statistics(step, self.steps.grant.memory)
-        reads = [self._share("tokenizer", definition_of(step.tokens))] if step.tokens else []
-        for result in self._scan("measure", PartWrite("files"), [step.by], reads):
+        reads = [self.share("tokenizer", definition_of(step.tokens))] if step.tokens else []
+        for result in self.scan("measure", PartWrite("files"), [step.by], reads):
             ((path, part),) = listed_parts(result)
             statistics.merge(read_part(path, part.size, part.check))
             check_groups(len(statistics.groups), step.by)
@@ -502,28 +634,65 @@ class Passes(StageTasks):
         # Parts of uncompressed lines are written in several pieces, so that every slot has a task.
         pieces = 1 if output.compressions[0] or layout else -(-self.steps.sizing.slots // parts)
         refers = self.steps.options.cluster is None and self._decided("references", self._can_read_again())
-        inputs = tuple([(file.path, file.state) for file in self._splits[0].inputs if refers])
-        runs = self._scan("scatter", self._runs(FIRST + parts * pieces), layout=layout, inputs=inputs)
+        inputs = tuple([(file.path, file.state) for file in self.corpus.splits.inputs if refers])
+        name = "scatter epochs" if isinstance(self.job.shuffle, Mix) else "scatter"
+        runs = self.scan(name, self.runs(FIRST + parts * pieces), layout=layout, inputs=inputs)
         is_piece = pieces > 1 or output.is_single
-        self._reduce(
+        self.reduce(
             "write", _partitions_of("runs", runs, range(FIRST, FIRST + parts * pieces)),
             self._files(are_results=not is_piece), take=lambda result: output.take(result, are_pieces=is_piece),
             numbers=(pieces,), outputs=((output.compressions[0], is_piece),), layout=layout, inputs=inputs,
         )  # fmt: skip
 
-    def _write(self) -> None:
-        """Runs the last pass. It writes the output, or only the report if a shuffle has written the documents."""
+    def _partition(self) -> None:
+        """Writes the documents into the folders of their values: a pass sends them to the tasks that do."""
         output = self._output
-        by = [self._job.end.by]
+        assert isinstance(output, Output)
+        layout = self._common_layout()
+        target = self.runs(FIRST + self._partitions)
+        runs = self.scan("divide", target, [self.job.partition_by], layout=layout, partitions=self._partitions)
+        outputs = tuple([(compression, False) for compression in output.compressions])
+        arguments = self.arguments(layout=layout, outputs=outputs, names=tuple(map(os.fsencode, output.names)))
+        self.write_named("partitions", self.each_partition(runs, FIRST), lambda task: arguments)
+
+    def _tokenize(self, step: Tokenize) -> bool:
+        """Writes token shards. Returns whether the reports need a pass of their own."""
+        from mrcore.corpus.tokens.driver import write_shards
+
+        target = self.runs(FIRST + self._partitions)
+        if isinstance(self.job.shuffle, Mix):
+            write_shards(self, step, self.scan("scatter epochs", target, partitions=self._partitions))
+            return True
+        results = self.scan("tokenize", target, reads=self._tokenizer, partitions=self._partitions, tasks=self._tasks)
+        write_shards(self, step, results)
+        if step.html:
+            self._counts = results
+        summaries = list(map(summary_of, results))
+        has_reasons = any(rule for summary in summaries for _, rule, *_ in summary.totals)
+        has_masks = any(isinstance(earlier, Mask) for earlier in self.job.filters)
+        if step.writes_reports and (has_reasons or has_masks or step.by or step.html):
+            return True
+        for summary in summaries:
+            self.report.add(summary)
+        return False
+
+    def _write(self) -> None:
+        """Runs the last pass. It writes the output, or only the reports if other tasks have written the documents."""
+        output = self._output
+        by = [self.job.end.by]
         is_first = self._logged < 0
-        known = Places(self._spans)
+        known = Places(sorted(self._spans))
+        is_written = bool(self.job.shuffle or self.job.partition_by or isinstance(self.job.end, Tokenize))
+        reads = self._tokenizer if self.job.html else []
+        if not self.job.html:  # the log has the removals
+            self._counts = ()
 
         def take(result: TaskResult) -> None:
             places = Places(self._spans[-len(result.sizes) :]) if is_first else known
-            spans = self._splits[0].tasks[result.task]
-            output.take(result, places, are_pieces=not self._job.shuffle and self._form_of(spans[0])[1])
+            spans = self.corpus.splits.tasks[result.task]
+            output.take(result, places, are_pieces=not is_written and self._form_of(spans[0])[1])
 
-        if self._job.shuffle:
-            self._scan("report", self._files(are_results=False), by, take=take)
+        if is_written:
+            self.scan("report", self._files(are_results=False), by, reads, take=take)
         else:
-            self._scan("write", None, by, take=take, layout=self._common_layout() if output.is_single else b"")
+            self.scan("write", None, by, reads, take=take, layout=self._common_layout() if output.is_single else b"")

@@ -10,17 +10,17 @@ from msgspec.structs import replace
 from xxhash import xxh3_64_intdigest
 
 from mrcore.corpus import steps
-from mrcore.corpus.job import CorpusJob
+from mrcore.corpus.checks import check_job
+from mrcore.corpus.job import READERS, CorpusJob
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.engine.row_spec import Sampling
 from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import INTERMEDIATE, like, options_of, table_paths
-from mrcore.formats.registry import COLUMNAR
-from mrcore.formats.row_form import Arrow, Column, Columnar, JsonLines, Parquet, TextLines, file_format
+from mrcore.formats.row_form import Arrow, Column, JsonLines, Parquet, TextLines
 from mrcore.notes import note
 from mrcore.plan import nodes
 from mrcore.plan.physical.outputs import Elements, Records
-from mrcore.plan.physical.scans import Documents
+from mrcore.plan.physical.scans import Documents, RawDocuments
 from mrcore.plan.physical.stages import Source, Stage
 from mrcore.plan.physical.subplans import Subplans
 from mrcore.plan.properties import columns_of, element_type, has_all_columns, is_native, schema_of
@@ -58,9 +58,9 @@ def cut_at_corpus_steps(plan: nodes.Node) -> Subplans:
     if not isinstance(plan, nodes.CorpusEnd):
         return Subplans(cutter.without_corpus_steps(plan), cutter.writers)
     chain, sources = _chain_of(plan.input, plan.step)
-    if isinstance(plan.step, steps.Write) and not _passes_through(sources[0]):
+    if type(plan.step) is steps.Write and not _passes_through(sources[0]) and not _is_mix(chain):
         _check_stored(chain, sources[0])
-    return Subplans(_stage(plan.step, chain, [cutter.files_of(source) for source in sources]), cutter.writers)
+    return Subplans(cutter.stage(plan.step, chain, list(map(cutter.files_of, sources))), cutter.writers)
 
 
 corpus_graph = cut_at_corpus_steps  # its name in the pickled plans of mrcore 0.10.0
@@ -95,8 +95,10 @@ class _Cutter:
         files = self.files_of(node)
         if isinstance(files, nodes.Scan) or columns_of(node) is not None:
             return files
-        from mrcore.corpus.elements import element_of
+        from mrcore.corpus.elements import element_of, same_row
 
+        if files.columns:  # a model has added values of any type, so later steps must not rely on a schema
+            return nodes.Apply(files, "map", same_row)
         return nodes.Apply(nodes.Scan(files.paths, raw=True), "map", element_of)
 
     def files_of(self, node: nodes.Node) -> Files:
@@ -112,15 +114,30 @@ class _Cutter:
         end = steps.Write(compression="", is_stored=True)
         chain, sources = _chain_of(last, end)
         is_shuffle = isinstance(last, nodes.Curate) and isinstance(last.step, steps.Shuffle)
-        if is_shuffle and isinstance(sources[0], nodes.Table) and any(column.in_path for column in sources[0].columns):
+        corpora = sources if _is_mix(chain) else sources[:1]
+        if is_shuffle and any(column.in_path for corpus in corpora for column in getattr(corpus, "columns", ())):
             # A shuffle mixes the files of all folders, so the values of Hive partitions have to go into the rows.
+            files = list(map(self._stored, sources if _is_mix(chain) else last.inputs))
             chain = chain[-1:]
-            files = [self._stored(last.inputs[0])]
         else:
-            files = [self.files_of(source) for source in sources]
+            files = list(map(self.files_of, sources))
+        stage = self.stage(end, chain, files)
         path = self._new_path()
-        self.writers[path] = _stage(end, chain, files)
-        return replace(files[0], paths=like(files[0].paths, [path], all_files=True))
+        self.writers[path] = stage
+        output = _with_new_columns(files[0], chain)
+        if _extraction_of(chain):
+            return replace(output, paths=table_paths([path], all_files=True), raw=False)
+        return replace(output, paths=like(files[0].paths, [path], all_files=True))
+
+    def stage(self, end: steps.Write | steps.Stats, chain: Sequence[Link], files: Sequence[Files]) -> Stage:
+        """Returns the stage of a chain. If that may read the input more than once, another one extracts it first."""
+        kind = _extraction_of(chain)
+        if not kind or (len(chain) == 1 and type(end) is steps.Write and not end.partition_by):
+            return _stage(end, chain, files, kind)
+        path = self._new_path()
+        self.writers[path] = _stage(steps.Write(compression="", is_stored=True), (), files[:1], kind)
+        extracted = nodes.Table(table_paths([path], all_files=True), JsonLines(), ())
+        return _stage(end, chain, [extracted, *files[1:]])
 
     def _stored(self, elements: nodes.Node) -> Files:
         """Adds the subplan that writes elements: lines as text, and rows as JSON lines unless that loses types."""
@@ -198,6 +215,27 @@ def _ends_chain(node: nodes.Node) -> bool:
     return isinstance(node, nodes.Curate)
 
 
+def _is_mix(chain: Sequence[Link]) -> bool:
+    return bool(chain) and isinstance(chain[0].input, nodes.Mixture)
+
+
+def _extraction_of(chain: Sequence[Link]) -> str:
+    """Returns the kind of extraction with which a chain begins; else an empty string."""
+    step = chain[0].step if chain and isinstance(chain[0], nodes.Curate) else None
+    return step.kind if isinstance(step, steps.Extract) else ""
+
+
+def _with_new_columns(files: Files, chain: Sequence[Link]) -> Files:
+    """Returns the scan of records to which some steps have added their columns."""
+    added = [column for node in chain if isinstance(node, nodes.Curate) for column in node.step.new_columns]
+    if isinstance(files, nodes.Scan) or not added or not (files.columns or _extraction_of(chain)):
+        return files
+    is_json = isinstance(files.form, JsonLines)
+    columns = [Column(name, kind, path=(name,) if is_json else ()) for name, kind in added]
+    in_files = [column for column in files.columns if not column.in_path]
+    return replace(files, columns=(*in_files, *columns, *[column for column in files.columns if column.in_path]))
+
+
 def _chain_of(last: nodes.Node, end: steps.Write | steps.Stats) -> tuple[list[Link], list[nodes.Node]]:
     """Returns the nodes that one stage runs, in order, and what they read: the corpus, then reference documents."""
     chain: list[Link] = []
@@ -208,6 +246,8 @@ def _chain_of(last: nodes.Node, end: steps.Write | steps.Stats) -> tuple[list[Li
             break
         chain.insert(0, corpus)
         corpus = corpus.input
+    if isinstance(corpus, nodes.Mixture):
+        return chain, list(corpus.branches)
     # If the elements have to be stored first, the stage that stores them runs the first filters, too.
     while chain and not isinstance(chain[0], nodes.Curate):
         if _passes_through(corpus) or isinstance(corpus, nodes.Curate):
@@ -217,25 +257,35 @@ def _chain_of(last: nodes.Node, end: steps.Write | steps.Stats) -> tuple[list[Li
     return chain, [corpus, *references]
 
 
-def _stage(end: steps.Write | steps.Stats, chain: Sequence[Link], files: Sequence[Files]) -> Stage:
+def _stage(end: steps.Write | steps.Stats, chain: Sequence[Link], files: Sequence[Files], extracts: str = "") -> Stage:
     filters: list[steps.Filter] = []
-    shuffle = None
-    for node in chain:
+    shuffle: steps.Shuffle | None = None
+    for number, node in enumerate(chain):
         if isinstance(node, nodes.Sample):  # seeded as in mrcore.plan.rewrite.samples
             earlier = sum(isinstance(step, steps.Sample) for step in filters)
             filters.append(steps.Sample(Sampling(node.fraction, xxh3_64_intdigest(b"%d %d" % (node.seed, earlier)))))
         elif isinstance(node, nodes.Where):
-            filters.append(_where(node, files[0]))
+            filters.append(_where(node, _with_new_columns(files[0], chain[:number])))
+        elif isinstance(node.step, steps.Mix):
+            from mrcore.corpus.mixing import planned_mix
+
+            shuffle = planned_mix(node.step, end, [scan.form or TextLines() for scan in files])
         elif isinstance(node.step, steps.Shuffle):
             shuffle = node.step
         else:
             filters.append(node.step)
     scans = [Documents(scan.paths, scan.form or TextLines(), (), scan.raw) for scan in files]
-    job = CorpusJob(scans[0].form, tuple(filters), shuffle, end)
-    _check(job)
+    if extracts:
+        scans[0] = RawDocuments(files[0].paths, JsonLines(), (), files[0].raw, reader=READERS[extracts])
+    job = CorpusJob(scans[0].form, tuple(filters), shuffle, end, extracts)
+    check_job(job)
     sources = tuple(map(Source, scans))
     if isinstance(end, steps.Stats):
         return Stage(sources, reducer=job, emit=Elements())
+    if isinstance(end, steps.Tokenize):
+        from mrcore.corpus.tokens.layouts import emit_of
+
+        return Stage(sources, reducer=job, emit=emit_of(end))
     # Its readers look at the files again when a job resumes, to sample them.
     return Stage(sources, reducer=job, emit=Records(job.form), kept=end.is_stored)
 
@@ -264,29 +314,3 @@ def _check_stored(chain: Sequence[nodes.Node], source: nodes.Node) -> None:
             "corpus steps may precede it: use write_jsonl() or write_parquet()"
         )
     note("write_like(): the rows are stored in one new file first, and the reports cover only the steps after that")
-
-
-def _check(job: CorpusJob) -> None:
-    if job.mark and (job.shuffle or isinstance(job.form, TextLines)):
-        why = "a shuffle writes only kept records" if job.shuffle else "lines of text have no columns"
-        raise UsageError(f"cannot add the mark {job.mark!r}, because {why}: omit it, and see _removed.jsonl")
-    if isinstance(job.end, steps.Write):
-        if job.end.reducers is not None and job.shuffle is None:
-            raise UsageError("there is an output file for each input file: omit reducers=, or call shuffle() last")
-        if job.end.has_report_folder and job.shuffle and not (job.filters or job.end.by):
-            raise UsageError("a shuffle alone removes nothing, and has no reports: omit report=")
-        named = job.end.named_format
-        kind = file_format(job.form)
-        if named not in ("", kind.name) and (named in COLUMNAR or not isinstance(job.form, TextLines)):
-            what = f"the records stay {kind.title}, but the output is named as {named}"
-            raise UsageError(f"{what}: rename it, and convert it afterwards with mrcore convert")
-        if job.end.compression and isinstance(job.form, Columnar):
-            raise UsageError(f"columnar files keep their own compression, and cannot be {job.end.compression}: omit it")
-    rewritten = ""
-    for step in job.steps:
-        field = getattr(step, "field", "")
-        others = [column.name for column in step.reads] if isinstance(step, steps.Where) else step.columns
-        if rewritten and (field not in ("", rewritten) or rewritten in others):
-            what = f"{step.name}() of {field or rewritten!r} cannot follow a step that removes lines of {rewritten!r}"
-            raise UsageError(f"{what}: call it before that step, or on the output of write_like()")
-        rewritten = field if step.rewrites else rewritten

@@ -8,19 +8,28 @@ from typing import Any
 
 import msgspec
 
-from mrcore.corpus.scan import check_groups
 from mrcore.corpus.values import order_of, value_of
-from mrcore.errors import shown
+from mrcore.errors import UsageError, shown
 from mrcore.notes import note
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.corpus.attribution import Attribution
     from mrcore.corpus.job import CorpusJob
+    from mrcore.corpus.task import Summary
 
     Totals = dict[tuple[bytes, bool], list[int]]  # documents and bytes, by rule and whether they stay
 
 VERSION = 1
 LOSS_MAX, WARNINGS_MAX, COMPONENT_MAX = 0.9, 10, 1000
+GROUPS_MAX = 10_000
+_CHOSEN = (b"where", b"sample", b"mix")  # rules that remove what the user has asked them to, however much that is
+
+
+def check_groups(count: int, column: str) -> None:
+    """Raises ``UsageError`` if a report would have too many groups."""
+    if count > GROUPS_MAX:
+        raise UsageError(f"more than {GROUPS_MAX:,} different values of {column!r}: group by a column that has fewer")
 
 
 class Report:
@@ -31,14 +40,28 @@ class Report:
         self._all: Totals = {}
         self._groups: dict[bytes, Totals] = {}
         self._more: dict[str, collections.Counter[str]] = collections.defaultdict(collections.Counter)
+        self._sections: dict[str, Any] = {}
+        self._attribution: Attribution | None = None
+        if job.html:
+            from mrcore.corpus import attribution
 
-    def add(self, data: bytes) -> None:
-        """Adds the totals of a task."""
-        for group, rule, stays, documents, size in msgspec.msgpack.decode(data):
+            self._attribution = attribution.Attribution()
+
+    def add(self, summary: Summary) -> None:
+        """Adds what a task has counted."""
+        if self._attribution is not None and summary.attribution:
+            self._attribution.merge(msgspec.msgpack.decode(summary.attribution, type=type(self._attribution)))
+        if summary.counts:
+            self._more["masked"].update(summary.counts)
+        for group, rule, stays, documents, size in summary.totals:
             for totals in [self._all] if group is None else [self._all, self._groups.setdefault(group, {})]:
                 before = totals.get((rule, stays), [0, 0])
                 totals[rule, stays] = [before[0] + documents, before[1] + size]
         check_groups(len(self._groups), self._job.end.by)
+
+    def add_section(self, name: str, content: Any) -> None:
+        """Adds a member, such as the facts about token shards."""
+        self._sections[name] = content
 
     def add_components(self, count: int, largest: int, *, is_checked: bool) -> None:
         """Adds the connected components of a near dedup."""
@@ -60,24 +83,38 @@ class Report:
         """Returns the job's counters."""
         summary = _summary(self._all)
         changed = sum(one["documents"] for one in summary["changed"].values())
-        return {"documents_removed": summary["removed"]["documents"], "documents_changed": changed}
+        counters = {"documents_removed": summary["removed"]["documents"], "documents_changed": changed}
+        if "masked" in self._more:
+            counters["addresses_masked"] = self._more["masked"].total()
+        if "tokens" in self._sections:
+            counters["tokens_out"] = self._sections["tokens"]["tokens"]
+        elif "mix" in self._sections:
+            counters["tokens_out"] = sum(source["tokens"] for source in self._sections["mix"])
+        return counters
+
+    def page(self) -> bytes:
+        """Returns the text of ``_report.html``."""
+        from mrcore.corpus.page import page_of
+
+        assert self._attribution is not None
+        return page_of(self._job, self._attribution, self._sections).encode(errors="replace")
 
     def encode(self) -> bytes:
         """Returns the text of the file."""
         made = {"format": "mrcore-corpus-report", "version": VERSION, "job": self._job.manifest()}
-        made |= _summary(self._all) | self._more
+        made |= _summary(self._all) | self._more | self._sections
         if self._job.end.by:
             keys = sorted(self._groups, key=order_of)
             made["groups"] = [{"value": value_of(key)} | _summary(self._groups[key]) for key in keys]
         return json.dumps(made, indent=1).encode() + b"\n"
 
     def warn(self) -> None:
-        """Tells of the largest groups that lose most documents, other than by ``where`` or ``sample``."""
+        """Tells of the largest groups that lose most documents, other than by ``where``, ``sample`` or ``mix``."""
         losses = []
         for key, totals in (self._groups or {b"": self._all}).items():
-            lost = {
-                rule: n for (rule, stays), (n, _) in totals.items() if not stays and rule not in (b"where", b"sample")
-            }
+            if key and (b"classifier", False) in totals and (b"", True) not in totals:  # a label that is not wanted
+                continue
+            lost = {rule: n for (rule, stays), (n, _) in totals.items() if not stays and rule not in _CHOSEN}
             count = sum(lost.values())
             if count > LOSS_MAX * (total := count + totals.get((b"", True), [0])[0]):
                 which = f" with {shown(self._job.end.by)} = {shown(repr(value_of(key)))[:80]}" * bool(key)

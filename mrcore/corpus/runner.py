@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import importlib
 import itertools
 
-from mrcore.corpus.scan import Scan, join_table, write_shuffled
+from mrcore.corpus.scan import Scan, write_shuffled
 from mrcore.corpus.steps import Decontaminate, Dedup
 from mrcore.corpus.task import Task
 from mrcore.kernels.corpus import contamination, dedup
@@ -16,6 +17,14 @@ if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskResult, TaskSpec
 
+_FUNCTIONS = {
+    "join": "mrcore.corpus.scan.join_table",
+    "fill": "mrcore.corpus.mixing.fill_rest",
+    "partitions": "mrcore.corpus.partitioning.write_partitions",
+    **dict.fromkeys(("order", "cut", "shards"), "mrcore.corpus.tokens.shards.run_shard_task"),
+}
+"""The tasks that live with their steps. Each is imported when it first runs."""
+
 
 def run_corpus_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs any task of a corpus job; see :func:`mrcore.engine.task.run_task`."""
@@ -24,8 +33,9 @@ def run_corpus_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             task = Task(spec, env, stack)
             if spec.spans:
                 Scan(task).run()
-            elif task.function == "join":
-                join_table(task)
+            elif task.function in _FUNCTIONS:
+                module, _, name = _FUNCTIONS[task.function].rpartition(".")
+                getattr(importlib.import_module(module), name)(task)
             elif isinstance(task.step, Dedup):
                 task.found["sizes"] = _deduplicate(task, task.step)
             elif isinstance(task.step, Decontaminate):

@@ -5,17 +5,34 @@ from __future__ import annotations
 import array
 import contextlib
 import functools
+import importlib
 import itertools
 from typing import Any
 
 import msgspec
 from xxhash import xxh3_64_intdigest
 
-from mrcore.corpus.filters import filter_of
-from mrcore.corpus.job import TASK_LEAST, TOKENIZER_BYTES
+from mrcore.corpus.fields import joined_text, parts_of, single_text
+from mrcore.corpus.filters import added_in, filter_of
+from mrcore.corpus.job import EXTRACTION_BYTES, TASK_LEAST
 from mrcore.corpus.lines import FAULTS, NO_TEXT, LineReader, LineWriter, other_field
-from mrcore.corpus.steps import SELECTED_FIELDS_MAX, Decontaminate, Dedup, Shuffle, Stats, field_selections
-from mrcore.corpus.task import FIRST, LOG, OWN, REMOVED
+from mrcore.corpus.masking import count_masked
+from mrcore.corpus.report import check_groups
+from mrcore.corpus.steps import (
+    SELECTED_FIELDS_MAX,
+    TOKENIZER_BYTES,
+    Block,
+    Classify,
+    Decontaminate,
+    Dedup,
+    Mask,
+    Score,
+    Shuffle,
+    Stats,
+    Where,
+    field_selections,
+)
+from mrcore.corpus.task import FIRST, LOG, OWN, REMOVED, SUMMARY
 from mrcore.corpus.values import canonical, of_folder, rank_of, utf8_of, value_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.skipped_rows import TEXT_BYTES, SkippedRow
@@ -28,30 +45,37 @@ from mrcore.formats.row_form import Columnar, JsonLines, TextLines
 from mrcore.kernels.corpus import contamination, dedup
 from mrcore.kernels.corpus.documents import FIELDS_MAX, SKIPPED, Documents
 from mrcore.kernels.strings.normalization import FORMS
-from mrcore.storage.inputs.mapped import changed, open_input
+from mrcore.storage.inputs.mapped import changed, open_input, show_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from mrcore.corpus.task import Task
+    from mrcore.corpus.attribution import Attributor
+    from mrcore.corpus.task import Task, Totals
     from mrcore.engine.spec import Span
 
-GROUPS_MAX = 10_000
+_PASSES = {
+    "predict": "mrcore.corpus.classifier.predict",
+    "score": "mrcore.corpus.scoring.score_documents",
+    "tokenize": "mrcore.corpus.tokens.encoding.tokenize",
+    "count tokens": "mrcore.corpus.mixing.count_tokens",
+    "scatter epochs": "mrcore.corpus.mixing.scatter_epochs",
+    "divide": "mrcore.corpus.partitioning.divide",
+}
+"""The functions of passes that live with their steps. Each takes the scan, and is imported when a task needs it."""
 _CACHE_MOST = 64 << 20
-
-
-def check_groups(count: int, column: str) -> None:
-    """Raises ``UsageError`` if a report would have too many groups."""
-    if count > GROUPS_MAX:
-        raise UsageError(f"more than {GROUPS_MAX:,} different values of {column!r}: group by a column that has fewer")
+_OR_SKIP = "or skip it with --skip-bad (skip_bad=)"
 
 
 class Scan:
     """Runs a task whose source is a corpus, or the reference documents of a step.
 
     Attributes:
+        names: of the fields that the batch has.
         span, reader: of the batch.
+        languages: the labels that the first classifier has given to the batch, in JSON.
+        counted: the records that the tokenizer's pass has sent for the batch.
     """
 
     def __init__(self, task: Task) -> None:
@@ -59,17 +83,25 @@ class Scan:
         self.task, self.source, self._job, self._step = task, task.spec.source, task.job, task.step
         self._is_reference, self._is_first = task.function == "against", task.arguments.logged < 0
         self._option = "against-field" if self._is_reference else "field"
+        self._has_page = task.job.html and task.function in ("write", "report")
         self._choose_fields()
         form, outputs = self.source.form, task.arguments.outputs
         held = ARROW_MEMORY if isinstance(form, Columnar) else held_by_unpacking(self.source, task.memory)
-        held += max([MEMORY[one] for one, _ in outputs], default=0) + TOKENIZER_BYTES * ("tokenizer" in task.reads)
+        held += max([MEMORY[one] for one, _ in outputs], default=0) + EXTRACTION_BYTES.get(task.job.extracts, 0)
+        if "tokenizer" in task.reads:
+            held += TOKENIZER_BYTES
+        elif isinstance(self._step, Classify | Score):
+            held += self._step.reserved_bytes
         task.memory = max(TASK_LEAST // 2, task.memory - held)
         self.batch = Documents(
-            task.allocate, map(str.encode, self._names), isinstance(form, JsonLines),
+            task.allocate, map(str.encode, self.names), isinstance(form, JsonLines),
             getattr(form, "keeps_last", False), task.arguments.first_task + task.spec.task,
         )  # fmt: skip
         self.span: Span
         self.reader: Any
+        self.languages: list[bytes | None] | None = None
+        self.counted: list[bytes | None] = []
+        self._attributor: Attributor | None = None
         self._start = self._skipped = self._documents = self._bytes = 0
         self._present: set[str] = set()  # columns that some document has
         self._groups: set[bytes] = set()
@@ -77,32 +109,56 @@ class Scan:
 
     def _choose_fields(self) -> None:
         texts = [step.field for step in self._job.steps if hasattr(step, "field")]
-        values = [*self._step.columns, self._job.end.by, self._job.mark]
+        values = [*self._step.columns, self._job.end.by, self._job.mark, *self._columns_of_steps()]
         self._is_joined = False  # the text is made of any values, in Python
         if self._is_reference:
             texts, values = list(self._step.against_field), [getattr(self._step, "within", "")]
             self._is_joined = len(texts) > 1 or isinstance(self._step, Decontaminate)
             self._is_joined &= not isinstance(self.source.form, TextLines)
+        elif self._has_page:
+            from mrcore.corpus import attribution
+
+            texts.append(attribution.text_field_of(self._job))
+            values += attribution.COLUMNS
         if self._is_joined:
             texts, values = [], texts + values
-        self._names = list(dict.fromkeys(filter(None, ["id", *texts, *values])))
-        if len(self._names) > FIELDS_MAX:
-            raise UsageError(f"{len(self._names)} fields, but a corpus job reads at most {FIELDS_MAX}: name fewer")
-        self._texts, self._values = [[*map(self._names.index, filter(None, one))] for one in (texts, ["id", *values])]
+        values += [part for name in texts for part in parts_of(name)]
+        self.names = list(dict.fromkeys(filter(None, ["id", *texts, *values])))
+        if len(self.names) > FIELDS_MAX:
+            raise UsageError(f"{len(self.names)} fields, but a corpus job reads at most {FIELDS_MAX}: name fewer")
+        self._texts, self._values = [[*map(self.names.index, filter(None, one))] for one in (texts, ["id", *values])]
+        # Integers are texts only for comparisons of whole values, and only if the user has named their column.
+        steps = [self._step] if self._is_reference else self._job.steps
+        compares = [step for step in steps if isinstance(step, Dedup) and not (step.near or step.rewrites)]
+        others = [getattr(step, "field", "") for step in steps if step not in compares]
+        self._keys = {*texts} - {"text", *others} if compares else set()
+
+    def _columns_of_steps(self) -> Iterator[str]:
+        """Yields the fields that earlier filters read or add, and that of the partitions."""
+        filters = self._job.filters
+        for number, step in enumerate(filters):
+            if isinstance(step, Classify | Score):
+                yield from dict(step.new_columns)
+            elif isinstance(step, Where):
+                yield from added_in(step, filters[:number])
+            elif isinstance(step, Block):
+                yield step.url_field
+        yield "extraction" if self._job.extracted == "warc" else ""
+        yield self._job.partition_by
 
     def run(self) -> None:
         """Reads all spans."""
         task, step = self.task, self._step
-        if isinstance(step, Dedup):
+        if task.function in _PASSES:
+            module, _, name = _PASSES[task.function].rpartition(".")
+            getattr(importlib.import_module(module), name)(self)
+        elif isinstance(step, Dedup):
             self._hash(step)
         elif isinstance(step, Decontaminate):
             self._search(step)
         elif isinstance(step, Shuffle):
-            for _ in self._batches():
-                salt = xxh3_64_intdigest(b"%d %d" % (step.seed, self.span.document))
-                file = self.span.document if task.arguments.inputs and not self.reader.lacks_newline else -1
-                record_of = self.reader.serializer() if task.arguments.layout else None
-                self.batch.scatter(task.writer, FIRST, salt, file, record_of)
+            for _ in self.batches():
+                self.scatter(epoch=0)
         elif isinstance(step, Stats):
             self._measure(step)
         else:
@@ -112,23 +168,19 @@ class Scan:
 
     # ---- reading
 
-    def _batches(self) -> Iterator[None]:
-        return itertools.chain.from_iterable(self._spans())
+    def batches(self) -> Iterator[None]:
+        """Fills the batch again and again, and applies the filters so far to it."""
+        return itertools.chain.from_iterable(self.spans())
 
-    def _spans(self) -> Iterator[Iterator[None]]:
-        """Yields the batches of each span, after the filters."""
+    def spans(self) -> Iterator[Iterator[None]]:
+        """Yields the same for each span."""
         task, log, counts = self.task, self.task.env.left_out, []
-        filters = [
-            filter_of(self, number, step) for number, step in enumerate(self._job.filters[: task.arguments.step])
-            if not self._is_reference and (number >= task.arguments.logged or step.rewrites or self._job.mark)
-        ]  # fmt: skip
-        if "log" in task.reads:
-            filters.insert(0, functools.partial(self.batch.replay, task.records("log")))
+        filters = self._filters()
         stack = task.stack.enter_context(contextlib.ExitStack())
-        for planned in self.source.spans:
-            self.span = span = stack.enter_context(plain(planned, self.source, task.env))
-            self._open(stack.enter_context(open_input(span.place, span.state)))
-            self._start, self._bytes = self.batch.position, self._bytes + span.stop - span.start
+        for planned in self.source.spans[:1] if self._job.extracts == "files" else self.source.spans:
+            self._open(planned, stack)
+            span = self.span
+            self._start = self.batch.position
             log.begin(span.path, goes_on=span.start > 0)
             yield self._filtered(filters)
             counts.append(self.batch.position - self._start)
@@ -141,51 +193,116 @@ class Scan:
             stack.close()
         task.found["sizes"] = tuple(counts)
 
-    def _open(self, fd: int) -> None:
-        if not isinstance(form := self.source.form, Columnar):
-            self.reader = LineReader(self.batch, fd, self.span, form)
+    def _filters(self) -> list[tuple[int, Callable[[], None]]]:
+        """Returns what is applied to each batch, with the number of its step. The log is none."""
+        task = self.task
+        filters: list[tuple[int, Callable[[], None]]] = []
+        if "log" in task.reads:
+            filters.append((-1, functools.partial(self.batch.replay, task.records("log"))))
+        for number, step in enumerate(() if self._is_reference else self._job.filters[: task.arguments.step]):
+            if number >= task.arguments.logged or self._job.repeats(number):
+                filters.append((number, filter_of(self, number, step)))
+        if "counts" in task.reads:
+            from mrcore.corpus.tokens.encoding import by_counts
+
+            filters.append((len(self._job.filters), by_counts(self)))
+        return filters
+
+    def _open(self, planned: Span, stack: contextlib.ExitStack) -> None:
+        """Sets the span and its reader."""
+        if self._job.extracts:
+            from mrcore.corpus.extraction.readers import FilesReader, WarcReader
+
+            self.span = planned
+            self.reader = WarcReader(self) if self._job.extracts == "warc" else FilesReader(self)
             return
-        from mrcore.corpus.tables import TableReader
+        self.span = span = stack.enter_context(plain(planned, self.source, self.task.env))
+        fd = stack.enter_context(open_input(span.place, span.state))
+        self.count_bytes(span.stop - span.start)
+        if not isinstance(form := self.source.form, Columnar):
+            self.reader = LineReader(self.batch, fd, span, form)
+            return
+        from mrcore.corpus.tables import Fields, TableReader
 
         arguments = self.task.arguments
-        self.reader = TableReader(
-            self.batch, fd, self.span, form, self._names, self._texts, self._values,
-            is_whole=bool(arguments.outputs or arguments.layout), option=self._option,
-        )  # fmt: skip
+        fields = Fields(self.names, self._texts, self._values, self._keys, self._option)
+        is_whole = bool(arguments.outputs or arguments.layout)
+        self.reader = TableReader(self.batch, fd, span, form, fields, self._job if is_whole else None)
         if arguments.layout:
             self.reader.check(arguments.layout)
 
-    def _filtered(self, filters: list[Callable[[], None]]) -> Iterator[None]:
+    def count_bytes(self, size: int) -> None:
+        """Adds to the decompressed bytes that the task has read."""
+        self._bytes += size
+
+    def _filtered(self, filters: list[tuple[int, Callable[[], None]]]) -> Iterator[None]:
         task, job, batch = self.task, self._job, self.batch
-        checks = self._is_first and (bool(job.filters) or job.shuffle is None)
+        checks = self._is_first and (bool(job.filters) or job.shuffle is None) and not job.extracts
+        needs_text = hasattr(self._step, "field") and task.function not in ("report", "scatter epochs")
         for _ in self.reader.batches(task.env.progress):
             self._documents += batch.count
-            for apply in filters:
-                apply()
+            self.languages = None
+            self._apply(filters)
             if self._is_joined:
                 self._read_fields()
-            elif hasattr(self._step, "field"):
+            elif needs_text:
                 self.decode(self._step.against_field[0] if self._is_reference else self._step.field)
             elif checks or self.reader.lacks_newline:
                 self.decode()
-            if (
-                job.mark
-                and self._is_first
-                and not self._is_reference
-                and any(batch.column(self._names.index(job.mark)))
-            ):
+            if job.mark and self._is_first and not self._is_reference and any(batch.column(self.names.index(job.mark))):
                 raise InputError(f"column {job.mark!r} exists already: {shown(self.span.path)}: name another mark")
             yield
             if isinstance(task.spec.target, ShuffleWrite):
-                batch.log(task.writer, LOG, bool(job.mark))
+                batch.log(task.writer, LOG, job.repeats_all)
+
+    def _apply(self, filters: list[tuple[int, Callable[[], None]]]) -> None:
+        attributor = self._attributor
+        if attributor is not None:
+            attributor.begin_batch()
+        for number, apply in filters:
+            apply()
+            if attributor is not None:
+                attributor.after_step(number)
 
     def decode(self, name: str = "") -> None:
         """Makes a field the texts of the batch; without one, checks the records."""
-        field = self._names.index(name) if name else -1
-        if field == self.batch.field or field == -1 < self.batch.field:
-            return
-        for index, fault in self.reader.decode(field):
+        for index, fault in self.read_texts(name):
             self.skip(index, fault, name if fault > 2 and not isinstance(self.source.form, TextLines) else "")
+
+    def read_texts(self, name: str) -> list[tuple[int, int]]:
+        """Does the same, but only returns the index and the fault of each malformed record."""
+        field = self.names.index(name) if name else -1
+        if field == self.batch.field or field == -1 < self.batch.field:
+            return []
+        faults: list[tuple[int, int]] = self.reader.decode(field)
+        composed = self._composed(name, [index for index, fault in faults if fault == NO_TEXT])
+        if not composed:
+            return faults
+        view = self.batch.texts.view
+        bounds = enumerate(itertools.pairwise(self.batch.offsets))
+        texts = [composed[index] if index in composed else bytes(view[start:stop]) for index, (start, stop) in bounds]
+        return sorted([fault for fault in faults if fault[0] not in composed] + self._set_texts(texts, field))
+
+    def _composed(self, name: str, lacking: Sequence[int]) -> dict[int, bytes]:
+        """Returns the texts of some documents whose field is no string, by index; see :mod:`mrcore.corpus.fields`."""
+        if not lacking:
+            return {}
+        own = self.batch.column(self.names.index(name))
+        parts = list(map(self.column, parts_of(name)))
+        composed = {}
+        for index in lacking:
+            if own[index]:
+                text = single_text(own[index], is_key=name in self._keys, may_be_empty=name != "text")
+            else:
+                text = joined_text([values[index] for values in parts])
+            if text is not None:
+                composed[index] = text
+        for step in self._job.filters if composed and not self._is_reference else ():
+            if step.rewrites and getattr(step, "field", "") == name:
+                what = f"{step.name}() changes texts, but {name!r} is a chat or several columns"
+                how = "name one column of strings, or use a step that only removes documents"
+                raise UsageError(f"{what}: {self.reader.place(min(composed))}: {how}")
+        return composed
 
     def skip(self, index: int, fault: int | tuple[str, str], column: str = "") -> None:
         """Leaves out a malformed record if that is allowed; else raises ``BadRecordError``."""
@@ -196,24 +313,37 @@ class Scan:
             remedy = other_field(column, known, self._option) if is_misnamed else f": {remedy}"
             place = self.reader.place(index) + f", column {shown(column)}" * bool(column)
             place += f": {shown(line[:60].rstrip())}{'...' * (len(line) > 61)}" * bool(line)
-            raise BadRecordError(f"{what}: {place}{remedy}; or skip it with --skip-bad (skip_bad=)")
+            raise BadRecordError(f"{what}: {place}{remedy}; {_OR_SKIP}")
         self.batch.reasons[index], self._skipped = SKIPPED, self._skipped + 1
         if not log.is_full:
             byte, before, text = at if line else -1, position - self._start, line[:TEXT_BYTES].rstrip(b"\r\n")
             log.add(SkippedRow(self.span.path, at, byte, before, self.reader.unit, column, what, text))
+
+    def skip_input(self, path: bytes, offset: int, fault: tuple[str, str]) -> None:
+        """Does the same for a part of a file of which no record could be made."""
+        what, remedy = fault
+        if self._skipped >= self.source.skips:
+            raise BadRecordError(f"{what}: {show_input(path)}, byte {offset}: {remedy}; {_OR_SKIP}")
+        self._skipped += 1
+        self._documents += 1
+        log = self.task.env.left_out
+        if not log.is_full:
+            # Rows are sorted by this number, and one span has all whole files of a task.
+            log.add(SkippedRow(path, self._skipped, offset, -1, "row", "", what, b""))
 
     def _read_fields(self) -> None:
         """Decodes the fields of reference documents. One that lacks some of them still counts with the others."""
         self.decode()
         names = self._step.against_field
         self._field_texts = []
-        for index, written in enumerate(zip(*map(self._column, names), strict=True)):
+        for index, written in enumerate(zip(*map(self.column, names), strict=True)):
             if not any(written) and self.batch.reasons[index] is None:
                 self.skip(index, NO_TEXT, names[0])
             self._field_texts.append([None if value is None else utf8_of(value) for value in map(value_of, written)])
 
-    def _set_texts(self, texts: Sequence[bytes]) -> None:
-        self.batch.set_texts(0, b"".join(texts), array.array("q", itertools.accumulate(map(len, texts), initial=0)))
+    def _set_texts(self, texts: Sequence[bytes], field: int = 0) -> list[tuple[int, int]]:
+        ends = array.array("q", itertools.accumulate(map(len, texts), initial=0))
+        return self.batch.set_texts(field, b"".join(texts), ends)
 
     def _selections(self) -> Iterator[None]:
         """Makes each selection of the fields the texts of the batch in turn, without documents that lack one."""
@@ -230,9 +360,9 @@ class Scan:
             yield
             reasons[:] = given_reasons
 
-    def _column(self, name: str) -> list[bytes]:
+    def column(self, name: str) -> list[bytes]:
         """Returns the values of a field, or else those of the Hive partition of that name."""
-        values = self.batch.column(self._names.index(name))
+        values = self.batch.column(self.names.index(name))
         if not all(values) and name in (folders := columns_in(self.span.path.split(b"/")[:-1])):
             written = of_folder(folders[name])
             values = [value or written for value in values]
@@ -241,12 +371,25 @@ class Scan:
         return values
 
     def _groups_of_batch(self) -> list[bytes]:
-        groups = list(map(canonical, self._column(self._job.end.by)))
+        groups = list(map(canonical, self.column(self._job.end.by)))
         self._groups.update(groups)
         check_groups(len(self._groups), self._job.end.by)
         return groups
 
     # ---- what the pass is for
+
+    def shuffle_salt(self, epoch: int) -> int:
+        """Returns what decides the order of the span's documents, with their places."""
+        assert self._job.shuffle is not None
+        numbers = b"%d %d" % (self._job.shuffle.seed, self.span.document)
+        return xxh3_64_intdigest(b"%b %d" % (numbers, epoch) if epoch else numbers)
+
+    def scatter(self, epoch: int) -> None:
+        """Sends the records of the batch that are kept to the partitions of a shuffle."""
+        task = self.task
+        file = self.span.document if task.arguments.inputs and not self.reader.lacks_newline else -1
+        record_of = self.reader.serializer() if task.arguments.layout else None
+        self.batch.scatter(task.writer, FIRST, self.shuffle_salt(epoch), file, record_of)
 
     def _hash(self, step: Dedup) -> None:
         minhash = (step.bands, step.rows, step.ngram, step.seed) if step.near else None
@@ -258,8 +401,8 @@ class Scan:
         if step.rewrites and step.keep == "first":
             size = sum(span.stop - span.start for span in self.source.spans)
             keys.drop_repeats(self.task.allocate(min(_CACHE_MOST, self.task.memory // 8, 4096 + size // 4)))
-        for _ in self._batches():
-            ranks = self._column(step.ranked_by) if step.ranked_by and not self._is_reference else []
+        for _ in self.batches():
+            ranks = self.column(step.ranked_by) if step.ranked_by and not self._is_reference else []
             for index, written in enumerate(ranks):
                 try:
                     ranks[index] = rank_of(written, step.keep.startswith("max"))
@@ -268,7 +411,7 @@ class Scan:
                         self.skip(
                             index, ("a value without an order", f"{error}: keep by another column"), step.ranked_by
                         )
-            groups = list(map(canonical, self._column(step.within))) if step.within else None
+            groups = list(map(canonical, self.column(step.within))) if step.within else None
             for _ in self._selections() if self._is_joined else [None]:
                 keys.add(self.batch, ranks or None, groups)
 
@@ -285,12 +428,12 @@ class Scan:
     def _search(self, step: Decontaminate) -> None:
         task, to = self.task, self.task.writer
         if self._is_reference:
-            task.found["payload"] = sum(self._add_examples(step) for _ in self._batches())
+            task.found["payload"] = sum(self._add_examples(step) for _ in self.batches())
             return
         index, judges = contamination.Index(task.mapped("index"), task.allocate), task.function == "search"
         if "common" in task.reads:
             index.ignore(task.records("common"))
-        for _ in self._batches():
+        for _ in self.batches():
             index.search(self.batch, to if judges else None, OWN)
         index.write_counts(to, FIRST, judges)
 
@@ -300,27 +443,40 @@ class Scan:
         statistics = Statistics(step, self.task.memory)
         if step.tokens:
             statistics.count_tokens_with(self.task.sealed("tokenizer"))
-        for _ in self._batches():
+        for _ in self.batches():
             statistics.add(self.batch, self._groups_of_batch() if step.by else [b""] * self.batch.count)
-        self.task.report(statistics.encode())
+        with self.task.part(SUMMARY) as file:
+            file.write(statistics.encode())
 
     def _write(self) -> None:
         task, batch, key = self.task, self.batch, self._job.mark
-        totals: dict[tuple[bytes | None, bytes, bool], list[int]] = {}
+        totals: Totals = {}
+        masks = [step for step in self._job.filters if isinstance(step, Mask)]
+        if self._has_page:
+            from mrcore.corpus import attribution
+
+            self._attributor = attribution.Attributor(self)
         is_listed = not key and self._step.writes_reports
         with contextlib.nullcontext() if task.is_stored else task.part(REMOVED) as removed:
-            for number, batches in enumerate(self._spans()):
+            for number, batches in enumerate(self.spans()):
                 with contextlib.ExitStack() as stack:
                     counts, layout = list[int](), getattr(self.reader, "layout", None)
                     if task.arguments.outputs:
                         writer = stack.enter_context(_writing(task, number, self.span.document, layout, counts))
                     for _ in batches:
                         lines = batch.account(totals, self._groups_of_batch() if self._step.by else None)
+                        if masks:
+                            count_masked(batch, task.summary.counts)
+                        if self._attributor is not None:
+                            self._attributor.end_batch()
                         if removed is not None and is_listed:
                             removed.write(lines)
                         if task.arguments.outputs:
                             counts.append(writer.add(batch, self.reader, key, _marks_of(batch) if key else None))
-        task.report(msgspec.msgpack.encode([(*key, *numbers) for key, numbers in totals.items()]))
+        task.summary.add_totals(totals)
+        if self._attributor is not None:
+            task.summary.attribution = msgspec.msgpack.encode(self._attributor.attribution)
+        task.list_summary()
 
 
 def _marks_of(batch: Documents) -> list[bytes | None]:

@@ -2,24 +2,26 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import re
 
-from mrcore.corpus.steps import Write, name_of
-from mrcore.corpus.warc import WARC_HEAD_BYTES, check_not_warc
-from mrcore.errors import UsageError, shown
+from mrcore.corpus.steps import Extract, Write, name_of
+from mrcore.corpus.warc import WARC_HEAD_BYTES, is_warc
+from mrcore.errors import UsageError, plain_text, shown
 from mrcore.formats.codecs.decompression import open_start
 from mrcore.formats.discovery.inputs import find_inputs
-from mrcore.formats.discovery.paths import INTERMEDIATE, options_of, table_paths, text_paths
+from mrcore.formats.discovery.paths import INTERMEDIATE, copied_paths, options_of, table_paths, text_paths
 from mrcore.formats.json.json_documents import read_up_to
 from mrcore.formats.json.json_schema import names_documents
 from mrcore.formats.row_form import JsonLines, columnar_form
 from mrcore.formats.table_formats import format_of
 from mrcore.notes import note
-from mrcore.plan.nodes import Scan, Table
+from mrcore.plan.nodes import Curate, Node, Scan, Table, walk
 from mrcore.plan.options import check_reducers
 from mrcore.storage.inputs.mapped import STDIN, shown_name
 from mrcore.storage.inputs.remote_files import dataset_of
+from mrcore.urls import without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -31,15 +33,27 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.spelling import Spelling
 
 _TEXT_FILES = (
-    "the .txt files are read as lines of text, each a document: if each file is one document, write them as JSON lines "
-    "first"
+    "the .txt files are read as lines of text, each a document: if each file is one document, add --whole-files or "
+    "call mr.read_documents()"
 )
+
+
+def extracted(given: Sequence[str | bytes], kind: str, *, all_files: bool = False, raw: bool = False) -> Curate:
+    """Returns the node that makes documents of WARC files, or of whole ``files``."""
+    from mrcore.corpus.job import READERS
+    from mrcore.corpus.planning import curated
+    from mrcore.plan.explain import show_paths
+
+    paths = copied_paths(given, all_files=all_files)
+    paths.listing = []
+    paths.reader_call = f"{READERS[kind]}({show_paths(paths)})"
+    return curated(Table(paths, JsonLines(), (), raw), Extract(kind), None)
 
 
 def documents_in(
     given: Sequence[str | bytes], form: str | None, field: object, *, all_files: bool = False, raw: bool = False,
     keeps_last: bool = False,
-) -> Scan | Table:  # fmt: skip
+) -> Scan | Table | Curate:  # fmt: skip
     """Returns the node that reads files of a format, which is detected if it is None.
 
     Args:
@@ -47,10 +61,11 @@ def documents_in(
 
     Raises:
         UsageError: the files are CSV, or lines of text although a field is named.
-        InputError: they are WARC.
     """
     if not given:
         raise UsageError("no reference documents: name their files")
+    if form in ("warc", "files"):
+        return extracted(given, form, all_files=all_files, raw=raw)
     paths = table_paths(given, all_files=all_files)
     paths.is_quiet, paths.listing = True, []
     doubtful = b""
@@ -60,7 +75,8 @@ def documents_in(
         unknown = [source for source in inputs if source.size != 0 and b".txt" not in source.path.lower()]
         for source in (unknown or inputs)[:1]:
             with open_start(source, WARC_HEAD_BYTES) as read:
-                check_not_warc(source.path, read_up_to(read, WARC_HEAD_BYTES))
+                if is_warc(read_up_to(read, WARC_HEAD_BYTES)):
+                    return extracted(given, "warc", all_files=all_files, raw=raw)
         doubtful = unknown[0].path if unknown else b""
         for source in inputs:
             if re.search(rb"(?i)\.[ct]sv(\.\w+)?$", source.path):
@@ -112,14 +128,34 @@ def report_sink(path: bytes, target: Target, spelling: Spelling, *, overwrite: b
 
 
 def write_step(
-    target: Target, compression: str, mark: str | None, by: str | None, reducers: int | None, *,
-    has_report_folder: bool = False,
+    target: Target, compression: str, by: str | None, *, mark: str | None = None, reducers: int | None = None,
+    partition_by: str | None = None, has_report_folder: bool = False, html: bool = False, tokenizer: object = None,
 ) -> Write:  # fmt: skip
     """Returns the end for the arguments of :meth:`mrcore.Dataset.write_like`, or raises ``UsageError``."""
     check_reducers(reducers)
     single = target.single or not target.path
+    if partition_by is not None and single:
+        raise UsageError("partitions are folders: write to a directory, or omit --partition-by (partition_by=)")
+    if tokenizer is not None and not html:
+        raise UsageError("the tokenizer counts tokens for the page: add --html (html=True), or omit it")
+    counter = ""
+    if tokenizer is not None:
+        from mrcore.formats.text.token_counts import tokenizer_name
+
+        counter = tokenizer_name(tokenizer)
     return Write(
         name_of("mark", mark, is_optional=True), name_of("by", by, is_optional=True), reducers, single,
         target.compression if single or compression != "auto" else None, named_format=target.format,
-        has_report_folder=has_report_folder,
+        has_report_folder=has_report_folder, partition_by=name_of("partition_by", partition_by, is_optional=True),
+        html=bool(html), tokenizer=counter,
     )  # fmt: skip
+
+
+def source_name(plan: Node) -> str:
+    """Returns what a source of a mix is called: the last name in its first path that is no pattern."""
+    paths = next((node.paths for node in walk(plan) if isinstance(node, Scan | Table)), ())
+    if not paths or options_of(paths).origin:
+        return "objects"
+    names = without_secrets(os.fsdecode(paths[0])).partition("?")[0].split("/")
+    fixed = itertools.takewhile(lambda name: not re.search(r"[*\[]", name), names)
+    return plain_text(next(filter(None, reversed(list(fixed))), names[-1]))

@@ -38,7 +38,7 @@ class Statistics:
 
     def count_tokens_with(self, definition: bytes) -> None:
         """Takes the text of a ``tokenizer.json``."""
-        self._count = counter_of(definition)
+        self._count = counter_of(definition, self._step.special_as_text)
 
     def _group(self, key: bytes) -> tuple[bytearray, HyperLogLog]:
         if key not in self.groups:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import itertools
 import math
+import re
 from typing import Any
 
 import msgspec
 
+from mrcore.config import MIB
 from mrcore.corpus.quality_rules import QualityRules
 from mrcore.engine.expr.expressions import Expression, show
 from mrcore.engine.row_spec import Sampling
@@ -21,8 +23,10 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 
+TOKENIZER_BYTES = 128 * MIB  # of a loaded tokenizer, and what it needs for an ordinary document
 HASHES, HASHES_MAX, WORDS_MAX, SEED_MAX = 112, 1120, 64, (1 << 64) - 1
 SELECTED_FIELDS_MAX = 8  # of reference documents; every selection of so many fields is compared, which makes 255
+_MULTIPLES = {"": 1, "K": 10**3, "M": 10**6, "B": 10**9, "G": 10**9, "T": 10**12}
 _ROWS_LEAST = 4  # without a check, the 16 bits of fewer hashes would link unrelated documents
 
 
@@ -45,9 +49,29 @@ class Step(msgspec.Struct, frozen=True, tag=str.lower, repr_omit_defaults=True):
         return ()
 
     @property
+    def new_columns(self) -> tuple[tuple[str, str], ...]:
+        """The name and the type of each column that it adds. The type is ``json`` if only the job can tell it."""
+        return ()
+
+    @property
+    def reserved_bytes(self) -> int:
+        """The memory of its model or tokenizer, which only its own pass holds."""
+        return 0
+
+    @property
+    def slowdown(self) -> int:
+        """About how many times longer than a word count it takes for the same text."""
+        return 1
+
+    def _options_without(self, *names: str) -> dict[str, Any]:
+        """Returns its fields as plain values, without some that are no options or only repeat others."""
+        fields = msgspec.to_builtins(self, enc_hook=repr)
+        return {name: value for name, value in fields.items() if name not in ("type", *names)}
+
+    @property
     def options(self) -> dict[str, Any]:
         """What decides its result, for manifests."""
-        return {name: value for name, value in msgspec.to_builtins(self).items() if name != "type"}
+        return self._options_without()
 
     def __str__(self) -> str:
         return self.name + repr(self).removeprefix(type(self).__name__)
@@ -154,6 +178,134 @@ class Decontaminate(Step, frozen=True):
             check_number("ignore_common", self.ignore_common, 1, SEED_MAX)
 
 
+class Extract(Step, frozen=True):
+    """Makes JSON lines of other files, and removes the web pages that have no text.
+
+    Attributes:
+        kind: ``warc``, which includes WET; or ``files``, where each file is a document.
+    """
+
+    kind: str
+
+    @property
+    def new_columns(self) -> tuple[tuple[str, str], ...]:
+        names = ("id", "url", "date", "text") if self.kind == "warc" else ("id", "text")
+        return tuple([(name, "string") for name in names])
+
+    def __str__(self) -> str:
+        return "extract()"
+
+
+class Classify(Step, frozen=True):
+    """See :meth:`mrcore.Dataset.classify`.
+
+    Attributes:
+        model: as the user has named it.
+        path: of its file, on the driver's machine.
+        digest: of that file.
+        memory: the bytes of the tables that a task needs at least.
+    """
+
+    model: str
+    path: str
+    digest: str
+    memory: int
+    field: str = "text"
+    keep: tuple[str, ...] = ()
+    min: float | None = None
+    label: str = ""
+    column: str = ""
+
+    @property
+    def options(self) -> dict[str, Any]:
+        return self._options_without("path", "memory")
+
+    @property
+    def new_columns(self) -> tuple[tuple[str, str], ...]:
+        return ((self.column, "string"), (f"{self.column}_score", "float")) if self.column else ()
+
+    @property
+    def reserved_bytes(self) -> int:
+        return self.memory
+
+    @property
+    def slowdown(self) -> int:
+        return 16
+
+    def __str__(self) -> str:
+        return _call("classify", self.model, keep=list(self.keep), min=self.min, label=self.label, column=self.column)
+
+
+class Score(Step, frozen=True):
+    """See :meth:`mrcore.Dataset.score`.
+
+    Attributes:
+        model: a :class:`mrcore.corpus.scoring.UserModel`. Tasks get None here, and the model with their code.
+        digests: of the files that the model's arguments name.
+        members: the names and types of the values in the dicts that the model has returned; None if it has returned
+            numbers. The driver sets it after the model's pass.
+    """
+
+    model: Any
+    field: str = "text"
+    column: str = ""
+    min: float | None = None
+    max: float | None = None
+    version: str = ""
+    batch_size: int = 32
+    memory: int = 0
+    digests: tuple[str, ...] = ()
+    members: tuple[tuple[str, str], ...] | None = None
+
+    @property
+    def options(self) -> dict[str, Any]:
+        return self._options_without("memory", "members")
+
+    @property
+    def new_columns(self) -> tuple[tuple[str, str], ...]:
+        return ((self.column, "json"),) if self.column else ()
+
+    @property
+    def reserved_bytes(self) -> int:
+        return self.memory
+
+    def __str__(self) -> str:
+        return _call("score", self.model, column=self.column, min=self.min, max=self.max)
+
+
+class Block(Step, frozen=True):
+    """See :meth:`mrcore.Dataset.block`.
+
+    Attributes:
+        domains, urls: each a :class:`mrcore.corpus.blocklist.EntryList` or None. Tasks get only the hashes.
+        digest: of both lists.
+    """
+
+    domains: Any
+    urls: Any
+    digest: str
+    url_field: str = "url"
+
+    @property
+    def columns(self) -> tuple[str, ...]:
+        return (self.url_field,)
+
+    def __str__(self) -> str:
+        return _call("block", domains=self.domains, urls=self.urls)
+
+
+class Mask(Step, frozen=True):
+    """See :meth:`mrcore.Dataset.mask`. A replacement of None leaves those addresses alone."""
+
+    field: str = "text"
+    email: str | None = "email@example.com"
+    ip: str | None = "192.0.2.1"
+
+    @property
+    def rewrites(self) -> bool:
+        return True
+
+
 class Shuffle(Step, frozen=True):
     """See :meth:`mrcore.Dataset.shuffle`."""
 
@@ -163,12 +315,51 @@ class Shuffle(Step, frozen=True):
         check_number("seed", self.seed, 0, SEED_MAX)
 
 
+class Mix(Shuffle, frozen=True):
+    """See :func:`mrcore.mix`. The first sources of its stage are those of the mix.
+
+    Attributes:
+        sources: their names in reports.
+        tokens: the budget.
+        tokenizer, digest: empty until the planner has taken them from ``write_tokens()``.
+    """
+
+    sources: tuple[str, ...] = ()
+    weights: tuple[float, ...] = ()
+    tokens: int = 0
+    max_epochs: float = 4
+    field: str = "text"
+    tokenizer: str = ""
+    digest: str = ""
+
+    @property
+    def reserved_bytes(self) -> int:
+        return TOKENIZER_BYTES
+
+    @property
+    def slowdown(self) -> int:
+        return 16
+
+    def __str__(self) -> str:
+        return _call("mix", weights=list(self.weights), tokens=self.tokens, seed=self.seed)
+
+
 class Stats(Step, frozen=True):
     """See :meth:`mrcore.Dataset.stats`."""
 
     field: str = "text"
     by: str = ""
     tokens: str = ""
+    special_as_text: bool = False
+
+    @property
+    def options(self) -> dict[str, Any]:
+        """Without an unused option, so that a job of a release that lacked it is still the same job."""
+        return self._options_without(*[] if self.special_as_text else ["special_as_text"])
+
+    @property
+    def reserved_bytes(self) -> int:
+        return TOKENIZER_BYTES if self.tokens else 0
 
 
 class Write(Step, frozen=True, tag="write_like"):
@@ -180,6 +371,8 @@ class Write(Step, frozen=True, tag="write_like"):
         is_stored: a later stage reads the files, so their names only have to keep order and Hive partitions.
         named_format: what the name of a single file says.
         has_report_folder: the reports go to a sink of their own.
+        html: the reports include a page.
+        tokenizer: with which that page counts tokens; empty: that of a mix, or none.
     """
 
     mark: str = ""
@@ -190,6 +383,13 @@ class Write(Step, frozen=True, tag="write_like"):
     is_stored: bool = False
     named_format: str = ""
     has_report_folder: bool = False
+    partition_by: str = ""
+    html: bool = False
+    tokenizer: str = ""
+
+    @property
+    def reserved_bytes(self) -> int:
+        return TOKENIZER_BYTES if self.tokenizer else 0
 
     @property
     def writes_reports(self) -> bool:
@@ -197,8 +397,44 @@ class Write(Step, frozen=True, tag="write_like"):
         return self.has_report_folder or not (self.single or self.is_stored)
 
 
-Filter = Where | Sample | Quality | Dedup | Decontaminate
-Verb = Quality | Dedup | Decontaminate | Shuffle
+class Tokenize(Write, frozen=True, tag="write_tokens"):
+    """See :meth:`mrcore.Dataset.write_tokens`.
+
+    Attributes:
+        digest: of the tokenizer.
+        to: the layout of the shards.
+        bos, eos: a token with its id, or None.
+    """
+
+    digest: str = ""
+    field: str = "text"
+    to: str = "megatron"
+    dtype: str = "uint16"
+    bos: tuple[str, int] | None = None
+    eos: tuple[str, int] | None = None
+    shard_tokens: int = 0
+
+    @property
+    def options(self) -> dict[str, Any]:
+        unrelated = [name for name in Write.__struct_fields__ if name != "tokenizer"]
+        return self._options_without(*unrelated)
+
+    @property
+    def slowdown(self) -> int:
+        return 16
+
+    def __str__(self) -> str:
+        return _call("write_tokens", tokenizer=self.tokenizer, to=self.to, dtype=self.dtype)
+
+
+Filter = Where | Sample | Quality | Dedup | Decontaminate | Extract | Classify | Score | Block | Mask
+Verb = Quality | Dedup | Decontaminate | Extract | Classify | Score | Block | Mask | Shuffle
+
+
+def _call(method: str, *arguments: object, **keywords: object) -> str:
+    """Returns the text of a call, without the keywords that have no value."""
+    named = [f"{name}={value!r}" for name, value in keywords.items() if value not in (None, "", [])]
+    return f"{method}({', '.join([*map(repr, arguments), *named])})"
 
 
 def name_of(what: str, name: object, *, is_optional: bool = False) -> str:
@@ -208,6 +444,33 @@ def name_of(what: str, name: object, *, is_optional: bool = False) -> str:
     if not isinstance(name, str) or not name or name.encode(errors="ignore").decode() != name:
         raise UsageError(f"{what} must be the name of a column, such as 'text' or 'meta.url', got {name!r}")
     return name
+
+
+def field_of(field: object) -> str:
+    """Returns the name of the text: a column, or several with commas between them; else raises ``UsageError``."""
+    if isinstance(field, list | tuple) and field:
+        return ",".join([name_of("field", name) for name in field])
+    return name_of("field", field)
+
+
+def limit_of(what: str, limit: object) -> float | None:
+    """Returns an optional bound for scores, or raises ``UsageError``."""
+    if limit is None:
+        return None
+    if isinstance(limit, bool) or not isinstance(limit, int | float) or not math.isfinite(limit):
+        raise UsageError(f"{what} must be a number, such as 0.5, got {limit!r}")
+    return limit
+
+
+def count_of(what: str, count: object) -> int:
+    """Returns a positive number of tokens, which may be written as ``10B`` or ``500M``; else raises ``UsageError``."""
+    from decimal import Decimal
+
+    written = re.fullmatch(r"(?i)(\d+(?:\.\d+)?(?:e\d\d?)?) ?([KMBGT]?)", str(count).replace("_", ""))
+    number = 0 if written is None else int(Decimal(written[1]) * _MULTIPLES[written[2].upper()])
+    if not 0 < number < 1 << 62:
+        raise UsageError(f"{what} must be a positive number of tokens, such as 250000, 500M or 10B, got {count!r}")
+    return number
 
 
 def against_fields(names: str | Sequence[str] | None, field: str) -> tuple[str, ...]:
@@ -228,12 +491,14 @@ def field_selections(count: int) -> list[tuple[int, ...]]:
     return [selection for size in range(count) for selection in itertools.combinations(range(count), size + 1)]
 
 
-def stats_step(field: str, by: str | None, tokens: object) -> Stats:
+def stats_step(field: object, by: str | None, tokens: object, special_as_text: bool = False) -> Stats:
     """Returns the step for the arguments of :meth:`mrcore.Dataset.stats`, or raises ``UsageError``."""
     from mrcore.formats.text.token_counts import tokenizer_name
 
     by = name_of("by", by, is_optional=True)
-    return Stats(name_of("field", field), by, "" if tokens is None else tokenizer_name(tokens))
+    if special_as_text and tokens is None:
+        raise UsageError("--special-as-text (special_as_text=) applies only to token counts: add --tokens (tokens=)")
+    return Stats(field_of(field), by, "" if tokens is None else tokenizer_name(tokens), bool(special_as_text))
 
 
 def share_found(similarity: float, bands: int, rows: int) -> float:
@@ -242,19 +507,19 @@ def share_found(similarity: float, bands: int, rows: int) -> float:
 
 
 def dedup_step(
-    field: str, of: str, near: float | None, normalize: bool, keep: str, within: str | None,
+    field: object, of: str, near: float | None, normalize: bool, keep: str, within: str | None,
     against_field: tuple[str, ...], unicode_form: str | None = None, **minhash: Any,
 ) -> Dedup:  # fmt: skip
     """Returns the step for the arguments of :meth:`mrcore.Dataset.dedup`, or raises ``UsageError``."""
-    _check_choice("of", of, ("documents", "paragraphs", "lines"))
+    check_choice("of", of, ("documents", "paragraphs", "lines"))
     if not (isinstance(keep, str) and keep[:4] in ("max:", "min:") and keep[4:]):
-        _check_choice("keep", keep, ("first", "longest", "max:COLUMN", "min:COLUMN"))
+        check_choice("keep", keep, ("first", "longest", "max:COLUMN", "min:COLUMN"))
     within = name_of("within", within, is_optional=True)
     if unicode_form is not None:
         unicode_form = str(unicode_form).upper()
-        _check_choice("unicode_form", unicode_form, FORMS)
+        check_choice("unicode_form", unicode_form, FORMS)
     step = Dedup(
-        name_of("field", field), of, None, bool(normalize), keep, within, against_field, unicode_form=unicode_form or ""
+        field_of(field), of, None, bool(normalize), keep, within, against_field, unicode_form=unicode_form or ""
     )
     given = {name: value for name, value in minhash.items() if value is not None}
     if near is None or near is False:
@@ -269,7 +534,7 @@ def dedup_step(
     for name, least, most in ("ngram", 1, WORDS_MAX), ("bands", 1, HASHES_MAX), ("rows", 1, HASHES_MAX):
         check_number(name, given.get(name, least), least, most)
     check_number("seed", given.get("seed", 0), 0, SEED_MAX)
-    _check_choice("clusters", given.get("clusters", "checked"), ("checked", "components"))
+    check_choice("clusters", given.get("clusters", "checked"), ("checked", "components"))
     counts = range(1, min(HASHES, HASHES_MAX // given.get("bands", 1)) + 1)
     enough = [rows for rows in counts if share_found(near, given.get("bands", HASHES // rows), rows) >= 0.9]
     rows = given.setdefault("rows", max(enough, default=1))
@@ -280,6 +545,7 @@ def dedup_step(
     return msgspec.structs.replace(step, near=float(near), **given)
 
 
-def _check_choice(what: str, value: object, known: Sequence[str]) -> None:
+def check_choice(what: str, value: object, known: Sequence[str]) -> None:
+    """Raises ``UsageError`` unless a value is among the known ones."""
     if value not in known:
         raise UsageError(f"{what} cannot be {value!r}{did_you_mean(str(value), known, 'write ' + ', '.join(known))}")

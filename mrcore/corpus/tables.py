@@ -9,8 +9,9 @@ from typing import Any
 
 import msgspec
 
+from mrcore.corpus.fields import parts_of
 from mrcore.corpus.lines import NO_TEXT, other_field
-from mrcore.corpus.steps import Decontaminate, Dedup, Quality
+from mrcore.corpus.steps import Block, Classify, Decontaminate, Dedup, Quality, Score
 from mrcore.engine.scan.parquet_splits import owned_groups
 from mrcore.errors import InputError, shown
 from mrcore.formats.arrow.arrow_ipc import MAGIC, ArrowFile
@@ -21,15 +22,16 @@ from mrcore.formats.parquet.pyarrow_reader import ParquetFile, array_at
 from mrcore.formats.row_form import Arrow, Column, Parquet
 from mrcore.kernels.corpus.documents import BATCH
 from mrcore.storage.inputs.remote_files import read_at
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
     from mrcore.corpus.job import CorpusJob
     from mrcore.engine.spec import Span
     from mrcore.formats.row_form import RowForm
-    from mrcore.kernels.corpus.documents import Documents, Records
+    from mrcore.kernels.corpus.documents import Documents
 
 BATCH_BYTES, GROUP_BYTES = 1 << 20, 8 << 20
 _encode = msgspec.json.Encoder(enc_hook=str, decimal_format="number").encode
@@ -94,30 +96,60 @@ def _cast(rows: Any, schema: Any) -> Any:
     return arrow.RecordBatch.from_arrays(arrays, schema=schema)
 
 
+class Fields(NamedTuple):
+    """What a batch gets of a table.
+
+    Attributes:
+        texts: the indexes of the names that are decoded, of which the first gives the sizes of the documents.
+        values: those of the names whose values the batch gets.
+        keys: the names of the texts that may be integers.
+        option: that names the texts.
+    """
+
+    names: Sequence[str]
+    texts: Sequence[int]
+    values: Sequence[int]
+    keys: Collection[str]
+    option: str
+
+
 class TableReader:
     """Reads the row groups that begin in a span; see :class:`mrcore.corpus.lines.LineReader`.
 
     Args:
-        texts: the fields that are decoded, of which the first gives the sizes of the documents.
-        values: the fields whose values the batch gets.
-        is_whole: all columns are read.
-        option: that names the texts.
+        copying_job: the job, if it writes the rows, so that all their columns are read.
     """
 
     unit, lacks_newline = "row", False
 
     def __init__(
-        self, batch: Documents, fd: int, span: Span, form: RowForm, names: Sequence[str], texts: Sequence[int],
-        values: Sequence[int], *, is_whole: bool, option: str,
-    ) -> None:  # fmt: skip
-        self._batch, self._span, self._texts, self._values, self.frame = batch, span, texts, values, 0
+        self, batch: Documents, fd: int, span: Span, form: RowForm, fields: Fields, copying_job: CorpusJob | None
+    ) -> None:
+        self._batch = batch
+        self._span = span
+        self._fields = fields
+        self.frame = 0
         self._file, self.layout = open_table(fd, span.path, form)
-        columns = [Column(name, "json") for name in names]
+        columns = [Column(name, "json") for name in fields.names]
         self._paths = list(map(self._file.path_of, columns))
-        self._read = [(name,) for name in self._file.types] if is_whole else self._file.paths_of(columns)
+        self._read = self._file.paths_of(columns) if copying_job is None else [(name,) for name in self._file.types]
+        self._added = [] if copying_job is None else _added_fields(copying_job)
         self._rows: Any = None
-        for name in [names[field] for field in texts if names[field] not in self.keys(0)]:
-            raise InputError(f"no column of text {name!r}: {shown(span.path)}{other_field(name, self.keys(0), option)}")
+        strings = self.keys(0)
+        self._composed = [field for field in fields.texts if fields.names[field] not in strings]
+        for name in [fields.names[field] for field in self._composed]:
+            self._check_composed(name)
+
+    def _check_composed(self, name: str) -> None:
+        """Refuses a text that is no list, no key and no join of columns; see :mod:`mrcore.corpus.fields`."""
+        kinds = self._kinds()
+        kind = kinds.get(name, "")
+        if kind.startswith("list") or (name in self._fields.keys and kind.startswith(("int", "uint"))):
+            return
+        if not kind and any(self._paths[self._fields.names.index(part)] for part in parts_of(name)):
+            return
+        remedy = other_field(name, self.keys(0), self._fields.option)
+        raise InputError(f"no column of text {name!r}: {shown(self._span.path)}{remedy}")
 
     def check(self, layout: bytes) -> None:
         """Refuses a file that cannot share an output with the one that has an encoded layout."""
@@ -143,15 +175,23 @@ class TableReader:
             progress((self._span.stop - self._span.start) // len(groups))
 
     def _load(self, rows: Any, first: int) -> None:
-        self._rows, sizes = rows, [0] * rows.num_rows
-        if self._texts:
-            sizes = arrow.compute.binary_length(self._text(self._texts[0])).to_pylist()
-        self._batch.load(first, sizes)
-        for field in [field for field in self._values if self._paths[field]]:
+        self._rows = rows
+        fields = self._fields
+        columns = {}
+        for field in [field for field in {*fields.values, *self._composed} if self._paths[field]]:
             array = array_at(rows, self._paths[field])
             if arrow.types.is_timestamp(array.type):  # in UTC and with all digits, so that texts sort as times do
                 array = array.cast(arrow.timestamp(array.type.unit)).cast(arrow.string())
-            self._batch.columns[field] = [_json(value) for value in array.to_pylist()]
+            columns[field] = [_json(value) for value in array.to_pylist()]
+        sizes = [0] * rows.num_rows
+        if fields.texts and fields.texts[0] in self._composed:
+            names = [fields.names[fields.texts[0]], *parts_of(fields.names[fields.texts[0]])]
+            parts = [values for field, values in columns.items() if fields.names[field] in names]
+            sizes = [sum(map(len, values)) for values in zip(*parts, strict=True)]
+        elif fields.texts:
+            sizes = arrow.compute.binary_length(self._text(fields.texts[0])).to_pylist()
+        self._batch.load(first, sizes)
+        self._batch.columns = columns
 
     def _text(self, field: int) -> Any:
         return array_at(self._rows, self._paths[field]).cast(arrow.large_binary())
@@ -160,6 +200,9 @@ class TableReader:
         """See :meth:`mrcore.corpus.lines.LineReader.decode`."""
         if field < 0:
             return []
+        if field in self._composed:
+            self._batch.set_texts(field, b"", memoryview(bytes(8 * (self._batch.count + 1))).cast("q"))
+            return [(index, NO_TEXT) for index, reason in enumerate(self._batch.reasons) if reason is None]
         array, reasons = self._text(field), self._batch.reasons
         _, ends, data = [memoryview(one or b"").cast("B") for one in array.buffers()]
         faults = self._batch.set_texts(
@@ -174,26 +217,32 @@ class TableReader:
 
     def keys(self, index: int) -> list[str]:
         """Returns the names of the columns that can be texts."""
+        return [name for name, kind in self._kinds().items() if kind in ("string", "binary", "null")]
+
+    def _kinds(self) -> dict[str, str]:
+        """Returns the type of each column, and of each field inside structs."""
         table = arrow.Table.from_batches([], self._file.schema)  # empty_table() fails at nested extension types
         while any(map(arrow.types.is_struct, table.schema.types)):
             table = table.flatten()
         kinds = [str(without_views(kind)).removeprefix("large_") for kind in table.schema.types]
-        return [
-            name for name, kind in zip(table.column_names, kinds, strict=True) if kind in ("string", "binary", "null")
-        ]
+        return dict(zip(table.column_names, kinds, strict=True))
 
     def rows(self, *, is_edited: bool = True) -> Any:
-        """Returns the record batch; with ``is_edited``, with the texts as they are now."""
+        """Returns the record batch with the columns of models; with ``is_edited``, with the texts as they are now."""
         batch, rows = self._batch, self._rows
-        if not (is_edited and batch.edits):
-            return rows
-        buffers = [None, *map(arrow.py_buffer, (bytes(batch.offsets), bytes(batch.texts.view[: batch.offsets[-1]])))]
-        texts = arrow.Array.from_buffers(arrow.large_string(), batch.count, buffers)
-        return arrow.RecordBatch.from_struct_array(_with(rows.to_struct_array(), self._paths[batch.field], texts))
+        if is_edited and batch.edits:
+            buffers = map(arrow.py_buffer, (bytes(batch.offsets), bytes(batch.texts.view[: batch.offsets[-1]])))
+            texts = arrow.Array.from_buffers(arrow.large_string(), batch.count, [None, *buffers])
+            rows = arrow.RecordBatch.from_struct_array(_with(rows.to_struct_array(), self._paths[batch.field], texts))
+        for field in self._added:
+            values = map(msgspec.json.decode, batch.columns[self._fields.names.index(field.name)])
+            rows = rows.append_column(field, arrow.array([_as_type(value, field.type) for value in values], field.type))
+        return rows
 
     def serializer(self) -> Callable[[int], bytes]:
         """Returns what makes the record of a row for a shuffle, by its index."""
-        rows = _cast(self.rows(), _plain(self._rows.schema, is_coded=False))
+        rows = self.rows()
+        rows = _cast(rows, _plain(rows.schema, is_coded=False))
 
         def record_of(index: int) -> bytes:
             data: bytes = rows.take([index]).serialize().to_pybytes()
@@ -218,6 +267,29 @@ def _with(array: Any, path: Sequence[str], values: Any) -> Any:
     return arrow.StructArray.from_arrays(inner, fields=fields, mask=array.is_null() if array.null_count else None)
 
 
+def _added_fields(job: CorpusJob) -> list[Any]:
+    """Returns the columns that models add. Numbers are floats, and values of several types are strings of JSON."""
+    types = {"float": arrow.float64(), "bool": arrow.bool_()}
+    fields = []
+    for step in job.filters:
+        if isinstance(step, Classify):
+            fields += [arrow.field(name, types.get(kind, arrow.string())) for name, kind in step.new_columns]
+        elif isinstance(step, Score) and step.column:
+            members = {name: types.get(kind, arrow.string()) for name, kind in step.members or ()}
+            fields.append(arrow.field(step.column, arrow.struct(members) if members else arrow.float64()))
+    return fields
+
+
+def _as_type(value: Any, kind: Any) -> Any:
+    if value is None or arrow.types.is_boolean(kind):
+        return value
+    if arrow.types.is_struct(kind):
+        return {field.name: _as_type(value.get(field.name), field.type) for field in kind}
+    if arrow.types.is_floating(kind):
+        return None if isinstance(value, dict) else float(value)  # a model whose dicts were all empty
+    return value if isinstance(value, str) else json.dumps(value)
+
+
 def _mark_type(job: CorpusJob) -> Any:
     text, number = arrow.string(), arrow.float64()
     cause = arrow.struct({"file": text, "row": arrow.int64(), "id": text})
@@ -226,6 +298,8 @@ def _mark_type(job: CorpusJob) -> Any:
         fields |= {"kept": cause, "copies": arrow.int64()}
     if any(isinstance(step, Decontaminate) for step in job.filters):
         fields |= {"example": cause, "match": text}
+    if any(isinstance(step, Classify | Block) for step in job.filters):
+        fields["label"] = text
     if rules := {name: number for step in job.filters if isinstance(step, Quality) for name, _ in step.rules.limits}:
         fields["statistics"] = arrow.struct(rules)
     return arrow.struct(fields)
@@ -233,6 +307,8 @@ def _mark_type(job: CorpusJob) -> Any:
 
 def _mark_of(text: bytes) -> dict[str, Any]:
     mark: dict[str, Any] = json.loads(text)
+    if isinstance(mark.get("value"), str):  # the entry of a blocklist
+        mark["label"] = mark.pop("value")
     if not isinstance((cause := mark.get("kept") or mark.get("example") or {}).get("id"), str | None):
         cause["id"] = json.dumps(cause["id"])
     return mark
@@ -260,7 +336,11 @@ class TableWriter:
     def __init__(
         self, write: Callable[[Any], object], layout: Layout, job: CorpusJob, *, is_piece: bool = False
     ) -> None:
-        self._schema = layout.schema.append(arrow.field(job.mark, _mark_type(job))) if job.mark else layout.schema
+        self._schema = layout.schema
+        for field in _added_fields(job):
+            self._schema = self._schema.append(field)
+        if job.mark:
+            self._schema = self._schema.append(arrow.field(job.mark, _mark_type(job)))
         self._output, kind = _Output(write), "stream" if is_piece else layout.kind
         file = arrow.PythonFile(self._output, mode="w")
         if kind in ("file", "stream"):
@@ -284,7 +364,7 @@ class TableWriter:
         self._hold(rows, rows.nbytes)
         return int(rows.num_rows)
 
-    def add_shuffled(self, records: Records) -> int:
+    def add_shuffled(self, records: Iterable[tuple[bytes, bytes]]) -> int:
         """Writes the rows of a shuffle, and returns how many."""
         schema, data, count = _plain(self._schema, is_coded=False), bytearray(), 0
         for _, piece in records:

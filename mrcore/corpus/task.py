@@ -30,6 +30,7 @@ from mrcore.storage.intermediate.runfile import RunWriter
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
+    from typing import TypeVar
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.parts import Part
@@ -37,9 +38,14 @@ if TYPE_CHECKING:
     from mrcore.engine.shuffle.merging import RunSegment
     from mrcore.engine.spec import TaskSpec
 
+    Totals = dict[tuple[bytes | None, bytes, bool], list[int]]
+    T = TypeVar("T")
+
 LOG, OWN, FIRST = 0, 1, 2
 """The partitions of a pass: its removals, records for the task with the same number, and then those of the shuffle."""
 REMOVED, SUMMARY = "removed", "summary"  # kinds of listed files
+NAMED = "/"  # begins the kind of a listed file whose name in the output follows
+_MODEL = "corpus model"  # the kind of what a worker keeps from task to task
 _BUFFER_SHARE, _RUNS_SHARE, _WRITER_SHARE = 3, 5, 3  # of the memory
 
 
@@ -55,6 +61,11 @@ class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
         layout: of the tables of a shuffle.
         run_bytes: more memory for sorting would not pay.
         inputs: of a shuffle that sends only references to long lines.
+        tasks, partitions: of a pass that sends documents to an order of its own choice.
+        source: of a mix, which the task reads.
+        epochs: for each source of a mix, its whole epochs and the hash at which the rest ends.
+        names: the ids of whole files; or by input file, the names of partitioned outputs.
+        origins: by input file, the source that the page shows for documents without one.
     """
 
     job: CorpusJob
@@ -66,18 +77,39 @@ class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
     layout: bytes = b""
     run_bytes: int = 0
     inputs: tuple[tuple[bytes, FileState | None], ...] = ()
+    tasks: int = 0
+    partitions: int = 0
+    source: int = 0
+    epochs: tuple[int, ...] = ()
+    names: tuple[bytes, ...] = ()
+    origins: dict[int, str] = {}
 
 
-class Summary(msgspec.Struct, frozen=True, array_like=True):
-    """What a task tells the driver of the intermediate files that it has written.
+class Summary(msgspec.Struct, omit_defaults=True):
+    """What a task tells the driver beside its output.
 
     Attributes:
-        pieces: what its output holds, one after the other: the number of a file, and how many of its bytes.
-        totals: for :meth:`mrcore.corpus.report.Report.add`; empty if the task has judged no documents.
+        pieces: what its output holds if that is intermediate: the number of a file, and how many of its bytes.
+        totals: a group, a rule, whether the documents stay, their number and their bytes.
+        counts: further numbers, by name.
+        members: the keys in the dicts of a model, with their types.
+        attribution: an encoded :class:`mrcore.corpus.attribution.Attribution`.
     """
 
-    pieces: list[tuple[int, int]]
-    totals: bytes
+    pieces: list[tuple[int, int]] = []
+    totals: list[tuple[bytes | None, bytes, bool, int, int]] = []
+    counts: dict[str, int] = {}
+    members: list[tuple[str, str]] = []
+    attribution: bytes = b""
+
+    def add_totals(self, totals: Totals) -> None:
+        """Takes what :meth:`mrcore.kernels.corpus.documents.Documents.account` has added up."""
+        self.totals += [(*key, documents, size) for key, (documents, size) in totals.items()]
+
+
+def summary_of(result: TaskResult) -> Summary:
+    """Returns the summary of a task whose output is no list of files."""
+    return msgspec.msgpack.decode(result.summary, type=Summary) if result.summary else Summary()
 
 
 class _Merging(Merging):
@@ -112,12 +144,17 @@ class Task:
         self.step: Any = self.job.steps[self.arguments.step]
         self.found: dict[str, Any] = {}
         self.is_stored = getattr(self.job.end, "is_stored", False)
-        self._pieces: list[tuple[int, int]] = []
-        self._totals = b""
+        self.summary = Summary()
         self._run: RunWriter
         self._writer: BucketWriter | None = None
         self._held = self._peak = 0
         self._numbers = itertools.count()
+        if spec.code is None and self.reads.keys().isdisjoint(("model", "tokenizer")):
+            self.model(None, lambda: None)  # the memory of the last one is this task's now
+
+    def model(self, identity: object, load: Callable[[], T]) -> T:
+        """Returns a model or a tokenizer, which a worker loads once, and keeps until a pass needs none or another."""
+        return self.env.share(_MODEL, (self.env.folder, identity), load)
 
     def allocate(self, size: int) -> memoryview:
         """Returns zeroed memory. Beyond the budget, it is a mapped file."""
@@ -197,7 +234,7 @@ class Task:
         """Opens one of the files that the output lists.
 
         Args:
-            kind: ``REMOVED``, ``SUMMARY``, or the number of the stage's file.
+            kind: ``REMOVED``, ``SUMMARY``, the number of the stage's file, or ``NAMED`` and a name.
             count: returns the number of its records.
         """
         files = cast("ListPart", self.output)
@@ -215,15 +252,14 @@ class Task:
             return
         start = self.output.size
         yield self.output
-        self._pieces.append((number, self.output.size - start))
+        self.summary.pieces.append((number, self.output.size - start))
 
-    def report(self, totals: bytes) -> None:
-        """Gives the driver the totals of the documents that were kept and removed, or their statistics."""
-        if self.is_stored:
-            self._totals = totals
-            return
-        with self.part(SUMMARY) as file:
-            file.write(totals)
+    def list_summary(self) -> None:
+        """Moves the summary into a listed file, if the output is a list: with groups, a result could not hold it."""
+        if not self.is_stored:
+            with self.part(SUMMARY) as file:
+                file.write(msgspec.msgpack.encode(self.summary))
+            self.summary = Summary()
 
     def finish(self) -> TaskResult:
         """Completes the output."""
@@ -232,8 +268,8 @@ class Task:
             self.found |= {"records_out": writer.records, "spills": writer.spills}
             self._peak += writer.memory_peak
             self.env.give(writer)
-        elif self.is_stored:
-            self.found["summary"] = msgspec.msgpack.encode(Summary(self._pieces, self._totals))
+        if self.summary != Summary():
+            self.found["summary"] = msgspec.msgpack.encode(self.summary)
         file = self.output if isinstance(self.spec.target, PartWrite) else self._run
         self.stack.close()
         result = TaskResult(self.spec.task, self.env.output, 0, file.size, 0, 0, file.check)

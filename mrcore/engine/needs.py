@@ -77,6 +77,8 @@ def _file_lists(spec: TaskSpec) -> Iterator[tuple[FileList, int]]:
             yield (operator.documents,), WHOLE
         elif isinstance(operator, CorpusTask):
             yield from ((names, partition) for _, names, partition in operator.reads)
+            if operator.code is not None:
+                yield (operator.code.name,), WHOLE
         elif isinstance(operator, AnalyticTask):
             yield operator.runs, spec.task
             yield operator.right_runs, spec.task
@@ -128,7 +130,7 @@ def with_spans(spec: TaskSpec, change: Callable[[Span], Span]) -> TaskSpec:
 def with_modules(spec: TaskSpec, place: Callable[[tuple[bytes, ...]], tuple[bytes, ...]]) -> TaskSpec:
     """Returns a spec whose functions import their modules from the places that ``place`` returns for the program's."""
     first, *others = spec.operators
-    if not isinstance(first, RunOperators) or not first.code.places:
+    if not isinstance(first, RunOperators | CorpusTask) or first.code is None or not first.code.places:
         return spec
     code = msgspec.structs.replace(first.code, places=place(first.code.places))
     return msgspec.structs.replace(spec, operators=(msgspec.structs.replace(first, code=code), *others))

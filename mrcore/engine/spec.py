@@ -383,11 +383,13 @@ class CorpusTask(msgspec.Struct, frozen=True, array_like=True, tag="corpus"):
 
     Attributes:
         reads: its inputs beside the source: a name, files in the job's folder, and their partition, or -1 for all.
+        code: the model of the user's that it calls, if any.
     """
 
     function: str
     arguments: bytes
     reads: tuple[tuple[str, tuple[bytes, ...], int], ...]
+    code: Code | None = None
 
 
 # ---- where the result goes --------------------------------------------------------------------
@@ -590,7 +592,7 @@ class TaskSpec(msgspec.Struct, frozen=True):
     @property
     def code(self) -> Code | None:
         """The users' functions that the task calls; None if it calls none."""
-        return self.operator.code if isinstance(self.operator, RunOperators) else None
+        return self.operator.code if isinstance(self.operator, RunOperators | CorpusTask) else None
 
 
 class RowRange(msgspec.Struct, frozen=True, array_like=True):
@@ -632,7 +634,7 @@ class TaskResult(msgspec.Struct, frozen=True):
     keys: KeyRange | None = None  # as in its spec
     sizes: tuple[int, ...] = ()  # of each partition: bytes of the lines of a sort, or rows of a column file
     uploaded: int | None = None  # bytes that it has written to a store; its output is then a receipt for them
-    summary: bytes = b""  # of a corpus task that writes intermediate files: a mrcore.corpus.task.Summary
+    summary: bytes = b""  # of a corpus task: a mrcore.corpus.task.Summary, if its output cannot list one
 
     @property
     def written(self) -> int:

@@ -15,6 +15,7 @@ from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Lit, columns_in, show
 from mrcore.engine.operators.text import Tokenize
 from mrcore.engine.operators.user_functions import name_of
+from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import Csv, file_format
 from mrcore.plan import nodes
@@ -95,17 +96,17 @@ def _show_io(verb: str, name: str, arguments: str) -> str:
 def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     """Returns the call that built a node, with at most ``most`` characters of each expression."""
     if isinstance(node, nodes.Scan) and node.form is not None and node.column is not None:
-        return f"{_show_io('read', file_format(node.form).name, _show_paths(node.paths))}.field({node.column.name!r})"
+        return f"{_show_io('read', file_format(node.form).name, show_paths(node.paths))}.field({node.column.name!r})"
     if isinstance(node, nodes.Scan) and (decoding := getattr(node.paths, "decoding", "")):
         encoding, _, errors = decoding.partition(":")
-        return f"read_text({_show_paths(node.paths)}, encoding={encoding!r}, errors={errors!r})"
+        return f"read_text({show_paths(node.paths)}, encoding={encoding!r}, errors={errors!r})"
     if isinstance(node, nodes.Scan):
-        return f"read_text({_show_paths(node.paths)}{'' if node.encoding is None else f', encoding={node.encoding!r}'})"
-    if isinstance(node, nodes.Table) and (origin := getattr(node.paths, "origin", "")):
-        return str(origin)
+        return f"read_text({show_paths(node.paths)}{'' if node.encoding is None else f', encoding={node.encoding!r}'})"
+    if isinstance(node, nodes.Table) and (call := options_of(node.paths).origin or options_of(node.paths).reader_call):
+        return call
     if isinstance(node, nodes.Table):
         given = _show_read_options(node) if isinstance(node, nodes.FollowedTable) else ""
-        return _show_io("read", file_format(node.form).name, _show_paths(node.paths) + given)
+        return _show_io("read", file_format(node.form).name, show_paths(node.paths) + given)
     if isinstance(node, nodes.Where):
         return f"where({show(node.condition, most)})"
     if isinstance(node, nodes.Explode | nodes.Over | nodes.Curate | nodes.CorpusEnd):
@@ -136,6 +137,8 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return "cached()"
     if isinstance(node, nodes.Union):
         return f"union({len(node.branches)})"
+    if isinstance(node, nodes.Mixture):
+        return f"sources({len(node.branches)})"
     if isinstance(node, nodes.Tokens):
         return Tokenize(node.keys).describe()
     if isinstance(node, nodes.Apply):
@@ -277,7 +280,8 @@ def _show_group(node: nodes.Group) -> str:
     return "group_by_key()" if node.aggregate is None else f"reduce_by_key({show_code(node.aggregate)})"
 
 
-def _show_paths(paths: tuple[str | bytes, ...]) -> str:
+def show_paths(paths: tuple[str | bytes, ...]) -> str:
+    """Returns the first paths as the argument of a call."""
     shown = [repr(os.fsdecode(path)) for path in paths[:PATHS_SHOWN]]
     if len(paths) > PATHS_SHOWN:
         shown.append(f"... {len(paths):,} paths")

@@ -321,7 +321,7 @@ class Sample(Step, frozen=True, eq=False):
 
 
 class Curate(Step, frozen=True, eq=False):
-    """Removes or reorders documents by a step of :mod:`mrcore.corpus.steps`."""
+    """Removes, changes or reorders documents by a step of :mod:`mrcore.corpus.steps`."""
 
     step: Any
     lower: Callable[[Node], Subplans]  # cuts the whole plan at such steps; the planner cannot import their package
@@ -409,6 +409,10 @@ class Branches(Node, frozen=True, eq=False):
     def reading(self, inputs: tuple[Node, ...]) -> Node:
         """Returns this node with other branches."""
         return self if all(map(operator.is_, inputs, self.branches)) else type(self)(inputs)
+
+
+class Mixture(Branches, frozen=True, eq=False):
+    """The sources of a mix. Only the :class:`Curate` with the weights reads it."""
 
 
 class Union(Branches, frozen=True, eq=False):

@@ -95,7 +95,7 @@ def fields_of(node: Node) -> tuple[Column, ...] | None:
 def _rows_read(node: Node) -> Sequence[Node]:
     """Returns the inputs from whose schemas that of a node follows."""
     makes_rows = isinstance(node, nodes.Apply) and hasattr(node.code, "columns")  # as a RowMaker does
-    is_of_rows = makes_rows or isinstance(node, _OF_ROWS | nodes.RowBatches)
+    is_of_rows = makes_rows or isinstance(node, _OF_ROWS | nodes.RowBatches | nodes.Mixture)
     return node.inputs if is_of_rows or _leaves_alone(node) else ()
 
 
@@ -105,7 +105,7 @@ def schema_of(node: Node) -> Schema | None:
 
     Its cost does not grow with the columns that a step keeps.
     """
-    if _leaves_alone(node):
+    if _leaves_alone(node) and not (isinstance(node, nodes.Curate) and node.step.new_columns):
         return schema_of(node.inputs[0])
     inputs = _rows_read(node)
     if not inputs and not isinstance(node, nodes.Table):

@@ -74,6 +74,14 @@ def infer_schema(node: nodes.Node, inputs: Sequence[Schema | None]) -> Schema | 
             return schemas[0].with_fields(fields) if node.keeps else Schema(fields)
         case nodes.Union():
             return _of_union(schemas)
+        case nodes.Mixture():
+            names = {tuple([(column.name, column.type) for column in schema.columns]) for schema in schemas}
+            return schemas[0] if len(names) == 1 else None
+        case nodes.Curate():
+            columns = [Column(name, kind) for name, kind in node.step.new_columns]
+            if any(column.type == "json" for column in columns):  # numbers or dicts, as the user's model decides
+                return None
+            return schemas[0].with_fields(list(map(computed_field, columns)))
         case nodes.Join():
             return _of_join(node, *schemas)
         case nodes.Over():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import array
 import functools
 import os
 import time
@@ -11,7 +12,7 @@ import msgspec
 
 from mrcore.errors import BadRecordError, InputError, shown
 from mrcore.formats.row_form import Columnar, JsonLines, RowForm, file_format
-from mrcore.plan.physical.outputs import Records
+from mrcore.plan.physical.outputs import Records, TokenShards
 from mrcore.storage.inputs.remote_files import dataset_of, local_copy
 from mrcore.tuples import NamedTuple
 
@@ -129,6 +130,8 @@ def readers_of(stage: Stage, types: Iterable[tuple[str | None, ...]]) -> tuple[R
     """
     if isinstance(stage.emit, Records):
         return tuple(functools.partial(_read_records, stage.emit.form) for _ in types)
+    if isinstance(stage.emit, TokenShards):
+        return tuple(functools.partial(_read_token_ids, stage.emit) for _ in types)
     if stage.lines is not None and stage.lines.folders:
         plain = msgspec.structs.replace(stage, emit=msgspec.structs.replace(stage.lines, folders=()))
         return tuple(functools.partial(_read_folder, one, stage.lines.folders) for one in readers_of(plain, types))
@@ -168,6 +171,15 @@ def _read_records(form: RowForm, path: str) -> Iterator[Any]:
     with open(path, "rb") as lines:
         for line in lines:
             yield json.loads(line, strict=False) if isinstance(form, JsonLines) else line[:-1]
+
+
+def _read_token_ids(shards: TokenShards, path: str) -> Iterator[int]:
+    """Yields the ids in a shard, and nothing of the files beside it."""
+    if not path.endswith(shards.ending):
+        return
+    with open(path, "rb") as file:
+        while block := file.read(BYTES_AT_ONCE):
+            yield from array.array(shards.typecode, block)
 
 
 def _readers_of_encoded(

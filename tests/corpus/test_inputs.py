@@ -14,21 +14,20 @@ WET = b"WARC/1.0\r\nWARC-Type: conversion\r\nContent-Length: 4\r\n\r\npage\r\n\r
 
 
 @pytest.mark.parametrize("words", [
-    "dedup crawl.wet.gz", "quality --format text renamed.txt", "shuffle renamed.jsonl",
-    "dedup --skip-bad 99 renamed.jsonl", "dedup folder", "dedup --against crawl.wet.gz folder/a.txt",
+    "quality --format text renamed.txt", "shuffle renamed.jsonl", "dedup --skip-bad 99 renamed.jsonl", "dedup --format text folder",
 ])  # fmt: skip
-def test_warc_is_refused(shell, words):
+def test_warc_is_never_read_as_lines(shell, words):
     os.mkdir("folder")
     for name, data in {"folder/a.txt": b"WARC/1.0 is a format\n", "renamed.txt": WET, "renamed.jsonl": WET}.items():
         shell.write(name, data)
-    for name in "crawl.wet.gz", "folder/z":
-        shell.write(name, gzip.compress(WET))
+    shell.write("folder/z", gzip.compress(WET))
     assert shell.run(*words.split(), "-o", "out").failed(3, "a WARC or WET file")
     assert not os.path.exists("out")
 
 
-def test_warc_is_refused_in_a_pipe_and_by_methods(shell):
-    assert shell.run("stats", stdin_bytes=gzip.compress(WET)).failed(3, "records and not lines: standard input")
+def test_warc_is_not_read_as_lines_from_a_pipe_or_by_methods(shell):
+    done = shell.run("stats", "--format", "text", stdin_bytes=gzip.compress(WET))
+    assert done.failed(3, "records and not lines: standard input", "--format warc")
     with pytest.raises(mr.InputError, match="a WARC or WET file"):
         mr.read_text(shell.write("a.warc", WET)).dedup().collect(mr.Inline())
 

@@ -211,15 +211,8 @@ def make_job(
         UserCodeError: the file, or the job's constructor, raises an error.
     """
     from mrcore.engine.python.user_code import UserCode
-    from mrcore.storage.inputs import standard_input
 
-    path, name = _job_and_name(arguments)
-    if standard_input.is_named(os.fsencode(path)):  # a here-document, which own_process() has put aside
-        path = f"/dev/fd/{standard_input.descriptor()}"
-    if not os.path.exists(path) or os.path.isdir(path):
-        raise InputError(f"cannot read: {shown(path)}: no such file: name a Python file with a job in it")
-    with UserCode(lambda: f"while {shown(path)} was loaded"):
-        module = _load(path, arguments.job_arguments)
+    path, name, module = _module_of(arguments)
     found = _find(module, name, path, is_default)
     is_job = not name or name in _names(module) or (isinstance(found, type) and is_default(found))
     if getattr(arguments, "is_distrusted", False) and not is_job:
@@ -234,6 +227,26 @@ def make_job(
                 raise UsageError(f"{name} does not take these arguments: {error}: check what follows --") from error
             raise
         return take(made, name)
+
+
+def load_definition(arguments: argparse.Namespace, is_default: Callable[[object], bool]) -> Callable[..., Any]:
+    """Does what :func:`make_job` does, but returns the class or function without calling it."""
+    path, name, module = _module_of(arguments)
+    return _find(module, name, path, is_default)
+
+
+def _module_of(arguments: argparse.Namespace) -> tuple[str, str, ModuleType]:
+    """Returns the path of the user's file, the name behind it, and the module."""
+    from mrcore.engine.python.user_code import UserCode
+    from mrcore.storage.inputs import standard_input
+
+    path, name = _job_and_name(arguments)
+    if standard_input.is_named(os.fsencode(path)):  # a here-document, which own_process() has put aside
+        path = f"/dev/fd/{standard_input.descriptor()}"
+    if not os.path.exists(path) or os.path.isdir(path):
+        raise InputError(f"cannot read: {shown(path)}: no such file: name a Python file with a job in it")
+    with UserCode(lambda: f"while {shown(path)} was loaded"):
+        return path, name, _load(path, arguments.job_arguments)
 
 
 def _load(path: str, arguments: list[str]) -> ModuleType:
@@ -259,19 +272,24 @@ def _find(module: ModuleType, name: str, path: str, is_default: Callable[[object
     if name:
         found = getattr(module, name, None)
         if not callable(found):
-            there = _names(module)
+            there = _names(module) + [job.__name__ for job in _defaults(module, is_default)]
+            there = list(dict.fromkeys(there))
             known = f"it has {', '.join(there)}" if there else "it has no class or function of its own"
             raise UsageError(f"no class or function {name!r}: {shown(path)}: {known}{did_you_mean(name, there)}")
         named: Callable[..., Any] = found
         return named
-    values: list[Any] = [value for value in vars(module).values() if is_default(value)]
-    jobs: list[Callable[..., Any]] = [value for value in values if value.__module__ == module.__name__]
+    jobs = _defaults(module, is_default)
     if len(jobs) != 1:
         some = ", ".join(_names(module)) if not jobs else ", ".join(job.__name__ for job in jobs)
         if not some:
             raise UsageError(f"no job: {shown(path)} has no class or function: write one, as 'mrcore help run' says")
         raise UsageError(f"ambiguous job: {shown(path)} has {some}: write {shown(path)}:NAME")
     return jobs[0]
+
+
+def _defaults(module: ModuleType, is_default: Callable[[object], bool]) -> list[Callable[..., Any]]:
+    values: list[Any] = [value for value in vars(module).values() if is_default(value)]
+    return [value for value in values if value.__module__ == module.__name__]
 
 
 def _names(module: ModuleType) -> list[str]:

@@ -14,17 +14,23 @@ from mrcore.plan.options import parse_split
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
     from typing import Self
 
-    from mrcore.corpus.steps import Verb
+    from mrcore.corpus.steps import Verb, Write
     from mrcore.dataflow.dataset import Dataset
     from mrcore.runtime.results import JobResult
+    from mrcore.runtime.sinks.names import Target
+
+    Field = str | Sequence[str]
 
 
 @explains_methods
 class CorpusMethods:
-    """A document is a row whose text is in the column ``field``, or a line of text."""
+    """A document is a row whose text is in the column ``field``, or a line of text.
+
+    The column may hold a chat. ``field`` may also name several columns, whose texts are joined by line feeds.
+    """
 
     __slots__ = ()
     _plan: nodes.Node
@@ -32,7 +38,7 @@ class CorpusMethods:
     _execute: Any
 
     def dedup(
-        self, field: str = "text", *, of: str = "documents", near: float | None = None, normalize: bool = False,
+        self, field: Field = "text", *, of: str = "documents", near: float | None = None, normalize: bool = False,
         keep: str = "first", within: str | None = None, against: Dataset[Any] | Path | Sequence[Path] | None = None,
         against_field: str | Sequence[str] | None = None, ngram: int | None = None, bands: int | None = None,
         rows: int | None = None, seed: int | None = None, clusters: str | None = None, unicode_form: str | None = None,
@@ -42,7 +48,7 @@ class CorpusMethods:
         >>> mr.read_jsonl("crawl/").dedup(near=0.8, keep="longest").write_like("unique/")
 
         Args:
-            field: the column of the text, such as ``page.body``.
+            field: the column of the text, such as ``page.body``. Exact duplicates may also be found by integers.
             of: ``documents``; or ``paragraphs`` or ``lines``, which are removed from their texts.
             near: the Jaccard similarity of word shingles from which documents are duplicates; None: equal texts.
             normalize: compare words, without case, punctuation and spacing, as ``near`` does.
@@ -58,13 +64,13 @@ class CorpusMethods:
 
         if against is None and against_field is not None:
             raise UsageError("against_field= requires reference documents: pass against=")
-        fields = () if against is None else steps.against_fields(against_field, field)
+        fields = () if against is None else steps.against_fields(against_field, steps.field_of(field))
         minhash = {"ngram": ngram, "bands": bands, "rows": rows, "seed": seed, "clusters": clusters}
         step = steps.dedup_step(field, of, near, normalize, keep, within, fields, unicode_form, **minhash)
         return self._curate(step, None if against is None else _reference(against, against_field))
 
     def quality(
-        self, rules: str | Sequence[str] = "gopher", *, field: str = "text",
+        self, rules: str | Sequence[str] = "gopher", *, field: Field = "text",
         stop_words: Iterable[str] | None = None, words: str | None = None, **limits: Any,
     ) -> Self:  # fmt: skip
         """Removes the documents that fail a quality rule. The presets are for English prose.
@@ -78,7 +84,7 @@ class CorpusMethods:
             words: ``blanks``; or ``punctuation``, where each mark is a word. By default as the preset has it.
         """
         from mrcore.corpus.quality_rules import quality_rules
-        from mrcore.corpus.steps import Quality, name_of
+        from mrcore.corpus.steps import Quality, field_of
 
         for name in sorted({"mark", "by"} & {*limits}):
             raise UsageError(f"{name}= belongs to the output: write quality().write_like(path, {name}=...)")
@@ -86,10 +92,10 @@ class CorpusMethods:
         if isinstance(given, int) or (isinstance(given, str) and given == "off"):
             limits["stop_words"], given = given, None
         presets = [*filter(None, rules.split(","))] if isinstance(rules, str) else list(rules)
-        return self._curate(Quality(quality_rules(presets, limits, given, words), name_of("field", field)))
+        return self._curate(Quality(quality_rules(presets, limits, given, words), field_of(field)))
 
     def decontaminate(
-        self, against: Dataset[Any] | Path | Sequence[Path], *, field: str = "text",
+        self, against: Dataset[Any] | Path | Sequence[Path], *, field: Field = "text",
         against_field: str | Sequence[str] | None = None, n: int = 13, ignore_common: int | None = None,
     ) -> Self:  # fmt: skip
         """Removes the documents that share ``n`` consecutive words with a test example, ignoring case and punctuation.
@@ -102,10 +108,85 @@ class CorpusMethods:
             against_field: their text column, by default ``field``; or several, which count alone and joined.
             ignore_common: ignore the n-grams that more than so many documents have. It costs another pass.
         """
-        from mrcore.corpus.steps import Decontaminate, against_fields, name_of
+        from mrcore.corpus.steps import Decontaminate, against_fields, field_of
 
-        step = Decontaminate(name_of("field", field), against_fields(against_field, field), n, ignore_common)
+        text = field_of(field)
+        fields = against_fields(text if against_field is None else against_field, text)
+        step = Decontaminate(text, fields, n, ignore_common)
         return self._curate(step, _reference(against, against_field))
+
+    def classify(
+        self, model: Path, *, keep: str | Iterable[str] | None = None, min: float | None = None,
+        label: str | None = None, column: str | None = None, field: Field = "text",
+    ) -> Self:  # fmt: skip
+        """Labels each document with a fastText model, such as one for languages, and removes the unwanted ones.
+
+        >>> mr.read_warc("crawl/").classify("lid.176.ftz", keep="en,de", min=0.65, column="lang").write_like("kept/")
+
+        Args:
+            model: a ``.bin`` or ``.ftz`` file; or ``OWNER/NAME`` or ``OWNER/NAME/FILE`` on the Hugging Face Hub.
+            keep: the labels to keep, without ``__label__``.
+            min: the least probability of the label.
+            label: take the probability of this label, instead of the best one's.
+            column: add the label under this name, and its probability as ``NAME_score``. It is ``label`` if nothing
+                is to be removed.
+        """
+        from mrcore.corpus.classifier import classify_step
+
+        return self._curate(classify_step(model, field, keep, min, label, column))
+
+    def score(
+        self, model: Callable[..., Any], args: Sequence[Any] = (), *, column: str | None = None,
+        min: float | None = None, max: float | None = None, field: Field = "text", batch_size: int = 32,
+        memory: int | str | None = None, version: str | int | None = None,
+    ) -> Self:  # fmt: skip
+        """Scores documents with any Python model, and removes those outside the limits. Records still pass through.
+
+        >>> mr.read_jsonl("crawl/").score(lambda texts: [text.count("?") for text in texts], max=10).write_like("out/")
+
+        Args:
+            model: a class, of which each worker makes one object; or a function. It is called with a list of texts,
+                and returns a number, a dict or None for each. It must be deterministic.
+            args: for the class, or for the function behind the texts. Files that they name count for the job's
+                identity.
+            column: add the score under this name. It is ``score`` if nothing is to be removed.
+            min, max: the limits of a number, or of the member ``score`` of a dict. None is outside them.
+            batch_size: the most texts in a call. The batches are the same for any workers.
+            memory: what the model takes in each worker, which is set aside from the budget.
+            version: change it when the model changes in a way that its code and ``args`` do not show.
+        """
+        from mrcore.corpus.scoring import score_step
+
+        return self._curate(score_step(model, args, field, column, (min, max), version, batch_size, memory))
+
+    def block(
+        self, domains: Path | Iterable[Path] | None = None, urls: Path | Iterable[Path] | None = None, *,
+        url_field: str = "url",
+    ) -> Self:  # fmt: skip
+        """Removes the documents whose URL is on a list, or whose host or one of its parent domains is.
+
+        >>> mr.read_warc("crawl/").block(domains="adult/domains", urls=["example.com/ads"]).write_like("allowed/")
+
+        Args:
+            domains, urls: a file with an entry in each line; or a list of entries, in which ``Path`` objects are files.
+        """
+        from mrcore.corpus.blocklist import block_step
+
+        return self._curate(block_step(domains, urls, url_field))
+
+    def mask(
+        self, field: str = "text", *, email: str | None = "email@example.com", ip: str | None = "192.0.2.1"
+    ) -> Self:
+        """Replaces e-mail addresses and public IPv4 addresses in the texts. That is no anonymization.
+
+        >>> mr.read_jsonl("crawl/").mask(email="<email>", ip=None).write_like("masked/")
+
+        Args:
+            email, ip: what replaces them; None keeps them.
+        """
+        from mrcore.corpus.masking import mask_step
+
+        return self._curate(mask_step(field, email, ip))
 
     def shuffle(self, seed: int = 0) -> Self:
         """Puts rows or lines in a random order, which depends only on the seed and their positions in the input."""
@@ -115,10 +196,11 @@ class CorpusMethods:
 
     def stats(
         self,
-        field: str = "text",
+        field: Field = "text",
         *,
         by: str | None = None,
         tokens: Path | None = None,
+        special_as_text: bool = False,
         executor: Executor | None = None,
     ) -> Dataset[dict[str, Any]]:
         """Runs a job, and returns a row with the size of the corpus, its share of duplicates and its text lengths.
@@ -128,11 +210,12 @@ class CorpusMethods:
         Args:
             by: return a row for each value of this column.
             tokens: also count tokens, as :meth:`mrcore.Expr.tokens` does.
+            special_as_text: count text that spells a special token as text, as :meth:`write_tokens` does.
         """
         from mrcore.corpus.planning import ended
         from mrcore.corpus.steps import stats_step
 
-        end = ended(_bounded(self._plan, "stats"), stats_step(field, by, tokens))
+        end = ended(_bounded(self._plan, "stats"), stats_step(field, by, tokens, special_as_text))
         rows, kind = self._execute(end, executor, run=True).elements, cast("type[Dataset[Any]]", type(self))
         return kind(nodes.Items(tuple(rows)))
 
@@ -140,36 +223,81 @@ class CorpusMethods:
         self, path: Path, *, mark: str | None = None, by: str | None = None, reducers: int | None = None,
         split: int | str | None = None, single: bool = False, overwrite: bool = False, resume: bool = False,
         executor: Executor | None = None, compression: str = "auto", report: Path | None = None,
+        partition_by: str | None = None, html: bool = False, tokenizer: Path | None = None,
     ) -> JobResult:  # fmt: skip
         """Copies the kept records unchanged, into a file for each input file with its name and compression.
 
         ``_removed.jsonl`` lists each removal with its reason, and ``_report.json`` has the totals. The dataset must
-        come from JSON lines, text, Parquet or Arrow, through :meth:`where`, :meth:`sample`, :meth:`quality`,
-        :meth:`dedup`, :meth:`decontaminate` and :meth:`shuffle`. Other arguments are those of :meth:`write_tsv`.
+        come from JSON lines, text, Parquet, Arrow, :func:`read_warc` or :func:`read_documents`, through :meth:`where`,
+        :meth:`sample` and corpus steps. Other arguments are those of :meth:`write_tsv`.
 
         Args:
             mark: remove nothing, and add the verdict as a last column of this name.
             by: report the totals for each value of this column.
             reducers: the number of files after :meth:`shuffle`.
             report: a directory or a URL for the reports, instead of ``path``. It is committed with the records.
+            partition_by: write the files into a folder for each value of this column, such as ``lang=en/``.
+            html: add ``_report.html``, which shows what each step removed, with examples.
+            tokenizer: with which that page counts tokens instead of bytes.
         """
-        from mrcore.corpus.planning import ended
-        from mrcore.corpus.sources import report_sink, write_step
-        from mrcore.runtime.sinks.names import target_of
-        from mrcore.runtime.sinks.places import output_path
-        from mrcore.runtime.sinks.spelling import PYTHON
+        from mrcore.corpus.sources import write_step
 
-        target = target_of(output_path(path), PYTHON, single=single, resume=resume, compression=compression)
-        step = write_step(target, compression, mark, by, reducers, has_report_folder=report is not None)
-        end = ended(_bounded(self._plan, "write_like"), step)
-        place = place_at(path, single=target.single, overwrite=overwrite, resume=target.resume)
+        target = _target(path, single, resume, compression, is_partitioned=partition_by is not None)
+        step = write_step(
+            target, compression, by, mark=mark, reducers=reducers, partition_by=partition_by,
+            has_report_folder=report is not None, html=html, tokenizer=tokenizer,
+        )  # fmt: skip
+        return self._write_corpus(self._plan, step, target, report, executor, split, overwrite=overwrite)
+
+    def write_tokens(
+        self, path: Path, tokenizer: Path | None = None, *, to: str | None = None, field: Field | None = None,
+        seed: int | None = None, eos: str | int | bool | None = None, bos: str | int | bool | None = None,
+        dtype: Any = None, shard_tokens: int | str | None = None, by: str | None = None, html: bool = False,
+        report: Path | None = None, split: int | str | None = None, single: bool = False, overwrite: bool = False,
+        resume: bool = False, executor: Executor | None = None,
+    ) -> JobResult:  # fmt: skip
+        """Tokenizes the kept documents, and writes shards for a trainer, each with a map back to its documents.
+
+        >>> mr.read_jsonl("clean/").write_tokens("shards/", "openai-community/gpt2", eos="<|endoftext|>", seed=1)
+
+        Text that spells a special token stays text. The reports and other arguments are those of :meth:`write_like`.
+
+        Args:
+            path: a directory; or one file of ids, such as ``train.bin`` for nanoGPT.
+            tokenizer: a ``tokenizer.json``, its folder, or a model on the Hugging Face Hub; by default that of a mix.
+            to: ``megatron``, the default for a directory; ``nanotron``; or ``npy`` for OLMo.
+            seed: shuffle the documents, as :meth:`shuffle` does. By default they keep their order.
+            eos: the token or id behind each document; False: none. By default that of ``tokenizer_config.json``.
+            bos: the token or id before each document; True: that of ``tokenizer_config.json``.
+            dtype: of the ids; by default ``uint16`` if the vocabulary allows it.
+            shard_tokens: a shard ends with the document that reaches so many tokens, such as ``100M``; by default 2^30.
+        """
+        from mrcore.corpus.sources import write_step
+        from mrcore.corpus.tokens.options import names_token_file, tokens_plan
+        from mrcore.runtime.sinks.places import output_path
+
+        target = _target(path, single or names_token_file(output_path(path)), resume, "auto")
+        output = write_step(target, "auto", by, has_report_folder=report is not None, html=html)
+        plan, step = tokens_plan(self._plan, output, tokenizer, field, seed, to, dtype, (bos, eos), shard_tokens)
+        return self._write_corpus(plan, step, target, report, executor, split, overwrite=overwrite)
+
+    def _write_corpus(
+        self, plan: nodes.Node, step: Write, target: Target, report: Path | None, executor: Executor | None,
+        split: int | str | None, *, overwrite: bool,
+    ) -> JobResult:  # fmt: skip
+        from mrcore.corpus.planning import ended
+        from mrcore.corpus.sources import report_sink
+        from mrcore.runtime.sinks.places import output_path
+
+        end = ended(_bounded(plan, step.name), step)
+        place = place_at(target.path, single=target.single, overwrite=overwrite, resume=target.resume)
         if report is None:
             result: JobResult = self._execute(end, executor, split, place, run=True)
             return result
         from mrcore.dataflow.starting import run_now
         from mrcore.plan.physical.lower import graph_of
 
-        spelling = PYTHON._replace(output="report=")
+        spelling = target.spelling._replace(output="report=")
         reports = report_sink(output_path(report), target, spelling, overwrite=overwrite, resume=target.resume)
         options = options_of(executor, parse_split(split))
         return run_now((graph_of(end, "", options.memory, options.attachments), options, [place(), reports]))[0]
@@ -204,6 +332,16 @@ class CorpusMethods:
         _bounded(self._plan, step.name)
         made: Self = self._transform(curated, step, against)
         return made
+
+
+def _target(path: Path, single: bool, resume: bool, compression: str, *, is_partitioned: bool = False) -> Target:
+    from mrcore.runtime.sinks.names import target_of
+    from mrcore.runtime.sinks.places import output_path
+    from mrcore.runtime.sinks.spelling import PYTHON
+
+    return target_of(
+        output_path(path), PYTHON, single=single, resume=resume, compression=compression, is_partitioned=is_partitioned
+    )
 
 
 def _bounded(plan: nodes.Node, method: str) -> nodes.Node:

@@ -59,6 +59,7 @@ class Paths(tuple[str | bytes, ...]):
         decoding: how text is made UTF-8 before it is cut into keys; see
             :func:`mrcore.formats.text.encodings.decoding_of`.
         origin: the call that has copied a frame into the file, which plans show instead of the path.
+        reader_call: the call that plans show for files of which a corpus step makes JSON lines.
     """
 
     reader: Reader = "text"
@@ -71,7 +72,7 @@ class Paths(tuple[str | bytes, ...]):
     listing: list[ObjectListing] | None = None
     partition_filter: Callable[[Iterable[bytes]], Container[bytes]] | None = None
     schemas: tuple[int, ...] = ()
-    decoding = origin = ""
+    decoding = origin = reader_call = ""
 
     def __new__(cls, paths: Iterable[str | bytes] = ()) -> Self:
         return super().__new__(cls, [_accepted(path) if is_url(path) else path for path in paths])

@@ -18,10 +18,10 @@ def _tokenizer_class() -> Any:
     try:
         import tokenizers
     except ImportError as error:
-        raise UsageError(f"token counts need the library tokenizers: {install_advice('tokens')} ({error})") from error
+        raise UsageError(f"tokens need the library tokenizers: {install_advice('tokens')} ({error})") from error
     if tokenizers.__version__.startswith("0."):
         remedy = install_advice("tokens")
-        raise UsageError(f"token counts need tokenizers 1.0 or later, not {tokenizers.__version__}: {remedy}")
+        raise UsageError(f"tokens need tokenizers 1.0 or later, not {tokenizers.__version__}: {remedy}")
     return tokenizers.Tokenizer
 
 
@@ -47,13 +47,27 @@ def definition_of(name: str) -> bytes:
         raise InputError(f"cannot load the tokenizer: {shown(name)}: {shown(why)}: {how}") from error
 
 
-@functools.lru_cache(maxsize=1)
-def counter_of(definition: bytes) -> Callable[[str], int]:
-    """Returns what counts the tokens of a text, without truncation, padding or added special tokens."""
+def compiled_tokenizer(definition: bytes) -> Any:
+    """Returns the library's object that encodes texts."""
     try:
-        encode = _tokenizer_class().from_str(definition.decode()).compile().encode
+        return _tokenizer_class().from_str(definition.decode()).compile()
     except ValueError as error:
         raise InputError(f"cannot use the tokenizer: {error}: upgrade tokenizers, or name another") from error
+
+
+@functools.lru_cache(maxsize=1)
+def counter_of(definition: bytes, special_as_text: bool = False) -> Callable[[str], int]:
+    """Returns what counts the tokens of a text, without truncation, padding or added special tokens.
+
+    Args:
+        special_as_text: text that spells a special token counts as ordinary text, as it does in token shards.
+    """
+    if special_as_text:
+        from mrcore.formats.text.token_ids import TokenEncoder
+
+        encoder = TokenEncoder(definition, 4)
+        return lambda text: len(encoder.encode(text)) // 4
+    encode = compiled_tokenizer(definition).encode
     return lambda text: len(encode(text, add_special_tokens=False, padding=None, truncation=None))
 
 

@@ -19,7 +19,7 @@ from mrcore.formats.discovery.inputs import EXPANSION, LOOK_BYTES, RECODED, STRE
 from mrcore.formats.discovery.paths import Operands, options_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet, file_format
 from mrcore.plan.physical.scan_conditions import conditions_on
-from mrcore.plan.physical.scans import Documents, LeftRows, Rows, Text
+from mrcore.plan.physical.scans import Documents, LeftRows, RawDocuments, Rows, Text
 from mrcore.storage.inputs import streams
 from mrcore.storage.inputs.mapped import FileState, shown_name
 from mrcore.tuples import NamedTuple
@@ -117,6 +117,8 @@ def find_source(
     Raises:
         InputError: see :func:`mrcore.formats.discovery.inputs.find_inputs`.
     """
+    if isinstance(files, RawDocuments):
+        return splits_of(find_inputs(files.paths, raw=files.raw), files, is_index=False, where=())
     is_fine = options.split is not None and options.split < LOOK_BYTES  # then small files may be cut
     logs = _files_of(files.cut) if files.cut else []
     states = {path: state for log in logs for path, state in log.items()}

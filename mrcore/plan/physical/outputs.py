@@ -156,4 +156,19 @@ class Records(Operator, msgspec.Struct, frozen=True):
         return "records"
 
 
-Emit = Elements | Lines | Top | Number | Runs | Records
+class TokenShards(Operator, msgspec.Struct, frozen=True):
+    """The token ids of the documents that a corpus stage keeps.
+
+    Attributes:
+        ending: of the names of the files with the ids. Others lie beside them.
+        typecode: of an id, as :mod:`array` has it.
+    """
+
+    ending: str
+    typecode: str
+
+    def describe(self) -> str:
+        return "token shards"
+
+
+Emit = Elements | Lines | Top | Number | Runs | Records | TokenShards

@@ -18,6 +18,7 @@ from mrcore.formats.text.line_order import LineOrder
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.analytic.steps import AnalyticStep
+    from mrcore.engine.operators.task_plan import TaskPlan
     from mrcore.engine.spec import FirstRows, KeyExtraction
     from mrcore.formats.row_form import Column, RowForm
     from mrcore.plan.physical.input_splits import Splits
@@ -294,6 +295,15 @@ class MultiPass(FusedReducer, frozen=True):
     @property
     def phases(self) -> int:
         """How many sets of tasks run one after the other, if the memory is ample."""
+        raise NotImplementedError
+
+    @property
+    def slowdown(self) -> int:
+        """About how many times longer than a word count it takes for the same text."""
+        raise NotImplementedError
+
+    def task_plans(self) -> tuple[TaskPlan, ...]:
+        """Returns a plan for each function of the user's that it calls."""
         raise NotImplementedError
 
     def split(self, found: Splits, form: RowForm, split: int | None, slots: int) -> Splits:

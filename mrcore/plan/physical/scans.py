@@ -82,6 +82,23 @@ class Documents(Rows, frozen=True):
         return f"{file_format(self.form).method} ▸ documents"
 
 
+class RawDocuments(Documents, frozen=True, kw_only=True):
+    """Files of which a corpus stage makes JSON lines. They may hold anything, so only their reader judges them.
+
+    Attributes:
+        reader: the name of the function that reads them.
+    """
+
+    reader: str
+
+    @property
+    def method(self) -> str:
+        return self.reader
+
+    def describe(self) -> str:
+        return self.reader.removeprefix("read_")
+
+
 def _reader_of(scan: Text | Rows) -> str:
     """Returns the call that made a scan of files. The files of a frame remember the call that copied it."""
     reader = "read_text" if scan.form is None else f"read_{file_format(scan.form).method or 'files'}"

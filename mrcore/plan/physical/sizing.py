@@ -292,6 +292,7 @@ def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options:
     if graph.calls_user or not all(source_splits.is_known for source_splits in splits.values()):
         return False
     work_bytes = 0
+    slowdowns = [stage.reducer.slowdown for stage in graph.stages if isinstance(stage.reducer, MultiPass)]
     for index, stage in enumerate(graph.stages):
         if options.task.memory is not None and not stage.is_fused:  # only a process can be limited
             return False
@@ -306,7 +307,7 @@ def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options:
                 work_bytes += size if read.columns else PYTHON_COST * size
             elif isinstance(read, Objects):
                 work_bytes += PYTHON_COST * ITEM_BYTES * len(read.items)
-    return work_bytes <= config.SMALL_INPUT
+    return work_bytes * max(slowdowns, default=1) <= config.SMALL_INPUT
 
 
 def _of_read_columns(splits: Splits, size: int, stage: Stage) -> int:

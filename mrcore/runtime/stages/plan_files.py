@@ -64,7 +64,7 @@ class PlanFiles:
         graph = self._steps.graph
         plans: list[TaskPlan] = []
         for index, stage in enumerate(graph.stages):
-            plans += () if stage.is_fused else task_plans(graph, index)
+            plans += () if stage.is_fused and not stage.calls_user else task_plans(graph, index)
         # All stages are pickled together, so that they share the globals of the user's script.
         self._pickler = ProgramPickler([EncodedPlan(plan).user_objects for plan in plans], self._named.values())
         if self._steps.options.cluster is not None:

@@ -44,7 +44,7 @@ class StageRunner:
     """Runs the stages of one job.
 
     Attributes:
-        plan_files: what the tasks of stages that are not fused read; None if the job has no such stage.
+        plan_files: what the tasks read that run operators or functions of the user's; None if the job has none.
 
     Raises:
         SerializationError: something of the user's cannot be pickled; the error names it.
@@ -54,7 +54,7 @@ class StageRunner:
         self.steps = steps
         self.plan_files: PlanFiles | None = None
         self._tasks: dict[int, StageTasks] = {}
-        if not all(stage.is_fused for stage in steps.graph.stages):
+        if steps.graph.calls_user or not all(stage.is_fused for stage in steps.graph.stages):
             from mrcore.runtime.stages import plan_files
 
             self.plan_files = plan_files.PlanFiles(steps)

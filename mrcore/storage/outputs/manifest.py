@@ -20,7 +20,7 @@ T = TypeVar("T")
 
 FORMAT = "mrcore-output"
 VERSIONS = (1, 2, 3, 4, 5, 6)
-REPORTS = ("_removed.jsonl", "_report.json", "_contaminated.jsonl", "_unchecked.jsonl")
+REPORTS = ("_removed.jsonl", "_report.json", "_contaminated.jsonl", "_unchecked.jsonl", "_report.html")
 """Of corpus jobs. Readers of a manifest return them behind the parts, because they are the job's files too."""
 
 BYTES_MAX = 64 << 20  # a manifest of as many parts as there may be takes a hundredth of this

@@ -1,0 +1,264 @@
+"""Runs the commands that prepare a corpus: makes the plan of their options, and says what they did."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+
+from msgspec.structs import replace
+
+from mrcore.cli.arguments.input_options import columnar_form_of
+from mrcore.cli.arguments.options import check_streams, options_of, settle_output
+from mrcore.cli.jobs.graph_run import perform, refuse_terminal, report, sink_of
+from mrcore.cli.printing.output import check_open, write_out
+from mrcore.corpus import sources, steps
+from mrcore.corpus.planning import curated, ended
+from mrcore.errors import UsageError, shown
+from mrcore.formats.arrow.arrow_library import NumPy
+from mrcore.formats.row_form import Columnar, file_format
+from mrcore.notes import note
+from mrcore.plan.nodes import Curate, Mixture, Table, walk
+from mrcore.plan.physical.lower import graph_of
+from mrcore.runtime.sinks.spelling import COMMAND
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.plan.nodes import CorpusEnd, Node
+    from mrcore.runtime.results import JobResult
+    from mrcore.runtime.sinks.base import Sink
+
+_SHARD_OPTIONS = ("eos", "bos", "dtype", "shard_tokens")
+
+
+def run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Runs one of the verbs and returns the exit status."""
+    is_score = arguments.verb == "score"
+    NumPy.is_wanted = is_score or not arguments.requests.is_installed
+    _settle_shards(arguments)
+    settle_output(arguments)
+    check_streams(arguments, closed)
+    if arguments.output is None or arguments.json or arguments.dry_run:
+        check_open()
+    if arguments.verb != "stats" and arguments.json and arguments.output is None:
+        raise UsageError("--json requires an output path: add -o PATH")
+    with contextlib.ExitStack() as stack:
+        stdout = 1
+        if is_score:
+            from mrcore.cli.jobs.run import own_process, prints_are_notes
+
+            if arguments.requests.is_installed:
+                own_process(arguments)
+            stdout = stack.enter_context(prints_are_notes())
+        end, sink, reports = _plan_of(arguments, stdout)
+        graph = graph_of(end)
+        options = options_of(arguments)
+        result = None
+        if not arguments.dry_run:
+            result = perform(graph, options, arguments, sink, report_sink=reports, may_log=is_score)
+    report(graph, options, arguments, result)
+    if result is not None and arguments.verb == "stats" and not arguments.json:
+        _print_rows(result)
+    elif result is not None and arguments.verb not in ("stats", "shuffle") and not arguments.quiet:
+        note(_summary(arguments, result.counters))
+    return 0
+
+
+def _settle_shards(arguments: argparse.Namespace) -> None:
+    """Sets ``writes_tokens``, and ``single`` if the output is named like a file of ids."""
+    arguments.writes_tokens = False
+    if arguments.verb not in ("tokenize", "mix"):
+        return
+    from mrcore.corpus.tokens.options import names_token_file
+
+    is_file = names_token_file(os.fsencode(arguments.output or ""))
+    arguments.single |= is_file
+    arguments.writes_tokens = arguments.verb == "tokenize" or arguments.to is not None or is_file
+    for name in _SHARD_OPTIONS:
+        if getattr(arguments, name) is not None and not arguments.writes_tokens:
+            raise UsageError(f"--{name.replace('_', '-')} applies to token shards: add --to megatron, nanotron or npy")
+    if arguments.writes_tokens and arguments.output is None:
+        raise UsageError("token ids need an output: name a directory for shards, or a file such as train.bin, with -o")
+    if arguments.writes_tokens and (arguments.reducers is not None or arguments.output_compression != "auto"):
+        raise UsageError("shards are not compressed, and --shard-tokens decides their number: omit -R and compression")
+
+
+def _plan_of(arguments: argparse.Namespace, stdout: int) -> tuple[CorpusEnd, Sink | None, Sink | None]:
+    """Returns the plan, the sink of its records, and that of its reports if they have their own."""
+    field = steps.name_of("--field", "text" if arguments.field is None else arguments.field)
+    if arguments.verb == "stats":
+        step = steps.stats_step(field, arguments.by, arguments.tokens, arguments.special_as_text)
+        return ended(_corpus_of(arguments, arguments.paths), step), None, None
+    documents = _documents_of(arguments, field)
+    sink = sink_of(arguments, stdout)
+    if sink is not None and any(isinstance(getattr(node, "form", None), Columnar) for node in walk(documents)):
+        refuse_terminal(sink, "columnar data")
+    reports = None
+    if arguments.report is not None:
+        reports = sources.report_sink(
+            os.fsencode(arguments.report), arguments.target, COMMAND._replace(output="--report"),
+            overwrite=arguments.overwrite, resume=arguments.resume,
+        )  # fmt: skip
+    write = sources.write_step(
+        arguments.target, arguments.output_compression, arguments.by, mark=arguments.mark, reducers=arguments.reducers,
+        partition_by=arguments.partition_by, has_report_folder=reports is not None, html=arguments.html,
+        tokenizer=None if arguments.verb in ("tokenize", "mix") else arguments.tokenizer,
+    )  # fmt: skip
+    if arguments.writes_tokens:
+        from mrcore.corpus.tokens.options import tokens_plan
+
+        documents, write = tokens_plan(
+            documents, write, arguments.tokenizer, field, None if arguments.verb == "mix" else arguments.seed,
+            arguments.to, arguments.dtype, (arguments.bos, arguments.eos), arguments.shard_tokens,
+        )  # fmt: skip
+    return ended(documents, write), sink, reports
+
+
+def _documents_of(arguments: argparse.Namespace, field: str) -> Node:
+    """Returns the plan of the documents that are written."""
+    if arguments.verb == "mix":
+        return _mix_of(arguments, field)
+    if arguments.verb == "extract" and not arguments.whole_files:
+        if arguments.format not in (None, "warc"):
+            raise UsageError(f"extract reads WET or WARC, not {arguments.format}: omit --format, or use mrcore convert")
+        arguments.format = "warc"
+    step = None if arguments.verb in ("extract", "tokenize") else _step_of(arguments, field)
+    corpus = _corpus_of(arguments, arguments.paths)
+    if step is None:
+        return corpus
+    against = arguments.against and _files_of(arguments, arguments.against, None, arguments.against_field)
+    return curated(corpus, step, against)
+
+
+def _mix_of(arguments: argparse.Namespace, field: str) -> Curate:
+    from mrcore.corpus.mixing import mix_step
+
+    plans = []
+    weights = []
+    for operand in arguments.paths:
+        path, _, weight = operand.rpartition("=")
+        try:
+            weights.append(float(weight if path else ""))
+        except ValueError:
+            how = "write PATH=WEIGHT, as in web/=0.7"
+            raise UsageError(f"a source without a weight: {shown(operand)}: {how}") from None
+        plans.append(_corpus_of(arguments, [path]))
+    names = list(map(sources.source_name, plans))
+    step = mix_step(names, weights, arguments.tokens, arguments.tokenizer, arguments.max_epochs, arguments.seed, field)
+    return curated(Mixture(tuple(plans)), step, None)
+
+
+def _step_of(given: argparse.Namespace, field: str) -> steps.Verb:
+    if given.against_field is not None and not given.against:
+        raise UsageError("--against-field requires reference documents: add --against PATH")
+    match given.verb:
+        case "dedup":
+            fields = steps.against_fields(given.against_field, field) if given.against else ()
+            minhash = {name: getattr(given, name) for name in ("ngram", "bands", "rows", "seed", "clusters")}
+            return steps.dedup_step(
+                field, given.of, given.near, given.normalize, given.keep, given.within, fields, given.unicode_form,
+                **minhash,
+            )  # fmt: skip
+        case "decontaminate":
+            fields = steps.against_fields(field if given.against_field is None else given.against_field, field)
+            return steps.Decontaminate(field, fields, given.n, given.ignore_common)
+        case "shuffle":
+            return steps.Shuffle(given.seed)
+        case "classify":
+            from mrcore.corpus.classifier import classify_step
+
+            return classify_step(given.model, field, given.keep, given.min, given.label, given.column)
+        case "score":
+            from mrcore.cli.jobs.run import load_definition
+            from mrcore.corpus.scoring import is_model, score_step
+
+            return score_step(
+                load_definition(given, is_model), given.job_arguments, field, given.column, (given.min, given.max),
+                given.model_version, given.batch_size, given.model_memory,
+            )  # fmt: skip
+        case "block":
+            from mrcore.corpus.blocklist import block_step
+
+            domains, urls = [paths and list(map(_ListFile, paths)) for paths in (given.domains, given.urls)]
+            return block_step(domains, urls, given.url_field)
+        case "mask":
+            from mrcore.corpus.masking import mask_step
+
+            return mask_step(field, given.email, given.ip)
+    return _quality_step(given, field)
+
+
+class _ListFile(os.PathLike[str]):
+    """Says that a string names a file, and is no entry. ``pathlib`` would damage a URL."""
+
+    def __init__(self, path: str) -> None:
+        self._path = path
+
+    def __fspath__(self) -> str:
+        return self._path
+
+
+def _quality_step(given: argparse.Namespace, field: str) -> steps.Quality:
+    from mrcore.corpus.quality_rules import quality_rules
+    from mrcore.plan.stop_words import read_words
+
+    words = None if given.stop_words is None else list(map(os.fsdecode, read_words(given.stop_words)))
+    settings = dict([one.partition("=")[::2] for one in given.set])
+    return steps.Quality(quality_rules([*filter(None, given.rules.split(","))], settings, words, given.words), field)
+
+
+def _corpus_of(arguments: argparse.Namespace, paths: Sequence[str]) -> Node:
+    if arguments.whole_files and arguments.format is not None:
+        raise UsageError("--whole-files takes each file as it is: omit --format")
+    return _files_of(arguments, paths, "files" if arguments.whole_files else arguments.format, arguments.field)
+
+
+def _files_of(arguments: argparse.Namespace, paths: Sequence[str], form: str | None, field: str | None) -> Node:
+    files = sources.documents_in(
+        paths, form, field, all_files=arguments.all_files, raw=arguments.compression == "none",
+        keeps_last=arguments.duplicates == "last",
+    )  # fmt: skip
+    if isinstance(files, Table) and isinstance(files.form, Columnar):
+        return replace(files, form=columnar_form_of(arguments, file_format(files.form).name))
+    return files
+
+
+def _print_rows(result: JobResult) -> None:
+    from mrcore.cli.printing.tables import table
+
+    def cell(value: object, is_key: bool) -> str:
+        return (
+            "null"
+            if value is None
+            else shown(str(value))
+            if is_key
+            else f"{value:{',' if type(value) is int else '.3f'}}"
+        )
+
+    if rows := result.elements:
+        has_key = next(iter(rows[0])) != "documents"
+        cells = [[cell(value, has_key and not at) for at, value in enumerate(row.values())] for row in rows]
+        write_out("\n".join(table(list(map(shown, rows[0])), cells)))
+
+
+def _summary(arguments: argparse.Namespace, counters: dict[str, int]) -> str:
+    written = counters["records_out"]
+    removed = counters["documents_removed"]
+    changed = counters["documents_changed"]
+    total = written + (0 if arguments.mark else removed)
+    if arguments.verb == "mix":
+        return f"{counters['tokens_out']:,} tokens of {written:,} documents written"
+    if arguments.verb in ("tokenize", "extract"):
+        said = f"{counters['tokens_out']:,} tokens of " if arguments.writes_tokens else ""
+        said += f"{written:,} documents written" + f", and {removed:,} removed" * bool(removed)
+    elif arguments.verb == "mask":
+        said = f"{counters.get('addresses_masked', 0):,} addresses replaced in {written:,} documents"
+    else:
+        said = f"{removed:,} of {total:,} documents {'marked for removal' if arguments.mark else 'removed'}"
+        said += f", and lines of {changed:,} more" * bool(changed)
+    if arguments.mark or not removed + changed:
+        return said
+    folder = arguments.report or (None if arguments.single else arguments.output)
+    return f"{said}: " + (f"see {shown(os.path.join(folder, '_removed.jsonl'))}" if folder else "-o DIR lists them")

@@ -1,0 +1,216 @@
+"""``block``: removes documents by lists of domains and URLs.
+
+The driver turns the lists into one sorted array of 64-bit hashes, which tasks map and search. The entry that matches is
+a part of the document's own URL, so the reason can name it although no task has the lists. With five million entries,
+a URL is blocked by chance with a probability of about 10^-12.
+"""
+
+from __future__ import annotations
+
+import array
+import bisect
+import functools
+import io
+import os
+import re
+
+import msgspec
+from xxhash import xxh3_64_intdigest, xxh3_128
+
+from mrcore.config import MIB
+from mrcore.corpus.steps import Block, name_of
+from mrcore.corpus.values import value_of
+from mrcore.errors import InputError, UsageError, shown
+from mrcore.formats.row_form import BOM
+from mrcore.storage.filesystem.sealed import HEAD_SIZE
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from mrcore.corpus.scan import Scan
+
+_DOMAIN_SEED = 0
+_URL_SEED = 1
+_HOSTS_CACHED = 1 << 14
+_URL = re.compile(  # as browsers read it: a backslash ends the host, and the last @ ends the user
+    rb"\s*(?:[a-zA-Z][a-zA-Z0-9+.-]*://|//)?(?:[^/?#\\]*@)?(?P<host>\[[^\]/]*\]|[^/?#:\\\s]*)(?::\d*)?(?P<rest>[^#]*)"
+)
+_PLAIN_DOMAIN = re.compile(rb"[a-z0-9_][a-z0-9_.-]*[a-z0-9]")
+_DOMAIN = re.compile(rb"[\w.\x80-\xff-]+|\[[0-9a-f:.]+\]")
+_COMMENT = re.compile(rb"(?:^|\s)#.*")
+_HOSTS_FILE_ADDRESSES = (b"0.0.0.0", b"127.0.0.1", b"::", b"::1")
+
+
+class EntryList:
+    """Files with an entry in each line, and entries that the program gives."""
+
+    def __init__(self, what: str, given: object) -> None:
+        if isinstance(given, str | bytes | os.PathLike):
+            self._paths = [os.fsdecode(given)]
+            self._entries: list[str] = []
+            return
+        items = list(given) if hasattr(given, "__iter__") else [None]
+        if not all(isinstance(item, str | os.PathLike) for item in items):
+            raise UsageError(f"{what} must be the path of a file or a list of strings, got {type(given).__name__}")
+        self._paths = [os.fsdecode(item) for item in items if isinstance(item, os.PathLike)]
+        self._entries = sorted({item for item in items if isinstance(item, str)})
+
+    def __repr__(self) -> str:
+        counts = {"files": len(self._paths), "entries": len(self._entries)}
+        return "<" + (", ".join([f"{count:,} {unit}" for unit, count in counts.items() if count]) or "empty") + ">"
+
+    def blocks(self) -> Iterator[tuple[bytes, bytes]]:
+        """Yields the name of a file, or none for the program's entries, with some whole lines of it."""
+        from mrcore.formats.codecs.decompression import open_text
+        from mrcore.formats.discovery.inputs import find_inputs
+        from mrcore.formats.discovery.paths import text_paths
+
+        yield b"", "\n".join(self._entries).encode(errors="replace")
+        buffer = memoryview(bytearray(MIB))
+        for source in find_inputs(text_paths(self._paths), look=True) if self._paths else ():
+            if source.is_stream:
+                raise UsageError(f"a list is read twice, which a pipe cannot be: {shown(source.path)}: save it first")
+            with open_text(source) as read:
+                rest = b""
+                while count := read(buffer):
+                    lines, line_end, rest = (rest + buffer[:count]).rpartition(b"\n")
+                    if len(rest) > MIB:
+                        raise InputError(f"a line of more than 1 MiB: {shown(source.path)}: write one entry a line")
+                    yield source.path, lines + line_end
+                yield source.path, rest
+
+
+def block_step(domains: object, urls: object, url_field: object) -> Block:
+    """Returns the step for the arguments of :meth:`mrcore.Dataset.block`.
+
+    Raises:
+        UsageError: there is no list.
+        InputError: a list cannot be read.
+    """
+    if domains is None and urls is None:
+        raise UsageError("block needs a list: name a file with --domains (domains=) or --urls (urls=)")
+    domain_list = None if domains is None else EntryList("domains", domains)
+    url_list = None if urls is None else EntryList("urls", urls)
+    digest = xxh3_128()
+    for entries in domain_list, url_list:
+        for _ in _digested(entries, digest):
+            pass
+    return Block(domain_list, url_list, digest.hexdigest(), name_of("url_field", url_field))
+
+
+def _digested(entries: EntryList | None, digest: xxh3_128) -> Iterator[tuple[bytes, bytes]]:
+    for path, lines in () if entries is None else entries.blocks():
+        digest.update(lines)
+        yield path, lines
+    digest.update(b"\0")
+
+
+def sorted_hashes(step: Block) -> memoryview:
+    """Returns the hashes of all entries.
+
+    Raises:
+        InputError: a line is no entry, or a list has changed since the step was made.
+    """
+    hashes = array.array("Q")
+    digest = xxh3_128()
+    for entries, seed in (step.domains, _DOMAIN_SEED), (step.urls, _URL_SEED):
+        current_path = b""
+        number = 0
+        for path, lines in _digested(entries, digest):
+            if path != current_path:
+                current_path = path
+                number = 0
+            for line in io.BytesIO(lines):
+                number += 1
+                entry = line.strip()
+                if seed == _DOMAIN_SEED and _PLAIN_DOMAIN.fullmatch(entry):  # nearly all lines of the large lists
+                    hashes.append(xxh3_64_intdigest(entry, seed))
+                else:
+                    hashes.extend([xxh3_64_intdigest(key, seed) for key in _keys_in(entry, seed, path, number)])
+    if digest.hexdigest() != step.digest:
+        raise InputError("a list has changed since block() was called: call it again")
+    if len(hashes) < 1 << 16:
+        return memoryview(array.array("Q", sorted(hashes))).cast("B")
+    import numpy  # which sorts in place
+
+    numpy.frombuffer(hashes, numpy.uint64).sort()
+    return memoryview(hashes).cast("B")
+
+
+def _keys_in(line: bytes, seed: int, path: bytes, number: int) -> list[bytes]:
+    """Returns the entries of a line as documents are compared with them."""
+    words = _COMMENT.sub(b"", line.removeprefix(BOM)).split()
+    if not words:
+        return []
+    if seed == _URL_SEED:
+        host, key = _host_and_key(b"%20".join(words))
+        if _DOMAIN.fullmatch(host):
+            return [key]
+        what = "no URL"
+        how = "write one in each line, such as example.com/page"
+    else:
+        names = words[1:] if len(words) > 1 and words[0] in _HOSTS_FILE_ADDRESSES else [b" ".join(words)]
+        domains = [_normal_host(name.removeprefix(b"*.").removeprefix(b".")) for name in names]
+        if all(map(_DOMAIN.fullmatch, domains)):
+            return domains
+        what = "no domain"
+        how = "write one in each line, such as example.com, and put URLs into --urls (urls=)"
+    place = f"{shown(path)}, line {number}: " if path else ""
+    raise InputError(f"{what}: {place}{shown(line[:80])}: {how}")
+
+
+def _normal_host(host: bytes) -> bytes:
+    """Returns a host in lower case, in Punycode, and without a last point."""
+    if not host.isascii():
+        try:
+            host = host.decode().encode("idna")
+        except UnicodeError:
+            host = host.decode(errors="replace").lower().encode()
+    return host.lower().removesuffix(b".")
+
+
+def _host_and_key(url: bytes) -> tuple[bytes, bytes]:
+    """Returns the host of a URL, and the URL without scheme, user, port, ``www.``, fragment and last slash."""
+    parts = _URL.match(url)
+    assert parts is not None  # each part may be empty
+    host = _normal_host(parts["host"])
+    return host, host.removeprefix(b"www.") + parts["rest"].rstrip().removesuffix(b"/")
+
+
+def by_lists(scan: Scan, number: int, step: Block) -> Callable[[], None]:
+    """Returns the filter."""
+    hashes = memoryview(scan.task.mapped(f"hashes {number}"))[HEAD_SIZE:].cast("Q")
+
+    def reason_for(entry: bytes, seed: int) -> bytes | None:
+        wanted = xxh3_64_intdigest(entry, seed)
+        index = bisect.bisect_left(hashes, wanted)
+        if index == len(hashes) or hashes[index] != wanted:
+            return None
+        rule = b"blocked_url" if seed == _URL_SEED else b"blocked_domain"
+        return b',"rule":"%b","value":%b' % (rule, msgspec.json.encode(entry.decode(errors="replace")))
+
+    @functools.lru_cache(maxsize=_HOSTS_CACHED)
+    def reason_for_host(domain: bytes) -> bytes | None:
+        while domain:
+            if reason := reason_for(domain, _DOMAIN_SEED):
+                return reason
+            domain = domain.partition(b".")[2]
+        return None
+
+    def apply() -> None:
+        scan.decode()
+        reasons = scan.batch.reasons
+        for index, written in enumerate(scan.column(step.url_field)):
+            if reasons[index] is not None or written in (b"", b"null"):
+                continue
+            if not written.startswith(b'"'):
+                scan.skip(index, ("a URL that is no string", "fix the record"), step.url_field)
+                continue
+            url = value_of(written).encode(errors="replace") if b"\\" in written else written[1:-1]
+            host, key = _host_and_key(url)
+            # A name has at most 253 bytes, so the parents of a longer one need not all be tried.
+            reason = reason_for_host(host[-256:]) if step.domains is not None else None
+            reasons[index] = reason or (reason_for(key, _URL_SEED) if step.urls is not None else None)
+
+    return apply

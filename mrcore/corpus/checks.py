@@ -1,0 +1,85 @@
+"""Refuses chains of corpus steps that cannot follow each other, or that do not fit their format or their output."""
+
+from __future__ import annotations
+
+from mrcore.corpus import steps
+from mrcore.errors import UsageError
+from mrcore.formats.registry import COLUMNAR
+from mrcore.formats.row_form import Columnar, TextLines, file_format
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.corpus.job import CorpusJob
+
+
+def check_job(job: CorpusJob) -> None:
+    """Raises ``UsageError`` for a job that cannot run."""
+    if job.mark:
+        _check_mark(job)
+    if isinstance(job.end, steps.Write):
+        _check_output(job, job.end)
+    _check_rewrites(job)
+    _check_new_columns(job)
+    if isinstance(job.form, TextLines) and any(isinstance(step, steps.Block) for step in job.filters):
+        raise UsageError("block() needs a column of URLs, but lines of text have no columns: use JSON lines")
+
+
+def _check_mark(job: CorpusJob) -> None:
+    if job.shuffle or job.partition_by:
+        why = f"{'a shuffle' if job.shuffle else 'partitioning'} writes only kept records"
+    elif isinstance(job.form, TextLines):
+        why = "lines of text have no columns"
+    elif any(isinstance(step, steps.Mask) for step in job.filters):
+        why = "marked records keep their texts, with all addresses"
+    else:
+        return
+    raise UsageError(f"cannot add the mark {job.mark!r}, because {why}: omit it, and see _removed.jsonl")
+
+
+def _check_output(job: CorpusJob, end: steps.Write) -> None:
+    if end.reducers is not None and job.shuffle is None:
+        raise UsageError("there is an output file for each input file: omit reducers=, or call shuffle() last")
+    if end.has_report_folder and not job.has_reports:
+        raise UsageError("a shuffle alone removes nothing, and has no reports: omit report=")
+    if end.html and not (end.writes_reports and job.has_reports):
+        if not job.has_reports:
+            raise UsageError("a shuffle alone removes nothing, and has no reports: omit html=")
+        raise UsageError("the page is among the reports: write to a directory, or add --report DIR (report=)")
+    if end.partition_by and job.shuffle:
+        what = "a shuffle writes numbered parts, which cannot be partitioned"
+        raise UsageError(f"{what}: partition first, and shuffle each folder in a job of its own")
+    if isinstance(end, steps.Tokenize):
+        return
+    named = end.named_format
+    kind = file_format(job.form)
+    if named not in ("", kind.name) and (named in COLUMNAR or not isinstance(job.form, TextLines)):
+        what = f"the records stay {kind.title}, but the output is named as {named}"
+        raise UsageError(f"{what}: rename it, and convert it afterwards with mrcore convert")
+    if end.compression and isinstance(job.form, Columnar):
+        raise UsageError(f"columnar files keep their own compression, and cannot be {end.compression}: omit it")
+
+
+def _check_rewrites(job: CorpusJob) -> None:
+    """A batch has one decoded text at a time, so a changed text must stay the one that all later steps read."""
+    rewritten = ""
+    for step in job.steps:
+        field = getattr(step, "field", "")
+        others = [column.name for column in step.reads] if isinstance(step, steps.Where) else step.columns
+        if rewritten and (field not in ("", rewritten) or rewritten in others):
+            what = f"{step.name}() of {field or rewritten!r} cannot follow a step that changes {rewritten!r}"
+            raise UsageError(f"{what}: call it before that step, or on the output of write_like()")
+        if step.rewrites:
+            rewritten = field
+
+
+def _check_new_columns(job: CorpusJob) -> None:
+    taken = {job.mark}
+    for step in job.filters:
+        for name, _ in step.new_columns:
+            if name in taken:
+                raise UsageError(f"{step.name}() adds the column {name!r}, as another step does: name another column")
+            taken.add(name)
+        is_used = any(name in (job.end.by, job.partition_by) for name, _ in step.new_columns)
+        if step.new_columns and isinstance(job.form, TextLines) and not is_used:
+            how = "filter by the scores, or partition the output by the column"
+            raise UsageError(f"lines of text have no columns, so {step.new_columns[0][0]!r} cannot be added: {how}")

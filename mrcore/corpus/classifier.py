@@ -1,0 +1,170 @@
+"""``classify``: labels documents with a fastText model, which the driver checks and each worker maps.
+
+The model's pass sends a prediction to the task with the same number in later passes, which apply the limits to it::
+
+    prediction := probability:f64 label        little-endian; the label is a JSON string, or null if no word is known
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import struct
+
+import msgspec
+
+from mrcore.config import MIB
+from mrcore.corpus.added_columns import add_column, check_new
+from mrcore.corpus.digests import file_digest
+from mrcore.corpus.steps import Classify, field_of, limit_of, name_of
+from mrcore.corpus.task import OWN
+from mrcore.errors import InputError, UsageError, did_you_mean, shown
+from mrcore.kernels.corpus.documents import send
+from mrcore.kernels.corpus.fasttext import Model, ModelError
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.filesystem.mapping import map_read_only
+from mrcore.urls import is_url
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    from mrcore.corpus.scan import Scan
+
+CACHE_BYTES = 4 * MIB  # of the sums of words' character n-grams
+DEFAULT_COLUMN = "label"
+_PREFIX = "__label__"
+_DECIMALS = 6  # of a probability, which is computed with 32 bits
+_PROBABILITY = struct.Struct("<d")
+
+
+def classify_step(
+    model: object, field: object, keep: str | Iterable[str] | None, least: object, label: str | None,
+    column: str | None,
+) -> Classify:  # fmt: skip
+    """Returns the step for the arguments of :meth:`mrcore.Dataset.classify`.
+
+    Raises:
+        UsageError: an argument is wrong, or names a label that the model lacks.
+        InputError: the model is missing, damaged or unsupported.
+    """
+    least = limit_of("min", least)
+    if least is not None and not 0 <= least <= 1:
+        raise UsageError(f"min out of range: {least!r}: write a probability from 0 to 1, such as 0.65")
+    if keep is not None and label is not None:
+        raise UsageError("keep and label exclude each other: keep names best labels, and label scores a single one")
+    wanted = [] if keep is None else keep.split(",") if isinstance(keep, str) else list(keep)
+    if keep is not None and not wanted:
+        raise UsageError("keep names no label: write some, such as en,de, or omit it")
+    column = name_of("column", column, is_optional=True)
+    if not column and not wanted and least is None:  # else the step would have no effect
+        column = DEFAULT_COLUMN
+    name, path = _located(model)
+    with _checked(path):
+        loaded = _opened(path)
+        loaded.check_weights()
+        loaded.prepare(0, False)
+    labels = _labels_of(loaded)
+    kept = tuple(sorted({_known(name, labels, given) for given in wanted}))
+    scored = "" if label is None else _known(name, labels, label)
+    memory = loaded.index_bytes + CACHE_BYTES
+    return Classify(name, path, file_digest(path), memory, field_of(field), kept, least, scored, column)
+
+
+def _located(model: object) -> tuple[str, str]:
+    """Returns what a model is called in reports, and the absolute path of its file."""
+    if not isinstance(model, str | bytes | os.PathLike) or not (name := os.fsdecode(model)):
+        raise UsageError(f"a model is a fastText file or a name on the Hugging Face Hub, got {model!r}")
+    if is_url(name):
+        raise UsageError("a model cannot be read from a URL: download it, or name its repository as OWNER/NAME")
+    if os.path.isfile(name):
+        return os.path.basename(name), os.path.abspath(name)
+    from mrcore.storage.stores.hub_models import download_model, is_hub_name
+
+    if os.path.lexists(name) or not is_hub_name(name):
+        how = "name a fastText file, such as lid.176.ftz, or a repository of the Hugging Face Hub"
+        raise InputError(f"cannot read the model: {shown(name)}: no such file: {how}")
+    return name, os.path.realpath(download_model(name, (".bin", ".ftz")))
+
+
+@contextlib.contextmanager
+def _checked(path: str | bytes) -> Iterator[None]:
+    try:
+        yield
+    except ModelError as error:
+        how = "download it again, or name a supervised model of fastText (.bin or .ftz)"
+        raise InputError(f"cannot use the model: {shown(os.fsencode(path))}: {error}: {how}") from None
+
+
+def _opened(path: str | bytes) -> Model:
+    with reading(os.fsencode(path)), open(path, "rb") as file:
+        return Model(map_read_only(file.fileno()) if os.fstat(file.fileno()).st_size else b"")
+
+
+def _labels_of(model: Model) -> list[str]:
+    return [label.decode(errors="replace").removeprefix(_PREFIX) for label in model.labels()]
+
+
+def _known(model: str, labels: Sequence[str], given: object) -> str:
+    label = str(given).strip().removeprefix(_PREFIX)
+    if label not in labels:
+        some = shown(", ".join(labels[:12])) + ", ..." * (len(labels) > 12)
+        raise UsageError(f"{shown(model)} has no label {label!r}{did_you_mean(label, labels, f'it has {some}')}")
+    return label
+
+
+def check_unchanged(step: Classify) -> None:
+    """Raises ``InputError`` if the file of the model is no longer the one that the step has checked."""
+    if file_digest(step.path) != step.digest:
+        raise InputError(f"the model has changed since classify() was called: {shown(step.path)}: call it again")
+
+
+def predict(scan: Scan) -> None:
+    """Runs a task of the model's pass."""
+    task = scan.task
+    step: Classify = task.step
+
+    def load() -> Model:
+        with _checked(step.path):
+            model = _opened(task.env.file(task.reads["model"][0][0]))
+        model.prepare(CACHE_BYTES, model.decoded_bytes <= task.memory // 4)
+        return model
+
+    model = task.model(step.digest, load)
+    labels = _labels_of(model)
+    wanted = labels.index(step.label) if step.label else -1
+    encoded = [*map(msgspec.json.encode, labels), b"null"]  # the last one is that of the number -1
+    for _ in scan.batches():
+        check_new(scan, step)
+        for position, prediction in zip(scan.batch.positions, model.predict_batch(scan.batch, wanted), strict=True):
+            if prediction is not None:
+                label, probability = prediction
+                send(task.writer, OWN, position, _PROBABILITY.pack(round(probability, _DECIMALS)) + encoded[label])
+
+
+def by_predictions(scan: Scan, number: int, step: Classify) -> Callable[[], None]:
+    """Returns the filter of the later passes."""
+    batch = scan.batch
+    records = scan.task.records(f"predictions {number}")
+    kept = set(map(msgspec.json.encode, step.keep))
+    limit = b"" if step.min is None else b',"limit":%r' % step.min
+
+    def apply() -> None:
+        labels: list[bytes | None] = [None] * batch.count
+        scores: list[bytes | None] = [None] * batch.count
+        for index, record in enumerate(batch.receive(records)):
+            if record is None:
+                continue
+            (probability,) = _PROBABILITY.unpack_from(record)
+            label = labels[index] = record[_PROBABILITY.size :]
+            score = scores[index] = b"%r" % probability
+            is_kept = (not kept or label in kept) and probability >= (step.min or 0)
+            if not is_kept and batch.reasons[index] is None:
+                batch.reasons[index] = b',"rule":"classifier","label":%b,"value":%b%b' % (label, score, limit)
+        if scan.languages is None and not step.label:
+            scan.languages = labels
+        if step.column:
+            add_column(scan, step.column, labels)
+            add_column(scan, f"{step.column}_score", scores)
+
+    return apply

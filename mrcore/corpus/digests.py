@@ -1,0 +1,27 @@
+"""The digests by which models and lists enter the identity of a job."""
+
+from __future__ import annotations
+
+import functools
+import os
+
+from xxhash import xxh3_128
+
+from mrcore.config import MIB
+from mrcore.storage.filesystem.files import reading
+
+
+def file_digest(path: str) -> str:
+    """Returns XXH3-128 of a local file. It is read again only if its size, time or inode has changed."""
+    with reading(os.fsencode(path)):
+        status = os.stat(path)
+        return _digest(os.path.abspath(path), status.st_size, status.st_mtime_ns, status.st_ctime_ns, status.st_ino)
+
+
+@functools.lru_cache(maxsize=16)
+def _digest(path: str, *state: int) -> str:
+    digest = xxh3_128()
+    with open(path, "rb") as file:
+        while block := file.read(MIB):
+            digest.update(block)
+    return digest.hexdigest()

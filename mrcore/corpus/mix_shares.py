@@ -1,0 +1,61 @@
+"""The driver's side of :mod:`mrcore.corpus.mixing`: it turns the tokens of each source into epochs."""
+
+from __future__ import annotations
+
+import math
+import operator
+
+from mrcore.corpus.passes import read_of
+from mrcore.corpus.task import FIRST, summary_of
+from mrcore.engine.spec import PartWrite
+from mrcore.errors import InputError, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.corpus.passes import Passes, Read, Results
+    from mrcore.corpus.steps import Mix
+
+
+def plan_epochs(passes: Passes, step: Mix, tokenizer: Read) -> tuple[Results, tuple[int, ...]]:
+    """Counts the tokens, and adds the shares to the report.
+
+    Returns:
+        The results of the counting pass; and for each source its whole epochs, and the hash at which its rest ends.
+    """
+    counted = passes.scan("count tokens", passes.runs(FIRST + len(step.sources)), reads=[tokenizer])
+    documents = [0] * len(step.sources)
+    available = [0] * len(step.sources)
+    for result in counted:
+        summary = summary_of(result)
+        documents[passes.corpus.source_of[result.task]] += summary.counts.get("documents", 0)
+        available[passes.corpus.source_of[result.task]] += summary.counts.get("tokens", 0)
+    shares = [round(step.tokens * weight / sum(step.weights)) for weight in step.weights]
+    _check_epochs(step, shares, available)
+    epochs, rests = zip(*map(divmod, shares, available), strict=True)
+    reads = [[read_of("runs", counted, FIRST + number)] for number in range(len(rests))]
+    filled = [result.sizes for result in passes.reduce("fill", reads, PartWrite(), numbers=rests)]
+    taken = [whole * tokens + rest[2] for whole, tokens, rest in zip(epochs, available, filled, strict=True)]
+    passes.report.add_section("mix", [
+        {
+            "source": name, "weight": step.weights[number], "available_tokens": available[number],
+            "documents": epochs[number] * documents[number] + filled[number][1], "tokens": taken[number],
+            "share": round(taken[number] / max(1, sum(taken)), 6),
+            "epochs": round(taken[number] / available[number], 6),
+        }
+        for number, name in enumerate(step.sources)
+    ])  # fmt: skip
+    return counted, tuple([number for whole, rest in zip(epochs, filled, strict=True) for number in (whole, rest[0])])
+
+
+def _check_epochs(step: Mix, shares: Sequence[int], available: Sequence[int]) -> None:
+    for name, tokens in zip(step.sources, available, strict=True):
+        if not tokens:
+            raise InputError(f"a source of the mix has no tokens: {shown(name)}: check its path, or leave it out")
+    most, name, tokens = max(zip(map(operator.truediv, shares, available), step.sources, available, strict=True))
+    if most > step.max_epochs:
+        what = f"{shown(name)} has {tokens:,} tokens, so its share needs {most:.2f} epochs"
+        budget = math.floor((step.tokens - len(shares)) * step.max_epochs / most)
+        how = f"raise --max-epochs (max_epochs=) to {math.ceil(most)}, or lower its weight, or --tokens to {budget}"
+        raise InputError(f"{what}, and at most {step.max_epochs:g} are allowed: {how}")

@@ -1,0 +1,151 @@
+"""``mix``: takes a share of a token budget from each of several sources, and shuffles all that it takes.
+
+A pass counts the tokens of each document. A source is then repeated for as many whole epochs as fit into its share. The
+rest is filled with its documents in the order of a seeded hash, so a task only needs the hash at which that rest ends.
+"""
+
+from __future__ import annotations
+
+import math
+
+import msgspec
+from xxhash import xxh3_64_intdigest
+
+from mrcore.corpus.steps import Mix, Tokenize, count_of, field_of
+from mrcore.corpus.task import FIRST
+from mrcore.corpus.tokens.encoding import COUNT, BatchEncoder, added_tokens, scatter_ids, send_counts
+from mrcore.errors import UsageError, shown
+from mrcore.formats.row_form import file_format
+from mrcore.formats.text.token_counts import tokenizer_name
+from mrcore.formats.text.token_ids import vocabulary_of
+from mrcore.kernels.corpus.documents import send
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from typing import Any
+
+    from mrcore.corpus.scan import Scan
+    from mrcore.corpus.steps import Stats, Write
+    from mrcore.corpus.task import Task
+    from mrcore.formats.row_form import RowForm
+
+SOURCES_MAX = 1000
+EPOCHS_MAX = 10_000
+NOT_TAKEN = b',"rule":"mix"'
+
+
+def mix_step(
+    names: Sequence[str], weights: Sequence[Any], tokens: object, tokenizer: object, max_epochs: Any, seed: int,
+    field: object,
+) -> Mix:  # fmt: skip
+    """Returns the step for the arguments of :func:`mrcore.mix`, or raises ``UsageError``."""
+    if not 0 < len(names) <= SOURCES_MAX:
+        raise UsageError(f"a mix takes 1 to {SOURCES_MAX:,} sources, got {len(names):,}: name them with their weights")
+    if len(weights) != len(names):
+        raise UsageError(f"{len(names)} sources, but {len(weights)} weights: give a weight for each source")
+    for name, weight in zip(names, weights, strict=True):
+        if not _is_positive(weight):
+            raise UsageError(f"the weight of {shown(name)} must be a positive number, such as 0.7, got {weight!r}")
+    if not _is_positive(max_epochs) or max_epochs > EPOCHS_MAX:
+        raise UsageError(f"max_epochs out of range: {max_epochs!r}: write a positive number up to {EPOCHS_MAX:,}")
+    distinct = [name if names.count(name) == 1 else f"{name}#{number}" for number, name in enumerate(names, 1)]
+    name = "" if tokenizer is None else tokenizer_name(tokenizer)
+    return Mix(
+        seed, tuple(distinct), tuple(map(float, weights)), count_of("tokens", tokens), float(max_epochs),
+        field_of(field), name, vocabulary_of(name).digest if name else "",
+    )  # fmt: skip
+
+
+def _is_positive(number: object) -> bool:
+    return isinstance(number, int | float) and not isinstance(number, bool) and 0 < number < math.inf
+
+
+def planned_mix(step: Mix, end: Write | Stats, forms: Sequence[RowForm]) -> Mix:
+    """Returns the step with the tokenizer of the shards, if it has none; raises ``UsageError`` if it cannot run."""
+    formats = sorted({file_format(form).title for form in forms})
+    if len(formats) > 1:
+        how = "convert them to one format with mrcore convert"
+        raise UsageError(f"the sources of a mix are {' and '.join(formats)}: {how}")
+    if not isinstance(end, Tokenize):
+        if not step.tokenizer:
+            raise UsageError("a mix counts tokens: name a tokenizer with --tokenizer (tokenizer=)")
+        return step
+    if step.digest not in ("", end.digest) or step.field != end.field:
+        raise UsageError("write_tokens() reuses the ids of mix(): give both the same tokenizer and field")
+    return msgspec.structs.replace(step, tokenizer=end.tokenizer, digest=end.digest)
+
+
+def _hashes(scan: Scan, step: Mix) -> list[int]:
+    """Returns the numbers by which the documents of the batch fill the rest. One more than each still has 64 bits."""
+    salt = xxh3_64_intdigest(b"mix %d %d" % (step.seed, scan.span.document))
+    return [key >> 1 for key in scan.batch.shuffle_keys(salt)]
+
+
+def count_tokens(scan: Scan) -> None:
+    """Runs a task of the counting pass. It sends the length of each document, under its hash, to its source."""
+    task = scan.task
+    step: Mix = task.step
+    encoder = BatchEncoder(scan)
+    added = added_tokens(task.job)
+    counts = task.summary.counts
+    for _ in scan.batches():
+        encoded = encoder.encode_batch(step.field)
+        send_counts(scan, encoded, encoder.width, with_ids=isinstance(task.job.end, Tokenize))
+        for key, ids in zip(_hashes(scan, step), encoded, strict=True):
+            if ids:
+                tokens = len(ids) // encoder.width + added
+                send(task.writer, FIRST + task.arguments.source, key, COUNT.pack(tokens))
+                counts["documents"] = counts.get("documents", 0) + 1
+                counts["tokens"] = counts.get("tokens", 0) + tokens
+
+
+def fill_rest(task: Task) -> None:
+    """Runs the task of a source. Its sizes are the hash at which the rest ends, its documents and its tokens."""
+    wanted = task.arguments.numbers[task.spec.task]
+    end = 0
+    documents = 0
+    tokens = 0
+    for key, length in task.records("runs"):
+        if tokens >= wanted and int.from_bytes(key) >= end:  # documents with equal hashes are taken together
+            break
+        end = int.from_bytes(key) + 1
+        documents += 1
+        tokens += COUNT.unpack(length)[0]
+    task.found["sizes"] = (end, documents, tokens)
+
+
+def _plan_of_source(scan: Scan) -> tuple[int, int]:
+    arguments = scan.task.arguments
+    return arguments.epochs[2 * arguments.source], arguments.epochs[2 * arguments.source + 1]
+
+
+def remove_untaken(scan: Scan, step: Mix) -> None:
+    """Removes the documents of the batch that are in no epoch."""
+    whole_epochs, end = _plan_of_source(scan)
+    if not whole_epochs:
+        _remove_from(scan, step, end)
+
+
+def _remove_from(scan: Scan, step: Mix, end: int) -> None:
+    reasons = scan.batch.reasons
+    for index, key in enumerate(_hashes(scan, step)):
+        if key >= end and reasons[index] is None:
+            reasons[index] = NOT_TAKEN
+
+
+def scatter_epochs(scan: Scan) -> None:
+    """Runs a task of the pass that sends each document, or its ids, once for each of its epochs."""
+    step: Mix = scan.task.step
+    whole_epochs, end = _plan_of_source(scan)
+    for _ in scan.batches():
+        reasons_of_batch = list(scan.batch.reasons)
+        encoded = [record and record[COUNT.size :] for record in scan.counted]
+        for epoch in range(whole_epochs + 1):
+            if epoch == whole_epochs:
+                _remove_from(scan, step, end)
+            if isinstance(scan.task.job.end, Tokenize):
+                scatter_ids(scan, encoded, epoch)
+            else:
+                scan.scatter(epoch)
+        scan.batch.reasons[:] = reasons_of_batch

@@ -1,0 +1,269 @@
+"""``score``: calls a model of the user's with batches of texts, in a pass of its own.
+
+Padding can change the floats of a neural model, so a batch must not depend on where tasks end. It ends when it is full,
+and at each frame of the input, where alone a task may begin. The pass sends each score, in JSON, to the task with the
+same number in later passes.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import types
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+
+from mrcore.config import parse_size
+from mrcore.corpus.added_columns import add_column, check_new
+from mrcore.corpus.digests import file_digest
+from mrcore.corpus.steps import Score, field_of, limit_of, name_of
+from mrcore.corpus.task import OWN
+from mrcore.engine.operators.task_plan import TaskPlan, read_plan
+from mrcore.engine.operators.user_functions import PythonFunction, UserObject
+from mrcore.engine.python.user_code import UserCode, shown_value
+from mrcore.errors import UsageError, UserCodeError, shown
+from mrcore.kernels.corpus.documents import send
+from mrcore.plan.options import check_number
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+
+    from mrcore.corpus.scan import Scan
+
+DEFAULT_COLUMN = "score"
+LIMITED_KEY = "score"  # of a dict, to which min and max apply
+BATCH_MAX = 1 << 20
+MEMBERS_MAX = 4096  # different keys in the dicts of a model, which become the fields of a struct in tables
+_NUMBER = ""  # among the members of a model's results: it has returned a number
+_TYPES = {bool: "bool", int: "float", float: "float", str: "string"}
+
+
+class UserModel:
+    """A class or function of the user's with its arguments. Its repr is its name, since arguments may be secret."""
+
+    def __init__(self, definition: Callable[..., Any], arguments: tuple[Any, ...]) -> None:
+        self._name = str(UserObject(definition))
+        self.task_plan = TaskPlan((PythonFunction("score", UserObject((definition, arguments))),))
+
+    def __repr__(self) -> str:
+        return self._name
+
+
+def is_model(value: object) -> bool:
+    """Whether a value of a file may be its model: a class whose objects can be called, or else a public function."""
+    if isinstance(value, type):
+        return "__call__" in dir(value)
+    return isinstance(value, types.FunctionType) and not value.__name__.startswith("_") and not any(
+        isinstance(other, type) and other.__module__ == value.__module__ and is_model(other)
+        for other in value.__globals__.values()
+    )
+
+
+def score_step(
+    model: object, arguments: object, field: object, column: str | None, limits: tuple[object, object],
+    version: object, batch_size: int, memory: int | str | None,
+) -> Score:  # fmt: skip
+    """Returns the step for the arguments of :meth:`mrcore.Dataset.score`, or raises ``UsageError``."""
+    if not callable(model):
+        raise UsageError(f"score() needs a class or a function, got {type(model).__name__}: fastText has classify()")
+    if isinstance(model, type) and "__call__" not in dir(model):
+        how = "give it a method __call__(self, texts) that returns a score for each text"
+        raise UsageError(f"the objects of {model.__name__} cannot be called: {how}")
+    if not isinstance(arguments, tuple | list):
+        raise UsageError(f"args must be a tuple, got {type(arguments).__name__}: write args=(value,)")
+    least = limit_of("min", limits[0])
+    most = limit_of("max", limits[1])
+    if least is not None and most is not None and least > most:
+        raise UsageError(f"min is above max, so nothing would be kept: {least} and {most}: swap them")
+    column = name_of("column", column, is_optional=True)
+    if not column and least is None and most is None:  # else the step would have no effect
+        column = DEFAULT_COLUMN
+    check_number("batch_size", batch_size, 1, BATCH_MAX)
+    reserved = parse_size(memory) if isinstance(memory, str) else memory or 0
+    check_number("memory", reserved, 0, 1 << 62)
+    paths = [os.fsdecode(value) for value in arguments if isinstance(value, str | os.PathLike)]
+    return Score(
+        UserModel(model, tuple(arguments)), field_of(field), column, least, most,
+        "" if version is None else str(version), batch_size, reserved,
+        tuple([file_digest(path) for path in paths if os.path.isfile(path)]),
+    )  # fmt: skip
+
+
+def with_members(step: Score, of_tasks: Iterable[Iterable[tuple[str, str]]]) -> Score:
+    """Returns the step with the keys of the dicts that its tasks have got, and their types.
+
+    Raises:
+        UserCodeError: the model has returned both numbers and dicts, or too many different keys.
+    """
+    kinds: dict[str, str] = {}
+    for members in of_tasks:
+        for name, kind in members:
+            kinds[name] = kind if kinds.get(name, kind) == kind else "json"
+    _check_members(step, kinds)
+    has_dicts = bool(kinds) and _NUMBER not in kinds
+    return msgspec.structs.replace(step, members=tuple(sorted(kinds.items())) if has_dicts else None)
+
+
+def _check_members(step: Score, kinds: Mapping[str, str]) -> None:
+    if _NUMBER in kinds and len(kinds) > 1:
+        raise UserCodeError("the model of score() has returned both numbers and dicts: return one kind, or None")
+    if len(kinds) > MEMBERS_MAX:
+        how = "return the same keys for all texts"
+        raise UserCodeError(f"the model of score() has returned dicts with over {MEMBERS_MAX:,} different keys: {how}")
+
+
+def score_documents(scan: Scan) -> None:
+    """Runs a task of the model's pass."""
+    _Scorer(scan, scan.task.step).run()
+
+
+class _Scorer:
+    def __init__(self, scan: Scan, step: Score) -> None:
+        self._scan = scan
+        self._step = step
+        self._texts: list[str] = []  # of the next batch
+        self._positions: list[int] = []
+        self._first_place = ""
+        self._types: dict[str, str] = {}
+        code = scan.task.spec.code
+        assert code is not None
+        self._name, self._call = scan.task.model((code.name, code.check), self._make)
+
+    def _make(self) -> tuple[str, Callable[[list[str]], Any]]:
+        env = self._scan.task.env
+        code = self._scan.task.spec.code
+        assert code is not None
+        (operator,) = read_plan(code, env.file(code.name), env.definitions).operators
+        assert isinstance(operator, PythonFunction)
+        definition, arguments = operator.function.value
+        name = str(UserObject(definition))
+        env.contain(msgspec.structs.replace(code, ceiling=code.ceiling and code.ceiling + self._step.memory))
+        if not isinstance(definition, type):
+            return name, lambda texts: definition(texts, *arguments)
+        with UserCode(lambda: f"while {name} was made"):
+            return name, definition(*arguments)
+
+    def run(self) -> None:
+        """Scores all documents that are kept so far."""
+        scan = self._scan
+        for batches in scan.spans():
+            frame = -1
+            for _ in batches:
+                check_new(scan, self._step)
+                if scan.reader.frame != frame:
+                    frame = scan.reader.frame
+                    self._flush()
+                self._add_batch()
+            self._flush()
+        scan.task.summary.members = sorted(self._types.items())
+
+    def _add_batch(self) -> None:
+        scan = self._scan
+        unit = "byte" if scan.reader.unit == "line" else "row"
+        for position, place, text in zip(scan.batch.positions, scan.batch.places, scan.batch.strings(), strict=True):
+            if text is None:
+                continue
+            if not self._texts:
+                self._first_place = f"{shown(scan.span.path)}, {unit} {place + (unit == 'row')}"
+            self._texts.append(text)
+            self._positions.append(position)
+            if len(self._texts) == self._step.batch_size:
+                self._flush()
+
+    def _where(self) -> str:
+        return f"the batch of {len(self._positions):,} texts from {self._first_place}"
+
+    def _flush(self) -> None:
+        if not self._texts:
+            return
+        with UserCode(self._where):
+            returned = _plain(self._call(self._texts))
+            is_sequence = hasattr(returned, "__iter__") and not isinstance(returned, str | bytes | Mapping)
+            scores = list(map(_plain, returned)) if is_sequence else None
+        how = "take a list of texts, and return a list with a number or a dict for each"
+        if scores is None:
+            raise UserCodeError(f"{self._name} returned {shown_value(returned)[:60]}: {self._where()}: {how}")
+        if len(scores) != len(self._positions):
+            raise UserCodeError(f"{self._name} returned {len(scores):,} scores: {self._where()}: {how}")
+        task = self._scan.task
+        for position, score in zip(self._positions, scores, strict=True):
+            send(task.writer, OWN, position, self._encoded(score))
+        self._texts = []  # not cleared, because the model may keep the list
+        self._positions = []
+        _check_members(self._step, self._types)
+        task.env.progress(0)
+
+    def _encoded(self, score: Any) -> bytes:
+        """Returns a score in JSON, and notes its type."""
+        if isinstance(score, int | float):
+            if isinstance(score, float) and not math.isfinite(score):
+                raise self._refusal(score, "return a finite number, or None for a text without a score")
+            self._types[_NUMBER] = "float"
+            return msgspec.json.encode(score)
+        if score is None:
+            return b"null"
+        if not isinstance(score, Mapping):
+            raise self._refusal(score, "return a number or a dict for each text")
+        members = {key: _plain(value) for key, value in score.items()}
+        is_limited = self._step.min is not None or self._step.max is not None
+        if is_limited and not isinstance(members.get(LIMITED_KEY, ""), int | float | None):
+            raise self._refusal(score, f"min and max apply to a number under the key {LIMITED_KEY!r}: add that key")
+        for key, value in members.items():
+            if not isinstance(key, str) or not key:
+                raise self._refusal(score, "its keys must be names")
+            if value is not None:
+                kind = _TYPES.get(type(value), "json")
+                self._types[key] = kind if self._types.get(key, kind) == kind else "json"
+        try:
+            return msgspec.json.encode(members, enc_hook=_to_list)
+        except (TypeError, ValueError, RecursionError):
+            raise self._refusal(score, "return only values that JSON can hold") from None
+
+    def _refusal(self, score: object, remedy: str) -> UserCodeError:
+        return UserCodeError(f"{self._name} returned the score {shown_value(score)[:80]}: {self._where()}: {remedy}")
+
+
+def _plain(value: Any) -> Any:
+    """Returns an array, a tensor or a scalar of NumPy as Python's own values."""
+    return value.tolist() if hasattr(value, "tolist") else value
+
+
+def _to_list(value: Any) -> Any:
+    if not hasattr(value, "tolist"):
+        raise TypeError(type(value).__name__)
+    return value.tolist()
+
+
+def by_scores(scan: Scan, number: int, step: Score) -> Callable[[], None]:
+    """Returns the filter of the later passes."""
+    batch = scan.batch
+    records = scan.task.records(f"scores {number}")
+
+    def apply() -> None:
+        scores = batch.receive(records)
+        if step.min is not None or step.max is not None:
+            _remove_outside(scores, batch.reasons, step)
+        if step.column:
+            add_column(scan, step.column, scores)
+
+    return apply
+
+
+def _remove_outside(scores: Sequence[bytes | None], reasons: list[bytes | None], step: Score) -> None:
+    for index, written in enumerate(scores):
+        if written is None or reasons[index] is not None:
+            continue
+        score = msgspec.json.decode(written)
+        if isinstance(score, dict):
+            score = score[LIMITED_KEY]
+        if step.min is not None and (score is None or score < step.min):
+            limit = step.min
+        elif step.max is not None and (score is None or score > step.max):
+            limit = step.max
+        else:
+            continue
+        value = b"null" if score is None else b"%r" % +score  # a bool becomes a number
+        reasons[index] = b',"rule":"score","value":%b,"limit":%r' % (value, limit)

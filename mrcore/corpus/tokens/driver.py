@@ -1,0 +1,90 @@
+"""The driver's side of token shards: it runs the tasks of :mod:`mrcore.corpus.tokens.shards` on a pass's output."""
+
+from __future__ import annotations
+
+import array
+import bisect
+import itertools
+
+from mrcore.corpus.passes import read_of
+from mrcore.corpus.task import FIRST
+from mrcore.corpus.tokens.shards import LENGTHS, STREAMS
+from mrcore.engine.needs import WHOLE
+from mrcore.engine.spec import PartWrite
+from mrcore.errors import InputError, UsageError, shown
+from mrcore.formats.text.token_ids import vocabulary_of
+from mrcore.notes import note
+from mrcore.storage.outputs.partfile import read_part
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.corpus.passes import Passes, Read, Results
+    from mrcore.corpus.steps import Tokenize
+
+    Offset = tuple[int, int]  # how many documents and how many tokens are before a place in the final order
+
+SHARDS_MAX = 100_000  # their four files each must fit into a manifest
+
+
+def shared_tokenizer(passes: Passes) -> Read:
+    """Returns the input by which tasks read the job's tokenizer.
+
+    Raises:
+        InputError: it is no longer the one with which the job was planned.
+    """
+    job = passes.job
+    vocabulary = vocabulary_of(job.tokenizer)
+    if any(getattr(step, "digest", "") not in ("", vocabulary.digest) for step in (job.shuffle, job.end)):
+        raise InputError(f"the tokenizer has changed since the job was made: {shown(job.tokenizer)}: make it again")
+    return passes.share("tokenizer", vocabulary.definition)
+
+
+def write_shards(passes: Passes, step: Tokenize, scattered: Results) -> None:
+    """Writes the shards of the documents that a pass has sent to their partitions, and adds them to the report."""
+    places = passes.share_places()
+    reads = [[*runs, places] for runs in passes.each_partition(scattered, FIRST)]
+    ordered = passes.reduce("order", reads, passes.runs(STREAMS))
+    starts: list[Offset] = [(0, 0)]  # of each partition, and the end of the last
+    for result in ordered:
+        starts.append((starts[-1][0] + result.sizes[0], starts[-1][1] + result.sizes[1]))
+    documents, tokens = starts[-1]
+    bounds = [(0, 0), *_ends_of_full_shards(passes, step, ordered, starts[-1])]
+    if bounds[-1] != starts[-1]:
+        bounds.append(starts[-1])
+    shards = list(itertools.pairwise(bounds))
+
+    def partition_of(shard: int) -> int:
+        return bisect.bisect_right(starts, shards[shard][0]) - 1
+
+    tasks = []
+    for partition, group in itertools.groupby(range(len(shards)), partition_of):
+        numbers = list(group)
+        behind = bisect.bisect_left(starts, shards[numbers[-1]][1])
+        skipped = [own - before for own, before in zip(shards[numbers[0]][0], starts[partition], strict=True)]
+        counts = [shards[number][1][0] - shards[number][0][0] for number in numbers]
+        tasks.append(([read_of("runs", ordered[partition:behind], WHOLE)], (numbers[0], *skipped, *counts)))
+    passes.write_named("shards", [reads for reads, _ in tasks], lambda task: passes.arguments(numbers=tasks[task][1]))
+    if not documents:
+        note("no document is kept, so there is no shard")
+    passes.report.add_section("tokens", {
+        "tokenizer": step.tokenizer, "digest": step.digest, "format": step.to, "dtype": step.dtype,
+        "bos": _token_of(step.bos), "eos": _token_of(step.eos), "documents": documents, "tokens": tokens,
+        "shards": len(shards),
+    })  # fmt: skip
+
+
+def _token_of(token: tuple[str, int] | None) -> dict[str, object] | None:
+    return None if token is None else {"token": token[0], "id": token[1]}
+
+
+def _ends_of_full_shards(passes: Passes, step: Tokenize, ordered: Results, total: Offset) -> list[Offset]:
+    documents, tokens = total
+    if step.single or tokens <= step.shard_tokens:
+        return []
+    if min(documents, tokens // step.shard_tokens) >= SHARDS_MAX:
+        how = f"raise --shard-tokens (shard_tokens=) to {tokens // (SHARDS_MAX - 1) + 1} or more"
+        raise UsageError(f"{tokens:,} tokens would make more than {SHARDS_MAX:,} shards: {how}")
+    (cut,) = passes.reduce("cut", [[read_of("runs", ordered, LENGTHS)]], PartWrite())
+    passes.steps.executor.fetch([cut.output])
+    numbers = array.array("q", read_part(cut.output, cut.bytes_out, cut.check))
+    return list(zip(numbers[::2], numbers[1::2], strict=True))

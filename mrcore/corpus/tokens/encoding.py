@@ -1,0 +1,142 @@
+"""The pass that tokenizes, which is the only one that calls the tokenizer for kept documents.
+
+It sends each document to its place in the final order, under its shuffle key or else its position::
+
+    document := position:u64 id-size:u32 ids-size:u64 id ids          little-endian; the id is in JSON
+
+A mix knows only after this pass which documents it takes, and the page needs their lengths. For these the pass sends a
+record to the task with the same number in later passes::
+
+    counted := tokens:u32 ids                                         the ids only if a mix is to reuse them
+"""
+
+from __future__ import annotations
+
+import struct
+
+from mrcore.config import show_size
+from mrcore.corpus.steps import TOKENIZER_BYTES, Mix, Tokenize
+from mrcore.corpus.task import FIRST, OWN
+from mrcore.corpus.tokens.layouts import DTYPES
+from mrcore.errors import BudgetError
+from mrcore.formats.text.token_ids import TokenEncoder
+from mrcore.kernels.corpus.documents import send
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.corpus.job import CorpusJob
+    from mrcore.corpus.scan import Scan
+    from mrcore.corpus.task import Totals
+
+DOCUMENT = struct.Struct("<QIQ")
+COUNT = struct.Struct("<I")
+NO_TOKENS = b',"rule":"no_tokens"'
+BYTES_PER_CHARACTER = 24  # that the tokenizer may take for a document
+
+
+def width_of(job: CorpusJob) -> int:
+    """Returns the bytes of an id."""
+    return DTYPES[job.end.dtype].width if isinstance(job.end, Tokenize) else 4
+
+
+def added_tokens(job: CorpusJob) -> int:
+    """Returns how many tokens the output adds to each document."""
+    return (job.end.bos is not None) + (job.end.eos is not None) if isinstance(job.end, Tokenize) else 0
+
+
+class BatchEncoder:
+    """Tokenizes the texts of a scan, with the tokenizer that the worker keeps."""
+
+    def __init__(self, scan: Scan) -> None:
+        task = scan.task
+        self._scan = scan
+        self.width = width_of(task.job)
+        self._longest = (task.memory // 2 + TOKENIZER_BYTES // 2) // BYTES_PER_CHARACTER
+        name = task.reads["tokenizer"][0][0]
+        self._encode = task.model(name, lambda: TokenEncoder(task.sealed("tokenizer"), self.width)).encode
+
+    def encode(self, index: int, text: str) -> bytes:
+        """Returns the ids of a text of the batch.
+
+        Raises:
+            BudgetError: the text is too long for the task's memory.
+        """
+        if len(text) > self._longest:
+            needed = show_size(2 * BYTES_PER_CHARACTER * len(text) + TOKENIZER_BYTES)
+            what = f"not enough memory to tokenize a document of {len(text):,} characters"
+            how = f"raise --memory to {needed} for each worker, or lower -j"
+            raise BudgetError(f"{what}: {self._scan.reader.place(index)}: {how}")
+        return self._encode(text)
+
+    def encode_batch(self, field: str) -> list[bytes | None]:
+        """Returns the ids of each document that is kept so far, and removes those that have none."""
+        self._scan.decode(field)
+        batch = self._scan.batch
+        encoded = [None if text is None else self.encode(index, text) for index, text in enumerate(batch.strings())]
+        for index, ids in enumerate(encoded):
+            if ids == b"":
+                batch.reasons[index] = NO_TOKENS
+        return encoded
+
+
+def tokenize(scan: Scan) -> None:
+    """Runs a task of the pass, for a job without a mix."""
+    task = scan.task
+    job = task.job
+    assert isinstance(job.end, Tokenize) and not isinstance(job.shuffle, Mix)
+    encoder = BatchEncoder(scan)
+    totals: Totals = {}
+    for _ in scan.batches():
+        encoded = encoder.encode_batch(job.end.field)
+        if job.html:
+            send_counts(scan, encoded, encoder.width, with_ids=False)
+        scatter_ids(scan, encoded, epoch=0)
+        scan.batch.account(totals, None)
+    task.summary.add_totals(totals)
+
+
+def send_counts(scan: Scan, encoded: Sequence[bytes | None], width: int, *, with_ids: bool) -> None:
+    """Tells later passes how many tokens each document has."""
+    for position, ids in zip(scan.batch.positions, encoded, strict=True):
+        if ids is not None:
+            send(scan.task.writer, OWN, position, COUNT.pack(len(ids) // width) + (ids if with_ids else b""))
+
+
+def by_counts(scan: Scan) -> Callable[[], None]:
+    """Returns the filter that gives the scan what :func:`send_counts` has sent, and removes what the output lacks."""
+    batch = scan.batch
+    records = scan.task.records("counts")
+    mix = scan.task.job.shuffle
+
+    def apply() -> None:
+        scan.counted = batch.receive(records)
+        for index, record in enumerate(scan.counted):
+            if record is not None and batch.reasons[index] is None and not COUNT.unpack_from(record)[0]:
+                batch.reasons[index] = NO_TOKENS
+        if isinstance(mix, Mix):
+            from mrcore.corpus.mixing import remove_untaken
+
+            remove_untaken(scan, mix)
+
+    return apply
+
+
+def scatter_ids(scan: Scan, encoded: Sequence[bytes | None], epoch: int) -> None:
+    """Sends the documents that are kept to the partitions from ``FIRST`` on, which follow each other in the output."""
+    task = scan.task
+    batch = scan.batch
+    writer = task.writer
+    partitions = task.arguments.partitions
+    positions = batch.positions
+    if task.job.shuffle is None:
+        keys = positions
+        targets = [FIRST + task.spec.task * partitions // task.arguments.tasks] * batch.count
+    else:
+        keys = batch.shuffle_keys(scan.shuffle_salt(epoch))
+        targets = [FIRST + (key * partitions >> 64) for key in keys]
+    documents = zip(batch.reasons, targets, keys, positions, batch.column(0), encoded, strict=True)
+    for reason, target, key, position, written_id, ids in documents:
+        if reason is None and ids is not None:
+            send(writer, target, key, DOCUMENT.pack(position, len(written_id), len(ids)) + written_id + ids)

@@ -1,0 +1,113 @@
+"""Checks the options of ``tokenize`` against the tokenizer, and chooses the type of the ids and the end token."""
+
+from __future__ import annotations
+
+import os
+
+import msgspec
+
+from mrcore.corpus.planning import curated
+from mrcore.corpus.steps import Mix, Shuffle, Tokenize, check_choice, count_of, field_of
+from mrcore.corpus.tokens.layouts import DTYPES, LAYOUTS
+from mrcore.errors import UsageError, shown
+from mrcore.formats.text.token_counts import tokenizer_name
+from mrcore.formats.text.token_ids import CONFIG, configured_token, vocabulary_of
+from mrcore.plan.nodes import Curate
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.corpus.steps import Write
+    from mrcore.formats.text.token_ids import Vocabulary
+    from mrcore.plan.nodes import Node
+
+SHARD_TOKENS = 1 << 30
+_LIKELY_EOS = ("<|endoftext|>", "<|end_of_text|>", "</s>", "<eos>", "[SEP]")
+
+
+def names_token_file(path: bytes) -> bool:
+    """Whether an output is one file of ids, as in ``train.bin``."""
+    return path.lower().endswith((b".bin", b".npy")) and not os.path.isdir(path)
+
+
+def tokens_plan(
+    documents: Node, output: Write, tokenizer: object, field: object, seed: int | None, to: str | None, dtype: object,
+    around: tuple[object, object], shard_tokens: object,
+) -> tuple[Node, Tokenize]:  # fmt: skip
+    """Returns the documents in their order and the end, for the arguments of :meth:`mrcore.Dataset.write_tokens`.
+
+    Args:
+        output: has the options that all corpus outputs have.
+        around: the start token and the end token.
+
+    Raises:
+        UsageError: an option is wrong, or does not fit the tokenizer.
+        InputError: the tokenizer cannot be loaded.
+    """
+    last = documents.step if isinstance(documents, Curate) else None
+    if seed is not None and isinstance(last, Shuffle):
+        raise UsageError(f"{last.name}() has shuffled the documents already: give it the seed, and omit seed= here")
+    if seed is not None:
+        documents = curated(documents, Shuffle(seed), None)
+    if isinstance(last, Mix):
+        tokenizer = tokenizer or last.tokenizer or None
+        field = field or last.field
+    bos, eos = around
+    if tokenizer is None:
+        raise UsageError("no tokenizer: name a tokenizer.json or a model of the Hub with --tokenizer (tokenizer=)")
+    to = to or ("npy" if output.single else "megatron")
+    check_choice("to", to, tuple(LAYOUTS))
+    if output.single and (to != "npy" or shard_tokens is not None or output.compression):
+        what = f"{to} needs an index beside its tokens" if to != "npy" else "one file of ids has only the ids"
+        raise UsageError(f"{what}: name a directory, or write a single file with --to npy (to='npy') alone")
+    name = tokenizer_name(tokenizer)
+    vocabulary = vocabulary_of(name)
+    if eos is None or eos is True:
+        eos = _configured(name, vocabulary, "eos")
+    if bos is True:
+        bos = _configured(name, vocabulary, "bos")
+    common = msgspec.structs.asdict(msgspec.structs.replace(output, tokenizer=name, compression=""))
+    return documents, Tokenize(
+        **common, digest=vocabulary.digest,
+        field=field_of("text" if field is None else field), to=to, dtype=_dtype(dtype, to, vocabulary.entries),
+        bos=_token("bos", bos, name, vocabulary), eos=_token("eos", eos, name, vocabulary),
+        shard_tokens=SHARD_TOKENS if shard_tokens is None else count_of("shard_tokens", shard_tokens),
+    )  # fmt: skip
+
+
+def _configured(name: str, vocabulary: Vocabulary, what: str) -> str:
+    token = configured_token(name, f"{what}_token")
+    if token is not None:
+        return token
+    if what == "bos":
+        raise UsageError(f"no start token: {shown(name)} has none in a {CONFIG}: name it with --bos TOKEN (bos=)")
+    likely = next((token for token in _LIKELY_EOS if token in vocabulary.ids), None)
+    option = "--eos TOKEN" if likely is None else f"--eos '{likely}'"
+    how = f"name it with {option} (eos=), or write none with --no-eos (eos=False)"
+    raise UsageError(f"no end token: {shown(name)} has none in a {CONFIG}: {how}")
+
+
+def _token(what: str, given: object, name: str, vocabulary: Vocabulary) -> tuple[str, int] | None:
+    """Returns a token and its id, of which the user has given one."""
+    if given is None or given is False:
+        return None
+    if isinstance(given, str) and given in vocabulary.ids:
+        return given, vocabulary.ids[given]
+    for token, number in vocabulary.ids.items() if isinstance(given, int) else ():
+        if number == given:
+            return token, number
+    added = [token["content"] for token in msgspec.json.decode(vocabulary.definition).get("added_tokens") or ()]
+    how = f"it has {shown(', '.join(added[:6]))}" if added else "name a token of its vocabulary"
+    raise UsageError(f"{what} is no token of the tokenizer: {given!r}: {shown(name)}: {how}")
+
+
+def _dtype(given: object, to: str, entries: int) -> str:
+    layout = LAYOUTS[to]
+    if given is None:
+        return "uint16" if entries <= layout.narrow_entries else layout.wide
+    name = getattr(given, "__name__", None) or str(given)  # also of NumPy's types
+    if name not in ("uint16", layout.wide):
+        raise UsageError(f"dtype cannot be {name!r} for {to}: write uint16 or {layout.wide}")
+    if entries > DTYPES[name].entries:
+        what = f"{name} is too small for a tokenizer with {entries:,} entries"
+        raise UsageError(f"{what}: write --dtype {layout.wide} (dtype=), or omit it")
+    return name

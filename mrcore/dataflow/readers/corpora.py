@@ -1,0 +1,84 @@
+"""The functions that begin a chain of corpus steps with something else than records: WARC, whole files, a mix."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from mrcore.dataflow.arguments import Path, paths_of
+from mrcore.dataflow.dataset import Dataset
+from mrcore.errors import UsageError, short_tracebacks
+from mrcore.plan import nodes
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+
+@short_tracebacks
+def read_warc(paths: Path | Iterable[Path], *, all_files: bool = False) -> Dataset[dict[str, Any]]:
+    """Reads the documents of WET and WARC files as rows of ``id``, ``url``, ``date`` and ``text``.
+
+    >>> mr.read_warc("crawl/").quality("gopher").write_like("good/")
+
+    The text of a web page is its main content, for which WARC files need the extra ``html``. Responses are removed
+    by the rules ``http_status``, ``not_html`` and ``no_text``. Malformed records follow the executor's ``skip_bad``.
+
+    Args:
+        all_files: as for :func:`read_text`.
+    """
+    from mrcore.corpus.sources import extracted
+
+    return Dataset(extracted(paths_of(paths), "warc", all_files=all_files))
+
+
+@short_tracebacks
+def read_documents(paths: Path | Iterable[Path], *, all_files: bool = False) -> Dataset[dict[str, Any]]:
+    """Reads each file as one row of ``id`` and ``text``. The id is its path below the folder that is named.
+
+    >>> mr.read_documents("books/**/*.txt").dedup(near=0.8).write_like("unique/")
+
+    A file that is not UTF-8, or has more than 128 MiB, follows the executor's ``skip_bad``.
+
+    Args:
+        all_files: as for :func:`read_text`.
+    """
+    from mrcore.corpus.sources import extracted
+
+    return Dataset(extracted(paths_of(paths), "files", all_files=all_files))
+
+
+@short_tracebacks
+def mix(
+    sources: Mapping[Any, float] | Sequence[Any], weights: Sequence[float] | None = None, *, tokens: int | str,
+    tokenizer: Path | None = None, max_epochs: float = 4, seed: int = 0, field: str | Sequence[str] = "text",
+) -> Dataset[Any]:  # fmt: skip
+    """Takes a share of a token budget from each source, and shuffles the documents.
+
+    >>> mr.mix({"web/": 0.7, "code/": 0.3}, tokens="10B").write_tokens("shards/", "openai-community/gpt2")
+
+    A source is repeated for whole epochs, and a seeded sample fills the rest of its share, to within one document.
+    For shards, the budget includes the start and end tokens.
+
+    Args:
+        sources: paths or datasets, in one format; or a dict from these to their weights.
+        weights: one for each source. Only their ratios count.
+        tokens: the budget, such as ``500M`` or ``10B``.
+        tokenizer: see :meth:`Dataset.write_tokens`, which may name it instead.
+        max_epochs: a source that would be repeated more often is an error.
+    """
+    from mrcore.corpus.mixing import mix_step
+    from mrcore.corpus.planning import curated
+    from mrcore.corpus.sources import documents_in, source_name
+
+    if isinstance(sources, Mapping) and weights is None:
+        weights = list(sources.values())
+    elif not isinstance(sources, list | tuple) or not isinstance(weights, list | tuple):
+        raise UsageError("mix() needs sources with weights: write mix({'a/': 0.7, 'b/': 0.3}) or mix([a, b], [7, 3])")
+    plans = [
+        source.plan if isinstance(source, Dataset) else documents_in(paths_of(source), None, None) for source in sources
+    ]
+    if not all(plan.is_bounded for plan in plans):
+        raise UsageError("mix() needs all documents, which a stream never has: read the files without follow=True")
+    step = mix_step(list(map(source_name, plans)), weights, tokens, tokenizer, max_epochs, seed, field)
+    return Dataset(curated(nodes.Mixture(tuple(plans)), step, None))

@@ -1,0 +1,141 @@
+"""Turns texts into the packed token ids of a language model, with the library ``tokenizers``.
+
+Text that spells a special token stays text, so a document cannot forge the boundary between two documents.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+import re
+from typing import Any
+
+import msgspec
+
+from mrcore.errors import InputError, shown
+from mrcore.formats.text.token_counts import compiled_tokenizer, definition_of, digest_of
+from mrcore.kernels.corpus.token_ids import TokenPacker
+from mrcore.tuples import NamedTuple
+
+CONFIG = "tokenizer_config.json"
+_BYTE_TOKEN = re.compile(r"<0x[0-9A-F]{2}>")  # stands for a byte of ordinary text, even if it is flagged as special
+_UNSPELLABLE = "\uffff\ufffe"  # noncharacters
+
+
+class Vocabulary(NamedTuple):
+    """What the driver knows of a tokenizer.
+
+    Attributes:
+        definition: its JSON.
+        ids: by token, with the added tokens.
+    """
+
+    definition: bytes
+    digest: str
+    ids: dict[str, int]
+
+    @property
+    def entries(self) -> int:
+        """The highest id plus one."""
+        return max(self.ids.values(), default=0) + 1
+
+
+def vocabulary_of(name: str) -> Vocabulary:
+    """Loads a tokenizer by its :func:`mrcore.formats.text.token_counts.tokenizer_name`.
+
+    Raises:
+        InputError: it cannot be loaded.
+        UsageError: the library is missing.
+    """
+    status = os.stat(name) if os.path.isabs(name) and os.path.exists(name) else None
+    return _vocabulary(name, None if status is None else (status.st_size, status.st_ctime_ns, status.st_ino))
+
+
+@functools.lru_cache(maxsize=1)  # a job needs it when it is planned, and when it runs
+def _vocabulary(name: str, state: object) -> Vocabulary:
+    definition = definition_of(name)
+    return Vocabulary(definition, digest_of(definition), _ids_in(msgspec.json.decode(definition)))
+
+
+def _ids_in(parsed: dict[str, Any]) -> dict[str, int]:
+    vocabulary = parsed["model"]["vocab"]
+    if isinstance(vocabulary, list):  # of a Unigram model: tokens with their scores
+        vocabulary = {token: number for number, (token, _) in enumerate(vocabulary)}
+    return {**vocabulary, **{token["content"]: token["id"] for token in parsed.get("added_tokens") or ()}}
+
+
+def configured_token(name: str, key: str) -> str | None:
+    """Returns a token such as ``eos_token`` from the configuration beside a tokenizer; None if that has none.
+
+    Raises:
+        InputError: the configuration cannot be read.
+    """
+    path: str | None = os.path.join(os.path.dirname(name), CONFIG)
+    if not os.path.isabs(name):
+        from mrcore.storage.stores.hub_models import download_file
+
+        path = download_file(name, CONFIG)
+    if path is None or not os.path.exists(path):
+        return None
+    try:
+        with open(path, "rb") as file:
+            import json  # transformers writes Infinity
+
+            token = json.load(file).get(key)
+    except (OSError, ValueError, AttributeError) as error:
+        raise InputError(f"cannot read: {shown(path)}: {error}: fix it, or name the token with --eos (eos=)") from error
+    token = token.get("content") if isinstance(token, dict) else token
+    return token if isinstance(token, str) else None
+
+
+class TokenEncoder:
+    """Encodes texts as little-endian integers of ``width`` bytes, without truncation, padding or added tokens."""
+
+    def __init__(self, definition: bytes, width: int) -> None:
+        self._definition = definition
+        self._width = width
+        self._encode = compiled_tokenizer(definition).encode
+        parsed = msgspec.json.decode(definition)
+        self._entries = max(_ids_in(parsed).values(), default=0) + 1
+        model = parsed["model"]
+        self._special = {
+            token["content"]: token["id"] for token in parsed.get("added_tokens") or ()
+            if token.get("special") and len(token["content"]) > 1 and not _BYTE_TOKEN.fullmatch(token["content"])
+            if token["content"] != model.get("unk_token") and token["id"] != model.get("unk_id")
+        }  # fmt: skip
+        self._pack = TokenPacker(width, self._entries, self._special.values()).pack
+
+    def encode(self, text: str) -> bytes:
+        """Returns the ids of a text."""
+        encoding = self._encode(
+            text, add_special_tokens=False, padding=None, truncation=None, encode_special_tokens=True
+        )
+        packed = self._pack(encoding.ids_dlpack)
+        if packed is None:
+            encode = self._without_special_tokens.encode
+            encoding = encode(text, add_special_tokens=False, padding=None, truncation=None)
+            packed = TokenPacker(self._width, self._entries, ()).pack(encoding.ids_dlpack)
+            assert packed is not None
+        return packed
+
+    @functools.cached_property
+    def _without_special_tokens(self) -> Any:
+        """The tokenizer for texts in which the model itself finds a special token, as T5's finds ``</s>``.
+
+        Special tokens keep their ids, but get names that no text has.
+        """
+        parsed = msgspec.json.decode(self._definition)
+        renamed = {token: f"{_UNSPELLABLE}{number}" for token, number in self._special.items()}
+        model = parsed["model"]
+        if isinstance(model["vocab"], list):
+            model["vocab"] = [[renamed.get(token, token), score] for token, score in model["vocab"]]
+        else:
+            model["vocab"] = {renamed.get(token, token): number for token, number in model["vocab"].items()}
+        if "merges" in model:
+            pairs = [merge.split(" ") if isinstance(merge, str) else merge for merge in model["merges"]]
+            model["merges"] = [pair for pair in pairs if renamed.keys().isdisjoint([*pair, "".join(pair)])]
+        for token in parsed["added_tokens"]:
+            token["content"] = renamed.get(token["content"], token["content"])
+        parsed["post_processor"] = None  # it names special tokens
+        parsed["padding"] = None
+        return compiled_tokenizer(msgspec.json.encode(parsed))
