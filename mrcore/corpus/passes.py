@@ -264,9 +264,9 @@ class Passes(StageTasks):
     def arguments(self, **more: Any) -> bytes:
         """Returns the encoded :class:`Arguments` for the present step, with further fields."""
         run_bytes = max(RUN_LEAST, self._input_bytes // RUNS_AIM)
-        # Models and lists of the user's reach the tasks in files, so here they become None.
+        # Models and lists of the user's reach the tasks in files, so here they become empty strings.
         arguments = Arguments(self.job, self._step, run_bytes=run_bytes, **more)
-        return msgspec.msgpack.encode(arguments, enc_hook=lambda _: None)
+        return msgspec.msgpack.encode(arguments, enc_hook=lambda _: "")
 
     def _own_arguments(self, name: str, task: int) -> dict[str, Any]:
         """Returns the fields of :class:`Arguments` that differ between the tasks of a pass over the corpus."""

@@ -125,6 +125,8 @@ class _Cutter:
         path = self._new_path()
         self.writers[path] = stage
         output = _with_new_columns(files[0], chain)
+        if _is_mix(chain) and columns_of(last) is None and isinstance(output.form, JsonLines):
+            output = nodes.Table(output.paths, output.form, ())  # the sources have different columns
         if _extraction_of(chain):
             return replace(output, paths=table_paths([path], all_files=True), raw=False)
         return replace(output, paths=like(files[0].paths, [path], all_files=True))

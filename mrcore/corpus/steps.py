@@ -232,6 +232,9 @@ class Classify(Step, frozen=True):
     def slowdown(self) -> int:
         return 16
 
+    def __repr__(self) -> str:
+        return f"Classify({self.options})"  # the identity of a job has this text
+
     def __str__(self) -> str:
         return _call("classify", self.model, keep=list(self.keep), min=self.min, label=self.label, column=self.column)
 
@@ -240,7 +243,7 @@ class Score(Step, frozen=True):
     """See :meth:`mrcore.Dataset.score`.
 
     Attributes:
-        model: a :class:`mrcore.corpus.scoring.UserModel`. Tasks get None here, and the model with their code.
+        model: a :class:`mrcore.corpus.scoring.UserModel`. Tasks get the model with their code instead.
         digests: of the files that the model's arguments name.
         members: the names and types of the values in the dicts that the model has returned; None if it has returned
             numbers. The driver sets it after the model's pass.
@@ -268,6 +271,9 @@ class Score(Step, frozen=True):
     @property
     def reserved_bytes(self) -> int:
         return self.memory
+
+    def __repr__(self) -> str:
+        return f"Score({self.options})"  # the identity of a job has this text
 
     def __str__(self) -> str:
         return _call("score", self.model, column=self.column, min=self.min, max=self.max)

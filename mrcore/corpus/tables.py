@@ -13,7 +13,7 @@ from mrcore.corpus.fields import parts_of
 from mrcore.corpus.lines import NO_TEXT, other_field
 from mrcore.corpus.steps import Block, Classify, Decontaminate, Dedup, Quality, Score
 from mrcore.engine.scan.parquet_splits import owned_groups
-from mrcore.errors import InputError, shown
+from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.arrow.arrow_ipc import MAGIC, ArrowFile
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import without_views
@@ -343,10 +343,15 @@ class TableWriter:
             self._schema = self._schema.append(arrow.field(job.mark, _mark_type(job)))
         self._output, kind = _Output(write), "stream" if is_piece else layout.kind
         file = arrow.PythonFile(self._output, mode="w")
+        # The readers of Hive partitions refuse a column that is both in the folder's name and in the file.
+        self._in_folder = self._schema.get_field_index(job.partition_by) if job.partition_by else -1
+        schema = self._schema if self._in_folder < 0 else self._schema.remove(self._in_folder)
+        if self._in_folder >= 0 and not schema.names:
+            raise UsageError(f"{job.partition_by!r} is the only column, so partitions would be empty: omit them")
         if kind in ("file", "stream"):
-            self._file = (arrow.ipc.new_file if kind == "file" else arrow.ipc.new_stream)(file, self._schema)
+            self._file = (arrow.ipc.new_file if kind == "file" else arrow.ipc.new_stream)(file, schema)
         else:
-            self._file = parquet_writer(file, self._schema, {"compression": kind, "write_page_checksum": True})
+            self._file = parquet_writer(file, schema, {"compression": kind, "write_page_checksum": True})
         self._held: list[Any] = []
         self._bytes = self._frame = 0
 
@@ -388,7 +393,7 @@ class TableWriter:
 
     def _write(self, rows: Any) -> None:
         try:
-            self._file.write_batch(rows)
+            self._file.write_batch(rows if self._in_folder < 0 else rows.remove_column(self._in_folder))
         except arrow.ArrowInvalid as error:  # an Arrow file has only one dictionary for a column
             raise InputError(f"cannot write these rows in their format: {error}: convert them to Parquet") from error
 

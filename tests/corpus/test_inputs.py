@@ -14,7 +14,8 @@ WET = b"WARC/1.0\r\nWARC-Type: conversion\r\nContent-Length: 4\r\n\r\npage\r\n\r
 
 
 @pytest.mark.parametrize("words", [
-    "quality --format text renamed.txt", "shuffle renamed.jsonl", "dedup --skip-bad 99 renamed.jsonl", "dedup --format text folder",
+    "quality --format text renamed.txt", "shuffle renamed.jsonl", "dedup --skip-bad 99 renamed.jsonl",
+    "dedup --format text folder",
 ])  # fmt: skip
 def test_warc_is_never_read_as_lines(shell, words):
     os.mkdir("folder")

@@ -7,6 +7,7 @@ import re
 from typing import Any
 
 from mrcore.config import MIB
+from mrcore.corpus.extraction.html_limits import DEPTH_MAX, TOO_DEEP, excess_of
 from mrcore.corpus.extraction.warc_records import CONTENT_MAX, OVERSIZED
 from mrcore.errors import UsageError
 from mrcore.extras import install_advice
@@ -16,8 +17,7 @@ if TYPE_CHECKING:
     from mrcore.corpus.extraction.warc_records import Record
 
 HTML_TYPES = ("text/html", "application/xhtml+xml")
-DEPTH_MAX = 512  # of elements, as in browsers; the time of the extraction grows with the square of the depth
-_TOO_DEEP = ">".join(["*"] * (DEPTH_MAX + 1))  # a CSS selector
+_TOO_DEEP = ">".join(["*"] * (DEPTH_MAX + 1))  # a CSS selector; the extraction takes the square of the depth
 _BYTES_PER_BYTE = 6  # of memory: the body, its str, and the texts in the tree
 _BYTES_PER_TAG = 600
 _HTTP_RECORD = b"WARC/1.1\r\nWARC-Type: response\r\nContent-Type: application/http\r\nContent-Length: %d\r\n\r\n"
@@ -73,15 +73,19 @@ class HtmlExtractor:
             RemovedPage, MalformedPage, PageTooLarge
         """
         body, charset = self._http_body(record) if record.type == b"response" else _resource_body(record)
-        needed = _BYTES_PER_BYTE * len(body) + _BYTES_PER_TAG * (tags := body.count(b"<"))
+        html = self._decoded(body, charset)
+        tags = html.count("<")
+        if excess := excess_of(html, tags):
+            raise MalformedPage(excess, _REMOVE)
+        needed = _BYTES_PER_BYTE * len(body) + _BYTES_PER_TAG * tags
         if needed > self._memory:
             raise PageTooLarge(needed)
         try:
-            tree: Any = self._parse_html(self._decoded(body, charset))
+            tree: Any = self._parse_html(html)
         except ValueError as error:
             raise MalformedPage(f"HTML that cannot be parsed ({error})", _REMOVE) from error
         if tags > DEPTH_MAX and tree.document.query_selector(_TOO_DEEP) is not None:
-            raise MalformedPage(f"HTML whose elements are nested more than {DEPTH_MAX} deep", _REMOVE)
+            raise MalformedPage(TOO_DEEP, _REMOVE)
         text: str = self._extract(tree, main_content=True)
         if not text or text.isspace():
             raise RemovedPage("no_text", None)

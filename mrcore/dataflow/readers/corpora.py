@@ -69,16 +69,28 @@ def mix(
     """
     from mrcore.corpus.mixing import mix_step
     from mrcore.corpus.planning import curated
-    from mrcore.corpus.sources import documents_in, source_name
+    from mrcore.corpus.sources import source_name
 
     if isinstance(sources, Mapping) and weights is None:
         weights = list(sources.values())
     elif not isinstance(sources, list | tuple) or not isinstance(weights, list | tuple):
         raise UsageError("mix() needs sources with weights: write mix({'a/': 0.7, 'b/': 0.3}) or mix([a, b], [7, 3])")
-    plans = [
-        source.plan if isinstance(source, Dataset) else documents_in(paths_of(source), None, None) for source in sources
-    ]
+    plans = [source.plan if isinstance(source, Dataset) else _plan_of_files(source) for source in sources]
     if not all(plan.is_bounded for plan in plans):
         raise UsageError("mix() needs all documents, which a stream never has: read the files without follow=True")
     step = mix_step(list(map(source_name, plans)), weights, tokens, tokenizer, max_epochs, seed, field)
     return Dataset(curated(nodes.Mixture(tuple(plans)), step, None))
+
+
+def _plan_of_files(paths: Path | Iterable[Path]) -> nodes.Node:
+    """Returns the plan of the reader for the format of some files. It infers the columns that later steps may read."""
+    import mrcore
+    from mrcore.corpus.sources import documents_in
+    from mrcore.formats.row_form import file_format
+
+    given = paths_of(paths)
+    files = documents_in(given, None, None)
+    if not isinstance(files, nodes.Table):
+        return files
+    plan: nodes.Node = getattr(mrcore, f"read_{file_format(files.form).method}")(given).plan
+    return plan

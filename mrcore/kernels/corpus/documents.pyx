@@ -658,6 +658,7 @@ cdef class Documents:
         """
         cdef size_t index, count = 0
         cdef bint is_edited
+        cdef mr_string line
         self.out.used = 0
         for index in range(start, min(stop, self.count)):
             if (self.reasons[index] is not None) if marks is None else (marks[index] is None):
@@ -671,7 +672,8 @@ cdef class Documents:
                 self.emit_line(write, index, is_edited, members)
             elif is_edited:
                 self.emit(write, self.text(index).at, self.text(index).size)
-                put_bytes(self.out, b"\n")
+                line = mr_string(self.rows[index].line, self.rows[index].size)
+                put_bytes(self.out, b"\r\n" if line.size > 1 and line.at[line.size - 2] == ord("\r") else b"\n")
             else:
                 self.emit(write, self.rows[index].line, self.rows[index].size)
         self.flush(write)

@@ -1,0 +1,60 @@
+"""Finds the broken pages that would take a parser minutes, before it sees them.
+
+A parser looks through all open elements for a tag, and through all earlier attributes for an attribute. So thousands of
+unclosed elements, or a text behind an unclosed tag, take quadratic time. Ordinary pages are too small to be looked at.
+"""
+
+from __future__ import annotations
+
+import collections
+import re
+
+DEPTH_MAX = 512  # of elements, as in browsers
+ATTRIBUTES_MAX = 4096  # of one tag
+TOO_DEEP = f"HTML whose elements are nested more than {DEPTH_MAX} deep"
+_FEW_TAGS = 16_384
+_SHORT_TAG = 16_384  # characters
+_QUOTED = r"""=\s*"[^"]*"|=\s*'[^']*'"""
+_MARKUP = re.compile(
+    r"<!--.*?(?:-->|\Z)|<(script|style|textarea|title)\b.*?(?:</\1|\Z)"
+    rf"|<(?P<slash>/?)(?P<name>[a-z][^\s/>]*)(?P<attributes>(?:[^=>]+|{_QUOTED}|=)*+)",
+    re.IGNORECASE | re.DOTALL,
+)
+_VOID = {"area", "base", "br", "col", "embed", "hr", "img", "input", "link", "meta", "param", "source", "track", "wbr"}
+_ENDED_BY_THE_NEXT = {"a", "dd", "dt", "li", "option", "p", "td", "th", "tr"}
+
+
+def excess_of(html: str, tags: int) -> str | None:
+    """Returns what is wrong with a page that has so many ``<``; None if it may be parsed."""
+    if tags <= _FEW_TAGS and not _may_have_long_tag(html):
+        return None
+    open_names: list[str] = []
+    open_counts: collections.Counter[str] = collections.Counter()
+    depths = 0
+    for markup in _MARKUP.finditer(html):
+        if markup["name"] is None:
+            continue
+        name = markup["name"].lower()
+        attributes = markup["attributes"]
+        if len(attributes) > _SHORT_TAG and len(re.sub(_QUOTED, " ", attributes).split()) > ATTRIBUTES_MAX:
+            return f"an HTML tag with more than {ATTRIBUTES_MAX:,} attributes"
+        if open_counts[name] and (markup["slash"] or name in _ENDED_BY_THE_NEXT):
+            closed = ""
+            while closed != name:
+                closed = open_names.pop()
+                open_counts[closed] -= 1
+        if not (markup["slash"] or name in _VOID or attributes.endswith("/")):
+            open_names.append(name)
+            open_counts[name] += 1
+        depths += len(open_names)
+    # These depths are estimates, so only their mean counts. The tree tells the greatest depth exactly.
+    return TOO_DEEP if depths > DEPTH_MAX * max(tags, _FEW_TAGS) else None
+
+
+def _may_have_long_tag(html: str) -> bool:
+    start = 0
+    while start + _SHORT_TAG < len(html):
+        start = html.rfind(">", start, start + _SHORT_TAG) + 1
+        if not start:
+            return True
+    return False
