@@ -5,7 +5,10 @@ from __future__ import annotations
 from mrcore.bench.report import Report, Result, Spread
 from mrcore.errors import UsageError, shown
 
-_METRICS = ("seconds", "cpu_s", "memory_bytes", "tmp_bytes", "mb_per_s", "documents_per_s")
+_METRICS = (
+    "seconds", "cpu_s", "memory_bytes", "tmp_bytes", "mb_per_s", "uncompressed_mb_per_s", "documents_per_s",
+    "records_out",
+)  # fmt: skip
 _BUSY_SHARE = 0.15  # of the cores' time; an idle machine's kernel needs some to write the output
 
 
@@ -27,19 +30,24 @@ def conclude(report: Report, baseline: Report | None) -> None:
         _compare_baseline(report, baseline)
 
 
-def _compare_peer(report: Report, theirs: Result) -> None:
-    """Pairs a peer's runs with mrcore's on the same input, with the largest budget and as many workers, or the most."""
+def partner_of(report: Report, theirs: Result) -> Result:
+    """Returns mrcore's result on a peer's input, with the largest budget and as many workers, or the most."""
     peer = theirs.setting
     *_, ours = [
         one for one in _own(report) if peer.workers in (None, one.setting.workers)
         and (one.setting.fraction, one.setting.cache) == (peer.fraction, peer.cache)
     ]  # fmt: skip
-    pairs = list(zip(theirs.runs, ours.runs, strict=True))
+    return ours
+
+
+def _compare_peer(report: Report, theirs: Result) -> None:
+    pairs = list(zip(theirs.runs, partner_of(report, theirs).runs, strict=True))
     theirs.summary["ratio"] = Spread.of(run.seconds / own.seconds for run, own in pairs)
+    theirs.summary["cpu_ratio"] = Spread.of(run.cpu_s / own.cpu_s for run, own in pairs)
     for run, own in pairs:
         run.documents, run.documents_per_s = own.documents, own.documents and own.documents / run.seconds
     if any(own.output_bytes and not run.output_bytes for run, own in pairs):
-        report.warnings.append(f"a peer wrote no output: {peer}: check its command")
+        report.warnings.append(f"a peer wrote no output: {theirs.setting}: check its command")
 
 
 def _compare_digests(report: Report) -> None:
@@ -72,8 +80,18 @@ def _compare_baseline(report: Report, baseline: Report) -> None:
     for result in _own(report):
         if runs := earlier.get(result.setting):
             before = result.summary["baseline_s"] = Spread.of(run.seconds for run in runs)
-            if (now := result.summary["seconds"]).min > before.max:
+            now = result.summary["seconds"]
+            cpu_before = Spread.of(run.cpu_s for run in runs)
+            result.summary["baseline_cpu_s"] = cpu_before
+            result.summary["baseline_ratio"] = _unpaired_ratio(before, now)
+            result.summary["baseline_cpu_ratio"] = _unpaired_ratio(cpu_before, result.summary["cpu_s"])
+            if now.min > before.max:
                 report.failures.append(f"slower than the baseline: {result.setting}: {now} s, against {before} s")
+
+
+def _unpaired_ratio(before: Spread, now: Spread) -> Spread:
+    """Runs of different benchmarks make no pairs, so the range is that of any run against any other."""
+    return Spread(before.median / now.median, before.min / now.max, before.max / now.min)
 
 
 def _own(report: Report) -> list[Result]:

@@ -11,13 +11,17 @@ from pathlib import Path
 import xxhash
 
 from mrcore.bench.measure import BLOCK_BYTES
-from mrcore.errors import UsageError, shown
+from mrcore.bench.uncompressed import uncompressed_blocks
+from mrcore.errors import MrcoreError, UsageError, shown
+from mrcore.formats.discovery.content import TABLES
 from mrcore.formats.discovery.inputs import Input, find_inputs
 from mrcore.formats.discovery.paths import Paths, like
 from mrcore.formats.registry import SUFFIXES
 from mrcore.storage.filesystem.files import reading, writing
 from mrcore.storage.inputs.remote_files import host_and_place
 from mrcore.urls import refuse_url
+
+_LINE_FORMATS = ("", "csv", "jsonl")
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,10 +83,23 @@ class Corpus:
         """Whether most bytes are in files whose names say that they hold rows."""
         return 2 * _size_of(filter(_format_of, self.inputs)) > _size_of(self.inputs)
 
+    def uncompressed_bytes(self) -> int | None:
+        """Returns the size after decompression; None for damaged files, and for formats that compress by column."""
+        if any(source.content in TABLES or _format_of(source) not in _LINE_FORMATS for source in self.inputs):
+            return None
+        size = _size_of(source for source in self.inputs if not source.packing)
+        try:
+            for source in self.inputs:
+                if source.packing:
+                    size += sum(map(len, uncompressed_blocks(_path_of(source))))
+        except MrcoreError:  # the job reports it, or skips what is damaged
+            return None
+        return size
+
     def is_plain(self, source: Input) -> bool:
         """Whether a file consists of uncompressed lines. A ``.json`` file may be one document."""
-        is_text = not source.packing and not source.content and _format_of(source) in ("", "csv", "jsonl")
-        return self._has_lines and is_text and not source.path.endswith(b".json")
+        is_text = not source.packing and not source.content and _format_of(source) in _LINE_FORMATS
+        return self._has_lines and is_text and not source.path.endswith(b".json") and not _is_warc(source)
 
     def fraction(self, share: float, folder: Path) -> Corpus:
         """Copies the beginning of the corpus into a folder. Only plain files are cut; others are taken whole or not."""
@@ -115,6 +132,12 @@ def _copy(source: Input, target: Path, size: int) -> int:
                 copy.write(block)
                 quotes += block.count(b'"') if is_csv else 0
             return copy.tell()
+
+
+def _is_warc(source: Input) -> bool:
+    """WARC and WET files look like text, but their records span lines."""
+    with reading(source.path), open(source.path, "rb") as file:
+        return re.match(rb"(?:\xef\xbb\xbf)?\s*WARC/\d", file.read(128)) is not None
 
 
 def _path_of(source: Input) -> Path:

@@ -78,9 +78,14 @@ def _sweeps(results: list[Result], colours: dict[str, str]) -> Iterator[str]:
 
 
 def _peers(results: list[Result], colours: dict[str, str]) -> str:
-    times = [(one, one.summary["seconds"]) for one in _along(results, "workers")]
-    bars = [(label_of(one), {_program(one): time.median}, time) for one, time in times]
-    return _figure("Peers", "wall time; shorter is faster", bar_plot(bars, colours)) if len(colours) > 1 else ""
+    if len(colours) < 2:
+        return ""
+    figures = []
+    for title, metric, clock in ("Peers", "seconds", "wall time"), ("Peers by CPU time", "cpu_s", "all processes"):
+        times = [(result, result.summary[metric]) for result in _along(results, "workers")]
+        bars = [(label_of(result), {_program(result): time.median}, time) for result, time in times]
+        figures.append(_figure(title, f"{clock}; shorter is faster", bar_plot(bars, colours)))
+    return "".join(figures)
 
 
 def _stages(results: list[Result]) -> str:

@@ -49,8 +49,8 @@ class Setting(Struct, frozen=True):
         return ", ".join(str(part) for part in parts if part)
 
 
-class Run(Struct):
-    """The measurements of one run."""
+class Run(Struct, omit_defaults=True):
+    """The measurements of one run. Those with a default may be unknown, and reports of 0.10.0 lack them."""
 
     seconds: float
     cpu_s: float
@@ -63,6 +63,8 @@ class Run(Struct):
     stages: dict[str, float]
     output_bytes: int
     digest: str
+    uncompressed_mb_per_s: float | None = None
+    records_out: int | None = None
 
 
 class Spread(Struct):
@@ -82,13 +84,29 @@ class Spread(Struct):
         return number(self.median) + f" ({number(self.min)}-{number(self.max)})" * (self.min < self.max)
 
 
-class Result(Struct):
+class Comparison(Struct, frozen=True):
+    """How a peer's output relates to mrcore's."""
+
+    verdict: Literal["same", "reordered", "differs", "unknown"]
+    detail: str  # how it differs, or why that is unknown
+
+    def __str__(self) -> str:
+        return f"{self.label()}: {self.detail}" if self.detail else self.label()
+
+    def label(self) -> str:
+        """Returns the verdict in plain words."""
+        return {"reordered": "same, in another order", "unknown": "not compared"}.get(self.verdict, self.verdict)
+
+
+class Result(Struct, omit_defaults=True):
     """All runs of a setting."""
 
     setting: Setting
     input_bytes: int
     runs: list[Run]
     summary: dict[str, Spread]
+    uncompressed_bytes: int | None = None
+    comparison: Comparison | None = None
 
 
 class CorpusFacts(Struct):

@@ -14,6 +14,7 @@ import msgspec
 
 from mrcore import resources
 from mrcore.bench import machine
+from mrcore.bench.comparison import Outputs
 from mrcore.bench.conclusions import check_baseline, conclude
 from mrcore.bench.corpus import Content, Corpus, content_of
 from mrcore.bench.measure import interleaved, prepare, touchable
@@ -82,20 +83,25 @@ def run_sweep(
         trials = list(_trials(jobs, peers, _fractions(corpus, content, options.fraction, work), options))
         for trial in trials:
             trial.command(work)  # refuses a bad command before the first run
-            report.results.append(Result(trial.setting, trial.content.size, [], {}))
+            report.results.append(Result(trial.setting, trial.content.size, [], {}, trial.uncompressed_bytes))
         if earlier is not None:
             check_baseline(report, earlier, str(baseline))
         cold = [one.corpus.files[0] for one in trials if one.setting.cache == "cold" and one.corpus.files]
         if any(resources.file_system_type(str(path)) in ("tmpfs", "ramfs") for path in cold):
             report.warnings.append("cold runs were warm: their input is on a file system in memory: put it on a disk")
+        outputs = Outputs()
         for count, index in enumerate(interleaved(range(len(trials)), options.repeat), 1):
             trial = trials[index]
             progress(f"run {count} of {len(trials) * options.repeat}: {trial.setting}")
             prepare(trial.corpus.files, options.touch_bytes, is_cold=trial.setting.cache == "cold")
             (work / "run").mkdir()
-            report.results[index].runs.append(trial.run(work / "run"))
+            run = trial.run(work / "run")
+            report.results[index].runs.append(run)
+            if peers:
+                outputs.add(trial.setting, run, trial.output_files(work / "run"))
             remove_tree(str(work / "run"))
             check_unchanged(trial.corpus.inputs)
+    outputs.compare(report)
     conclude(report, earlier)
     if output is not None:
         _write(report, output)
@@ -136,13 +142,15 @@ def _trials(
     jobs: Mapping[str, Job], peers: Mapping[str, str], inputs: Mapping[float, tuple[Corpus, Content]], options: Options
 ) -> Iterator[Trial]:
     """Yields the trials of one round. Peers follow the trial with which they are compared."""
+    uncompressed = {share: inputs[share][0].uncompressed_bytes() for share in options.fraction}
     for job, cache, share, workers in product(jobs, options.cache, options.fraction, options.workers):
+        source = (*inputs[share], uncompressed[share])
         for memory in options.memory:
-            yield Trial(Setting(job, None, workers, memory, share, cache), jobs[job], *inputs[share])
+            yield Trial(Setting(job, None, workers, memory, share, cache), jobs[job], *source)
         for name, template in peers.items():
             theirs = workers if "workers" in placeholders(template) else None
             if theirs or workers == options.workers[-1]:
-                yield Trial(Setting(job, shown(name), theirs, None, share, cache), template, *inputs[share])
+                yield Trial(Setting(job, shown(name), theirs, None, share, cache), template, *source)
 
 
 def _write(report: Report, folder: str) -> None:

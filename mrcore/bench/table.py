@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from mrcore.bench.report import Report, Result, number
+from collections.abc import Callable
 
-_COLUMNS = {  # the title, and the unit of the median; None: the range is shown too
-    "seconds": ("wall s", None), "baseline_s": ("baseline s", None), "cpu_s": ("CPU s", 1), "mb_per_s": ("MB/s", 1),
-    "documents_per_s": ("docs/s", 1), "memory_bytes": ("mem MiB", 1 << 20), "tmp_bytes": ("tmp MiB", 1 << 20),
-    "ratio": ("peer/mrcore", None),
-}  # fmt: skip
+from mrcore.bench.report import Report, Result, number
+from mrcore.config import MIB
+
+Cell = Callable[[Result], str]
 
 
 def by_job(report: Report) -> dict[str, list[Result]]:
@@ -26,11 +25,49 @@ def label_of(result: Result) -> str:
 
 def table_of(results: list[Result]) -> tuple[list[str], list[list[str]]]:
     """Returns the titles and the rows, without empty columns."""
-    names = [name for name in _COLUMNS if any(name in result.summary for result in results)]
-    rows = [[label_of(result), *[_cell(result, name) for name in names]] for result in results]
-    return ["setting", *[_COLUMNS[name][0] for name in names]], rows
+    columns = {title: cell for title, cell in _columns().items() if any(map(cell, results))}
+    if all(result.uncompressed_bytes == result.input_bytes for result in results):
+        columns.pop("uncompressed MB/s", None)  # it would repeat MB/s
+    return list(columns), [[cell(result) for cell in columns.values()] for result in results]
 
 
-def _cell(result: Result, name: str) -> str:
-    spread, unit = result.summary.get(name), _COLUMNS[name][1]
-    return "" if spread is None else str(spread) if unit is None else number(spread.median / unit)
+def _columns() -> dict[str, Cell]:
+    return {
+        "setting": label_of,
+        "wall s": _range_of("seconds"),
+        "baseline s": _range_of("baseline_s"),
+        "CPU s": _median_of("cpu_s"),
+        "MB/s": _median_of("mb_per_s"),
+        "uncompressed MB/s": _median_of("uncompressed_mb_per_s"),
+        "docs/s": _median_of("documents_per_s"),
+        "mem MiB": _median_of("memory_bytes", MIB),
+        "tmp MiB": _median_of("tmp_bytes", MIB),
+        "peer/mrcore": _range_of("ratio"),
+        "CPU peer/mrcore": _range_of("cpu_ratio"),
+        "baseline/now": _range_of("baseline_ratio"),
+        "CPU baseline/now": _range_of("baseline_cpu_ratio"),
+        "read": _records_read,
+        "written": _records_written,
+        "output": lambda result: result.comparison.label() if result.comparison else "",
+    }
+
+
+def _range_of(name: str) -> Cell:
+    return lambda result: str(result.summary.get(name, ""))
+
+
+def _median_of(name: str, unit: int = 1) -> Cell:
+    return lambda result: number(result.summary[name].median / unit) if name in result.summary else ""
+
+
+def _records_read(result: Result) -> str:
+    """A peer's runs have mrcore's count, which does not say how many the peer has read."""
+    documents = result.runs[0].documents
+    return "" if documents is None or result.setting.peer else f"{documents:,}"
+
+
+def _records_written(result: Result) -> str:
+    written = result.summary.get("records_out")
+    if written is None:
+        return ""
+    return f"{written.min:,.0f}" if written.min == written.max else f"{written.min:,.0f}-{written.max:,.0f}"

@@ -30,6 +30,7 @@ class Trial(NamedTuple):
     program: Job | str
     corpus: Corpus
     content: Content
+    uncompressed_bytes: int | None
 
     def command(self, folder: Path) -> list[str]:
         """Returns the command that writes into a folder."""
@@ -53,18 +54,25 @@ class Trial(NamedTuple):
         told = {} if self.setting.peer else self._report_in(printed)
         if "result" in told and not output.exists():
             output.write_text(json.dumps(told["result"]))
-        if isinstance(self.program, str) and "output" not in placeholders(self.program):
-            output = printed
-        written = content_of(one for one in files_in(output) if one.parent != output or one.name not in _BOOKKEEPING)
+        written = content_of(self.output_files(folder))
+        counters = told.get("counters", {})
         is_plain = self.corpus.inputs and all(map(self.corpus.is_plain, self.corpus.inputs))
-        documents = told.get("counters", {}).get("records_in") or (self.content.lines if is_plain else None)
+        documents = counters.get("records_in") or (self.content.lines if is_plain else None)
         return Run(
             used.seconds, used.cpu_s, used.other_cpu_s, used.memory_bytes,
             max(used.folder_bytes, told.get("tmp", {}).get("peak", 0)), self.content.size / 1e6 / used.seconds,
             documents, documents and documents / used.seconds,
             {name: seconds for name, seconds in told.get("seconds", {}).items() if name != "total"},
             written.size, written.digest,
+            None if self.uncompressed_bytes is None else self.uncompressed_bytes / 1e6 / used.seconds,
+            None if "result" in told else counters.get("records_out"),
         )  # fmt: skip
+
+    def output_files(self, folder: Path) -> list[Path]:
+        """Returns the files of the result that a run has left in a folder, without bookkeeping."""
+        is_printed = isinstance(self.program, str) and "output" not in placeholders(self.program)
+        output = folder / ("stdout" if is_printed else "output")
+        return [path for path in files_in(output) if path.parent != output or path.name not in _BOOKKEEPING]
 
     def _report_in(self, printed: Path) -> dict[str, Any]:
         with printed.open("rb") as file:

@@ -80,6 +80,16 @@ def test_only_the_inputs_and_the_setting_of_a_command_change(words, name):
     assert changed == {"paths": ["x", "y"], "output": "out", "workers": 2, "memory": "999", "json": True}
 
 
+def test_the_sources_of_a_mix_keep_their_weights():
+    for name in "a=1", "b":
+        Path(name).write_text("a\n" * 10)
+    jobs, corpus = jobs_of(parse(["bench", "--", "mix", "a=1=0.7", "b=0.3", "--tokens=9", "--tokenizer=t"]))
+    ((name, job),) = jobs.items()
+    assert name == "mix ...=0.7 ...=0.3 --tokens=9 --tokenizer=t"
+    assert [file.read_text() for file in corpus.fraction(0.5, Path("half")).files] == ["a\n" * 5] * 2
+    assert parse(job(["x", "y"], "out", Setting(name, None, 2, 999, 1, "warm"))[4:]).paths == ["x=0.7", "y=0.3"]
+
+
 def test_a_misspelt_placeholder_is_refused():
     with pytest.raises(UsageError, match="did you mean 'input'"):
         peer_command("p", "cat {inputs} | awk '{print}'", ["a"], "b", 1)

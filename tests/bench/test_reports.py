@@ -15,10 +15,12 @@ from mrcore.cli.main import main
 def bench(monkeypatch):
     Path("<u>.txt").write_text("a b\n" * 100)
 
-    def run(*options, seconds=(), digests="", others=0):
-        seconds, digests = iter(seconds), iter(digests)
+    def run(*options, seconds=(), cpu_s=(), digests="", others=0):
+        seconds = iter(seconds)
+        cpu_s = iter(cpu_s)
+        digests = iter(digests)
         monkeypatch.setattr(Trial, "run", lambda *_: Run(
-            next(seconds, 1), 1, others, 1, 0, 1, 10, 10, {"<u>": 0.5}, 1, next(digests, "a")
+            next(seconds, 1), next(cpu_s, 1), others, 1, 0, 1, 10, 10, {"<u>": 0.5}, 1, next(digests, "a")
         ))  # fmt: skip
         status = main(["bench", "-o", "r", "--overwrite", "--repeat=3", *options, "--", "sort", "-t<u>", "<u>.txt"])
         return status, json.loads(Path("r/bench.json").read_text())
@@ -32,6 +34,19 @@ def test_a_ratio_is_the_median_of_pairs(bench):
     assert (status, report["warnings"]) == (0, [])
     assert ours["seconds"] == {"median": 3, "min": 1, "max": 4}
     assert theirs["ratio"] == {"median": 4, "min": 2, "max": 10}
+
+
+def test_processor_time_has_its_own_ratio(bench, capsys):
+    _, report = bench("--peer", "p=cat", cpu_s=[1, 2, 30, 3, 4, 16])
+    assert report["results"][1]["summary"]["cpu_ratio"] == {"median": 4, "min": 2, "max": 10}
+    assert "4.00 (2.00-10.0)" in capsys.readouterr().out and "4.00 (2.00-10.0)" in Path("r/bench.html").read_text()
+
+
+def test_the_ratios_to_a_baseline_span_both_ranges(bench):
+    bench(seconds=[2, 4, 8], cpu_s=[6, 6, 6])
+    summary = bench("--baseline=r/bench.json", seconds=[1, 2, 4], cpu_s=[1, 2, 3])[1]["results"][0]["summary"]
+    assert summary["baseline_ratio"] == {"median": 2, "min": 0.5, "max": 8}
+    assert summary["baseline_cpu_ratio"] == {"median": 3, "min": 2, "max": 6}
 
 
 def test_a_peer_is_paired_with_as_many_workers_or_the_most(bench):
@@ -71,7 +86,8 @@ def test_a_busy_machine_is_a_warning(bench, capsys):
 @pytest.mark.parametrize(("options", "plots"), [
     ("", ["Time by stage"]),
     ("-j1,2 --memory=1G,2G --fraction=.5,1 --cache=warm,cold --peer=<u>\udcff={workers}",
-     ["Speed by workers", "Time by memory budget", "Time by input size", "Peers", "Time by stage"]),
+     ["Speed by workers", "Time by memory budget", "Time by input size", "Peers", "Peers by CPU time",
+      "Time by stage"]),
 ])  # fmt: skip
 def test_the_page_plots_what_was_swept_and_escapes_names(bench, options, plots):
     bench(*options.split(), digests="b")
@@ -85,3 +101,4 @@ def test_the_specification_names_every_key(bench):
     bench("--peer=p=cat", "--baseline=r/bench.json")
     page = (Path(__file__).parents[2] / "docs/reference/formats/bench.md").read_text()
     assert {*re.findall(r'"(\w+)":', Path("r/bench.json").read_text())} - {*re.findall(r"`(\w+)`", page)} == set()
+    assert {*Run.__struct_fields__} <= {*re.findall(r"`(\w+)`", page)}

@@ -28,6 +28,7 @@ COMMAND is a batch command without -o, -j, --memory and --tmp. With only paths, 
 deduplication, and quality filtering. Every combination of the sweeps is run.
 
 A peer's command is run by sh, with {input}, {output} and {workers} filled in. Reports have its name, not its command.
+Its output is compared with mrcore's, whatever the names and the compression of its files.
 
 The exit status is 1 if mrcore's output differs between runs, or if all runs of a setting are slower than all in the
 baseline. If the job fails, it is that of the job.

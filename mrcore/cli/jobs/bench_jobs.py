@@ -47,9 +47,9 @@ def jobs_of(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpus]:
     given = vars(parsed)
     paths_of = table_paths if "format" in given and "field" not in given else copied_paths
     return {name: job}, Corpus(
-        paths_of(map(str, parsed.paths), all_files=given.get("all_files", False)),
-        has_roles=parsed.verb in ("join", "run"),
-        has_lines=not given.get("record_size") and not given.get("zero_terminated"),
+        paths_of([path for path, _ in _operands_of(parsed)], all_files=given.get("all_files", False)),
+        has_roles=parsed.verb in ("join", "run", "mix"),
+        has_lines=not any(given.get(name) for name in ("record_size", "zero_terminated", "whole_files")),
     )  # fmt: skip
 
 
@@ -79,15 +79,32 @@ def _job_of(given: Sequence[str]) -> tuple[str, Job, argparse.Namespace]:
     at = places[-1] + 1 - len(places)
     has_output = "-o" in below(parsed.parser)[parsed.verb]._option_string_actions
     slash = "/" if parsed.verb == "sort" and parsed.reducers else ""  # which asks sort for part files
+    weights = [weight for _, weight in _operands_of(parsed) if weight]
 
     def command(paths: list[str], output: str, setting: Setting) -> list[str]:
         own = ["--json", "-j", str(setting.workers), *["-o", output + slash] * has_output]
         own += ["--memory", str(setting.memory)] * bool(setting.memory)
+        if weights:
+            paths = [path + weight for path, weight in zip(paths, weights, strict=True)]
         return [sys.executable, "-P", "-m", "mrcore", others[0], *own, *others[1:at], *paths, *others[at:]]
 
     hidden = len(getattr(parsed, "job_arguments", ()))
-    name = shlex.join([*map(without_secrets, others[: len(others) - hidden]), *["..."] * hidden])
-    return shown(name), command, parsed
+    public = [*map(without_secrets, others[: len(others) - hidden]), *["..."] * hidden]
+    public[1:1] = [f"...{weight}" for weight in weights]  # a baseline with other weights is of another job
+    return shown(shlex.join(public)), command, parsed
+
+
+def _operands_of(parsed: argparse.Namespace) -> list[tuple[str, str]]:
+    """Returns each input path with what follows it, which is ``=WEIGHT`` for the source of a mix."""
+    if parsed.verb != "mix":
+        return [(str(path), "") for path in parsed.paths]
+    operands = []
+    for operand in parsed.paths:
+        path, _, weight = operand.rpartition("=")
+        if not path:
+            raise UsageError(f"a source without a weight: {shown(operand)}: write PATH=WEIGHT, as in web/=0.7")
+        operands.append((path, f"={weight}"))
+    return operands
 
 
 def _check(parsed: argparse.Namespace, verb: str) -> None:
