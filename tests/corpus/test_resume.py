@@ -7,6 +7,8 @@ import sys
 
 import pytest
 from corpus_reference import contents, near_copies, write_corpus
+from crawl_reference import multilingual, texts_in, write_crawl, write_model, write_tokenizer
+from killed_crawl import STAGES, run_killed
 
 import mrcore as mr
 from tests.stores.test_executors import Cluster
@@ -91,3 +93,38 @@ def test_a_job_with_a_directory_for_reports_is_killed_in_its_commit(shell):
         assert done.returncode == (0 if phase == "none" else -9) and shell.gone(60), (phase, done.stderr)
         assert os.path.exists("out/_SUCCESS") == (phase == "none")
     assert contents("out") == contents("whole") and contents("why") == contents("whole-why")
+
+
+def test_the_job_from_a_crawl_to_shards_is_killed_in_each_stage(shell):
+    texts, languages = multilingual(100)
+    inputs = write_crawl("in", texts * 2), write_model(), write_tokenizer()
+    run_killed("none", *inputs, "whole", env=shell.env)
+    english = [text for number, text in enumerate(texts) if languages[number] == "en" and number % 5 != 4]
+    assert sorted(texts_in("whole")) == sorted(english)
+    for number, stage in enumerate([*STAGES, "part-00001.idx", "_SUCCESS", "none"]):
+        begun = run_killed(stage, *inputs, "out", env=shell.env)
+        assert shell.gone(60) and begun.isdisjoint(STAGES[: max(0, number - 1)]), stage
+        assert number >= len(STAGES) or os.listdir("out") == ["_work"]
+        visible = {name: data for name, data in contents("out").items() if name.startswith("part-")}
+        assert visible.items() <= contents("whole").items()
+    assert contents("out") == contents("whole")
+
+
+def test_models_lists_and_tokenizers_reach_a_cluster(shell, tmp_path):
+    texts = multilingual(60)[0]
+    labelled = mr.read_warc(write_crawl("in", texts)).block(["site1.example"]).classify(write_model(), column="lang")
+    scored = labelled.score(lambda texts: [{"score": len(text)} for text in texts], column="length", min=370)
+    mixed = mr.mix([scored, mr.read_documents("in")], [1, 9], tokens="20K")
+    tokenizer = write_tokenizer()
+    (tmp_path / "cluster").mkdir()
+    with contextlib.ExitStack() as stack:
+        cluster = Cluster(shell, tmp_path / "cluster", stack)
+        cluster.add_worker({})
+        cluster.add_worker({})
+        there = mr.Cluster(cluster.words[3], token_file=os.fspath(tmp_path / "cluster/token"))
+        for folder, executor in ("here", mr.Inline()), ("there", there):
+            scored.write_like(f"{folder}/divided/", partition_by="lang", html=True, executor=executor)
+            scored.write_tokens(f"{folder}/shards/", tokenizer, to="nanotron", shard_tokens="4K", executor=executor)
+            mixed.write_tokens(f"{folder}/mixed/", tokenizer, html=True, executor=executor)
+            scored.write_tokens(f"{folder}/train.bin", tokenizer, seed=2, executor=executor)
+    assert contents("there") == contents("here") and shell.gone(60)

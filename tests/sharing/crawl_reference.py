@@ -23,8 +23,8 @@ VOCABULARIES = {
 def prose(language, seed, length=60):
     """Returns a text that passes Gopher's rules if it is English, and resembles no other."""
     chance = random.Random(f"{language} {seed}")
-    words = []
-    for _ in range(length // 2):
+    words = VOCABULARIES[language][:2]
+    for _ in range(length // 2 - 1):
         words += [chance.choice(VOCABULARIES[language]), "".join(chance.choices("bcdfghjklmnpq", k=5))]
     return "\n".join([" ".join(words[start : start + 12]) + "." for start in range(0, len(words), 12)])
 

@@ -12,6 +12,8 @@ import tempfile
 from pathlib import Path
 
 import pytest
+from crawl_reference import multilingual, write_crawl, write_model, write_tokenizer
+from killed_crawl import STAGES, run_killed
 
 from tests.distributed.dask_ray.test_dask_and_ray import ENGINES, Engine
 from tests.stores.executor_jobs import (
@@ -19,9 +21,11 @@ from tests.stores.executor_jobs import (
     KEYS,
     check_that_workers_move_the_data,
     put_inputs,
+    results,
     run_with_a_kill,
     temporary_keys,
 )
+from tests.stores.store_jobs import local, stored, without_leases
 
 pytestmark = pytest.mark.engines
 
@@ -47,3 +51,26 @@ def test_jobs_give_the_bytes_of_a_local_run_when_a_worker_is_killed(name, minio,
             run_with_a_kill(shell, server, proxy, job, where, lambda _: os.kill(engine.workers()[0][1], signal.SIGKILL))
             check_that_workers_move_the_data(server, proxy, job)
             assert engine.workers() == []
+
+
+def test_a_crawl_becomes_shards_on_ray_although_its_driver_is_killed_in_each_stage(minio, shell, tmp_path, monkeypatch):
+    monkeypatch.chdir(shell.folder)
+    server = minio.fresh()
+    for path in Path(write_crawl("in", multilingual(100)[0] * 2)).iterdir():
+        server.put(path.as_posix(), path.read_bytes())
+    files = write_model(), write_tokenizer()
+    run_killed("none", "in", *files, "whole", env=shell.env)
+    for variable, value in server.env.items():
+        monkeypatch.setenv(variable, value)
+    monkeypatch.setenv("RAY_raylet_start_wait_time_s", "200")  # on a busy machine
+    (tmp_path / "engine").mkdir()
+    tmp = Path(tempfile.mkdtemp(prefix="mr", dir="/tmp"))
+    with contextlib.ExitStack() as stack:
+        stack.callback(shutil.rmtree, tmp)
+        engine = stack.enter_context(contextlib.closing(Engine("ray", tmp_path / "engine", tmp, ENGINES["ray"][1])))
+        # What a killed driver leaves among the temporary files is removed only once it is a minute old.
+        env = shell.env | server.env | {"HOME": engine.environment["HOME"], "TMPDIR": os.fspath(tmp)}
+        for stage in [*STAGES, "none"]:
+            assert not any(name.startswith("part-") for name in stored(server, "out"))
+            run_killed(stage, f"{server.url}/in/", *files, f"{server.url}/out/", engine.address, env=env)
+    assert results(without_leases(stored(server, "out"))) == results(local(shell.folder / "whole"))
