@@ -27,20 +27,31 @@ static int is_named(mr_string name, const char *lower_case)
 {
     if (name.size != strlen(lower_case))
         return 0;
-    for (size_t i = 0; i < name.size; i++)
-        if ((name.at[i] | 0x20) != lower_case[i])
+    for (size_t i = 0; i < name.size; i++) {
+        const uint8_t byte = name.at[i];
+        if ((byte >= 'A' && byte <= 'Z' ? byte | 0x20 : byte) != lower_case[i])
             return 0;
+    }
     return 1;
 }
 
 static int is_version(mr_string line)
 {
-    if (line.size < 8 || memcmp(line.at, "WARC/", 5) || !is_digit(line.at[5]))
+    if (line.size < 8 || memcmp(line.at, "WARC/", 5) || !is_digit(line.at[5]) || !is_digit(line.at[line.size - 1]))
         return 0;
-    for (size_t i = 6; i < line.size; i++)
+    size_t points = 0;
+    for (size_t i = 6; i < line.size; i++) {
         if (!is_digit(line.at[i]) && line.at[i] != '.')
             return 0;
-    return 1;
+        points += line.at[i] == '.';
+    }
+    return points == 1;
+}
+
+static void keep_first(mr_string *field, mr_string value)
+{
+    if (!field->at)
+        *field = value;
 }
 
 static int read_length(mr_string value, uint64_t *length)
@@ -85,13 +96,13 @@ mr_warc_fault mr_warc_parse(const uint8_t *record, size_t size, mr_warc_header *
             if (lengths++ || !read_length(value, &header->length))
                 return MR_WARC_BAD_LENGTH;
         } else if (is_named(name, "warc-type")) {
-            header->type = value;
+            keep_first(&header->type, value);
         } else if (is_named(name, "warc-record-id")) {
-            header->id = value;
+            keep_first(&header->id, value);
         } else if (is_named(name, "warc-target-uri")) {
-            header->url = value;
+            keep_first(&header->url, value);
         } else if (is_named(name, "warc-date")) {
-            header->date = value;
+            keep_first(&header->date, value);
         }
     }
 }

@@ -3,7 +3,8 @@
  *   record := "WARC/" digits "." digits EOL (name ":" value EOL)* EOL content EOL EOL
  *
  * The standard's EOL is CR LF; LF alone is accepted. Names are compared without case. A line that begins with a blank
- * continues the value before it, and is ignored. The content has as many bytes as Content-Length says.
+ * continues the value before it, and is ignored. As in warcio, a line of only blanks ends the header, and the first
+ * value of a repeated field counts. The content has as many bytes as Content-Length says.
  */
 #ifndef MR_WARC_H
 #define MR_WARC_H
