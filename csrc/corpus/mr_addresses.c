@@ -12,10 +12,15 @@ static int is_ascii_letter(uint8_t byte)
     return (byte | 0x20) >= 'a' && (byte | 0x20) <= 'z';
 }
 
-/* Whether a byte begins a character from U+00C0 to U+053F, which has two: Latin, Greek and Cyrillic. */
-static int begins_letter(uint8_t byte)
+/* Whether two bytes are a character from U+00C0 to U+053F: Latin, Greek and Cyrillic. */
+static int is_wide_letter(const uint8_t *at)
 {
-    return byte >= 0xC3 && byte <= 0xD4;
+    return at[0] >= 0xC3 && at[0] <= 0xD4 && (at[1] & 0xC0) == 0x80;
+}
+
+static int is_punycode(const uint8_t *label, size_t size)
+{
+    return size > 4 && (label[0] | 0x20) == 'x' && (label[1] | 0x20) == 'n' && label[2] == '-' && label[3] == '-';
 }
 
 static size_t start_of_local_part(const uint8_t *text, size_t from, size_t sign)
@@ -25,7 +30,7 @@ static size_t start_of_local_part(const uint8_t *text, size_t from, size_t sign)
         const uint8_t byte = text[start - 1];
         if (is_ascii_letter(byte) || is_digit(byte) || (byte && strchr("._%+-", byte)))
             start--;
-        else if (start - from >= 2 && begins_letter(text[start - 2]))
+        else if (start - from >= 2 && is_wide_letter(text + start - 2))
             start -= 2;
         else
             break;
@@ -41,16 +46,21 @@ static size_t end_of_domain(const uint8_t *text, size_t size, size_t start)
     size_t end = 0;
     for (size_t label = start;;) {
         size_t at = label;
+        size_t letters = 0; /* with which the label begins */
         size_t letters_end = label;
         while (at < size) {
-            const size_t letter_bytes = begins_letter(text[at]) && at + 1 < size ? 2 : (size_t)is_ascii_letter(text[at]);
-            if (!letter_bytes && !is_digit(text[at]) && text[at] != '-')
+            const size_t character_bytes = at + 1 < size && is_wide_letter(text + at) ? 2 : 1;
+            const int is_letter = character_bytes == 2 || is_ascii_letter(text[at]);
+            if (!is_letter && !is_digit(text[at]) && text[at] != '-')
                 break;
-            letters_end += letters_end == at ? letter_bytes : 0;
-            at += letter_bytes ? letter_bytes : 1;
+            if (is_letter && letters_end == at) {
+                letters++;
+                letters_end += character_bytes;
+            }
+            at += character_bytes;
         }
-        if (label > start && letters_end - label >= 2)
-            end = at - label > 4 && !memcmp(text + label, "xn--", 4) ? at : letters_end;
+        if (label > start && letters >= 2)
+            end = is_punycode(text + label, at - label) ? at : letters_end;
         if (at == label || at == size || text[at] != '.')
             return end;
         label = at + 1;
@@ -101,15 +111,17 @@ static size_t end_of_ipv4(const uint8_t *text, size_t size, size_t at)
             return 0;
         address = address << 8 | number;
     }
-    const int goes_on = at < size && (is_ascii_letter(text[at]) || (text[at] == '.' && at + 1 < size && is_digit(text[at + 1])));
-    return goes_on || !is_public(address) ? 0 : at;
+    const int is_in_word = at < size && is_ascii_letter(text[at]);
+    const int has_fifth_number = at + 1 < size && text[at] == '.' && is_digit(text[at + 1]);
+    return is_in_word || has_fifth_number || !is_public(address) ? 0 : at;
 }
 
 mr_string mr_find_ipv4(const uint8_t *text, size_t size, size_t from)
 {
     const uint8_t *found;
-    for (size_t next = from; next < size && (found = memchr(text + next, '.', size - next)); next = (size_t)(found - text) + 1) {
+    for (size_t next = from; next < size && (found = memchr(text + next, '.', size - next));) {
         const size_t point = (size_t)(found - text);
+        next = point + 1;
         size_t start = point;
         while (start > from && point - start < 4 && is_digit(text[start - 1]))
             start--;

@@ -10,8 +10,8 @@
  * with xn--. Letters are those of ASCII and U+00C0 to U+053F. Scripts without spaces end an address. */
 mr_string mr_find_email(const uint8_t *text, size_t size, size_t from);
 
-/* Four numbers up to 255 without leading zeros, which are no part of a word or of a longer row of numbers. Private,
- * shared, local, multicast, reserved and documentation ranges (RFC 6890) do not count. */
+/* Four numbers up to 255 without leading zeros, which touch no ASCII letter and are no part of a longer row of numbers.
+ * Private, shared, local, multicast, reserved and documentation ranges (RFC 6890) do not count. */
 mr_string mr_find_ipv4(const uint8_t *text, size_t size, size_t from);
 
 #endif

@@ -11,7 +11,7 @@ cdef extern from "corpus/mr_addresses.h" nogil:
 
 
 cdef mr_string find(bint is_email, mr_string text, size_t start, mr_string replacement) noexcept:
-    """Returns the next address that is not the replacement itself, so that masking twice changes nothing."""
+    """Returns the next address that is not the replacement itself, so that a masked address is not counted again."""
     cdef mr_string address
     while True:
         address = mr_find_email(text.at, text.size, start) if is_email else mr_find_ipv4(text.at, text.size, start)
