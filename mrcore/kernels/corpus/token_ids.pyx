@@ -36,6 +36,8 @@ cdef class TokenPacker:
         self.width = width
         self.is_special = bytearray(entries)
         for special_id in special_ids:
+            if not 0 <= special_id < entries:
+                raise ValueError(f"the special id {special_id} is not below {entries}")
             self.is_special[special_id] = 1
 
     def pack(self, exporter):
@@ -53,14 +55,14 @@ cdef class TokenPacker:
         cdef bytes packed = PyBytes_FromStringAndSize(NULL, count * self.width)
         if not count:
             return packed
-        cdef const int64_t *ids = <const int64_t *>(<const char *>tensor.data + tensor.byte_offset)
+        cdef const char *ids = <const char *>tensor.data + tensor.byte_offset  # they may be unaligned
         cdef char *out = PyBytes_AS_STRING(packed)
         cdef const uint8_t *is_special = self.is_special
         cdef uint64_t token, entries = len(self.is_special)
         cdef uint16_t narrow
         cdef uint32_t wide
         for index in range(count):
-            token = ids[index * stride]
+            memcpy(&token, ids + 8 * index * stride, 8)
             if token >= entries:
                 raise ValueError(f"the token id {<int64_t>token} is not below {entries}")
             if is_special[token]:
