@@ -71,7 +71,7 @@ typedef struct {
     uint64_t *kept_bits;     /* of a pruned model: whether each bucket has a row */
     uint32_t *kept_before;   /* for each word of those bits, how many are set before it */
     int32_t *kept_rows;      /* in the order of the bits */
-    int32_t *children;       /* of a hierarchical softmax: two for each inner node, which are numbered behind the labels */
+    int32_t *children;       /* of a hierarchical softmax: two for each inner node; those come behind the labels */
     int32_t *parents;
     uint64_t *weights;
     int32_t *stack_nodes;

@@ -105,7 +105,8 @@ static const uint8_t *read_quantizer(cursor *in, int64_t dim, int32_t *parts, in
     return take(in, (uint64_t)dim * CENTROIDS * 4);
 }
 
-static mr_fasttext_fault read_matrix(mr_fasttext_matrix *matrix, cursor *in, int is_quantized, int64_t rows, int64_t dim)
+static mr_fasttext_fault read_matrix(mr_fasttext_matrix *matrix, cursor *in, int is_quantized, int64_t rows,
+                                     int64_t dim)
 {
     const int has_norms = is_quantized && take_number(in, 1);
     matrix->rows = take_number(in, 8);
@@ -203,7 +204,9 @@ static int has_moderate_weights(const mr_fasttext_matrix *matrix, size_t dim)
 {
     if (matrix->values)
         return are_moderate(matrix->values, (size_t)matrix->rows * dim);
-    return are_moderate(matrix->centroids, CENTROIDS * dim) && (!matrix->norms || are_moderate(matrix->norms, CENTROIDS));
+    if (matrix->norms && !are_moderate(matrix->norms, CENTROIDS))
+        return 0;
+    return are_moderate(matrix->centroids, CENTROIDS * dim);
 }
 
 mr_fasttext_fault mr_fasttext_check_weights(const mr_fasttext *model)
@@ -233,8 +236,10 @@ static void index_pruning(mr_fasttext *model)
         const int32_t bucket = int32_at(model->pruning + 8 * pair);
         model->kept_bits[bucket / 64] |= (uint64_t)1 << bucket % 64;
     }
-    for (int32_t word = 0; word < model->buckets / 64; word++)
-        model->kept_before[word + 1] = model->kept_before[word] + (uint32_t)__builtin_popcountll(model->kept_bits[word]);
+    for (int32_t word = 0; word < model->buckets / 64; word++) {
+        const uint32_t kept = (uint32_t)__builtin_popcountll(model->kept_bits[word]);
+        model->kept_before[word + 1] = model->kept_before[word] + kept;
+    }
     for (int64_t pair = 0; pair < model->pruned; pair++) {
         const uint32_t bucket = (uint32_t)int32_at(model->pruning + 8 * pair);
         model->kept_rows[rank_of(model, bucket)] = int32_at(model->pruning + 8 * pair + 4);
@@ -271,7 +276,8 @@ void mr_fasttext_index(mr_fasttext *model, void *index, float *decoded, void *ca
     lay_out(model, index, &output);
     model->bucket_inverse = model->buckets ? UINT64_MAX / (uint32_t)model->buckets + 1 : 0;
     model->cache = cache;
-    model->cache_entries = cache && model->max_n > 0 ? cache_bytes / model->entry_bytes : 0; /* else a word is one row */
+    /* Without n-grams of characters, a word is a single row, and a cache gains nothing. */
+    model->cache_entries = cache && model->max_n > 0 ? cache_bytes / model->entry_bytes : 0;
     index_words(model);
     if (model->pruned >= 0)
         index_pruning(model);

@@ -47,7 +47,7 @@ cdef class Model:
     cdef const uint8_t[::1] file
     cdef Pages index, decoded, cache
 
-    def __init__(self, const uint8_t[::1] file not None):
+    def __cinit__(self, const uint8_t[::1] file not None):
         cdef int fault = mr_fasttext_open(&self.model, &file[0], file.shape[0]) if file.shape[0] else 1
         if fault:
             raise ModelError(_FAULTS[fault])
@@ -75,11 +75,9 @@ cdef class Model:
         """Builds the tables for predictions. The arguments change their speed, and nothing else."""
         if self.index is not None:
             raise ValueError("the model is prepared already")
-        self.index = Pages(self.model.index_bytes)
-        if decodes and self.model.decoded_bytes:
-            self.decoded = Pages(self.model.decoded_bytes)
-        if cache_bytes and self.model.max_n > 0:
-            self.cache = Pages(cache_bytes)
+        self.decoded = Pages(self.model.decoded_bytes) if decodes and self.model.decoded_bytes else None
+        self.cache = Pages(cache_bytes) if cache_bytes and self.model.max_n > 0 else None
+        self.index = Pages(self.model.index_bytes)  # last, so that a MemoryError leaves the model unprepared
         mr_fasttext_index(
             &self.model, self.index.address, <float *>address_of(self.decoded), address_of(self.cache), cache_bytes
         )
