@@ -43,6 +43,9 @@ int main(void)
         {"strings", check_strings},
         {"quality", check_quality},
         {"documents", check_corpus_documents},
+        {"fasttext", check_fasttext},
+        {"warc", check_warc},
+        {"addresses", check_addresses},
     };
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         checks[i].run();

@@ -124,5 +124,8 @@ void check_group_shuffle(void);
 void check_strings(void);
 void check_quality(void);
 void check_corpus_documents(void);
+void check_fasttext(void);
+void check_warc(void);
+void check_addresses(void);
 
 #endif
