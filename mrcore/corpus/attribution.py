@@ -202,7 +202,6 @@ class Attributor:
 
 
 def _names_of(values: Sequence[bytes | None], default: str) -> list[str]:
-    names = {
-        written: utf8_of(value_of(written or b"")).decode()[:VALUE_CHARACTERS] or default for written in set(values)
-    }
+    distinct = dict.fromkeys(values)
+    names = {written: utf8_of(value_of(written or b"")).decode()[:VALUE_CHARACTERS] or default for written in distinct}
     return [names[written] for written in values]

@@ -201,7 +201,7 @@ class CorpusJob(MultiPass, frozen=True):
         if self.extracts:
             from mrcore.corpus.extraction.splits import split_files
 
-            return split_files(found, self.extracts, slots)
+            return split_files(found, self.extracts, slots, TASKS_MAX)
         share = max(SPLIT_LEAST, -(-found.size // (2 * slots if slots > 1 else 1)))
         if self.calls_user:
             share = max(FRAME, min(SCORE_SPLIT_MOST, found.size // (8 * slots)))

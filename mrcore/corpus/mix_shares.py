@@ -5,8 +5,7 @@ from __future__ import annotations
 import math
 import operator
 
-from mrcore.corpus.passes import read_of
-from mrcore.corpus.task import FIRST, summary_of
+from mrcore.corpus.task import FIRST, read_of, summary_of
 from mrcore.engine.spec import PartWrite
 from mrcore.errors import InputError, shown
 
@@ -14,8 +13,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.corpus.passes import Passes, Read, Results
+    from mrcore.corpus.passes import Passes
     from mrcore.corpus.steps import Mix
+    from mrcore.corpus.task import Read, Results
 
 
 def plan_epochs(passes: Passes, step: Mix, tokenizer: Read) -> tuple[Results, tuple[int, ...]]:

@@ -13,7 +13,7 @@ from xxhash import xxh3_64_intdigest
 
 from mrcore.corpus.steps import Mix, Tokenize, count_of, field_of
 from mrcore.corpus.task import FIRST
-from mrcore.corpus.tokens.encoding import COUNT, BatchEncoder, added_tokens, scatter_ids, send_counts
+from mrcore.corpus.tokens.encoding import COUNT, BatchEncoder, added_tokens, by_counts, scatter_ids, send_counts
 from mrcore.errors import UsageError, shown
 from mrcore.formats.row_form import file_format
 from mrcore.formats.text.token_counts import tokenizer_name
@@ -22,7 +22,7 @@ from mrcore.kernels.corpus.documents import send
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
     from typing import Any
 
     from mrcore.corpus.scan import Scan
@@ -120,11 +120,17 @@ def _plan_of_source(scan: Scan) -> tuple[int, int]:
     return arguments.epochs[2 * arguments.source], arguments.epochs[2 * arguments.source + 1]
 
 
-def remove_untaken(scan: Scan, step: Mix) -> None:
-    """Removes the documents of the batch that are in no epoch."""
+def by_epochs(scan: Scan, step: Mix) -> Callable[[], None]:
+    """Returns the filter that receives the counts of the documents, and removes those that are in no epoch."""
+    receive_counts = by_counts(scan)
     whole_epochs, end = _plan_of_source(scan)
-    if not whole_epochs:
-        _remove_from(scan, step, end)
+
+    def apply() -> None:
+        receive_counts()
+        if not whole_epochs:
+            _remove_from(scan, step, end)
+
+    return apply
 
 
 def _remove_from(scan: Scan, step: Mix, end: int) -> None:

@@ -37,7 +37,7 @@ from mrcore.corpus.steps import (
     Tokenize,
     Write,
 )
-from mrcore.corpus.task import FIRST, LOG, OWN, Arguments, summary_of
+from mrcore.corpus.task import FIRST, LOG, OWN, Arguments, read_of, summary_of
 from mrcore.engine.needs import WHOLE
 from mrcore.engine.spec import CorpusTask, ElementSource, PartWrite, RowSource, ShuffleWrite, TaskSpec
 from mrcore.errors import BudgetError, DiskFullError, InputError, UsageError, plain_text, shown
@@ -59,11 +59,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.corpus.tables import Layout
+    from mrcore.corpus.task import Read, Results
     from mrcore.engine.spec import Code, Span, TaskResult
     from mrcore.runtime.stages.runner import StageRunner
-
-    Results = Sequence[TaskResult]
-    Read = tuple[str, tuple[bytes, ...], int]  # an input of a task: the name it asks for, the files, the partition
 
 NODE_BYTES = 16  # of a document in union-find
 TABLE_SHARE = 4  # union-find or an index may take a quarter of a task's memory
@@ -76,11 +74,6 @@ RUN_LEAST = 8 * config.MIB  # the lower bound for the size of a sorted run
 RUNS_AIM = 16  # a small job sorts small runs, because fresh memory costs more than a merge
 FILES_MAX = 256  # that a task of a shuffle keeps open
 _NOTHING = ElementSource(())
-
-
-def read_of(name: str, results: Results, partition: int) -> Read:
-    """Returns the input that consists of one partition of these tasks' outputs, without the empty files."""
-    return name, tuple([os.path.basename(result.output) for result in results if result.records_out]), partition
 
 
 def _partitions_of(name: str, results: Results, partitions: range) -> list[list[Read]]:

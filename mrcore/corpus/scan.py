@@ -26,6 +26,7 @@ from mrcore.corpus.steps import (
     Decontaminate,
     Dedup,
     Mask,
+    Mix,
     Score,
     Shuffle,
     Stats,
@@ -203,9 +204,11 @@ class Scan:
             if number >= task.arguments.logged or self._job.repeats(number):
                 filters.append((number, filter_of(self, number, step)))
         if "counts" in task.reads:
+            from mrcore.corpus.mixing import by_epochs
             from mrcore.corpus.tokens.encoding import by_counts
 
-            filters.append((len(self._job.filters), by_counts(self)))
+            mix = self._job.shuffle
+            filters.append((len(self._job.filters), by_epochs(self, mix) if isinstance(mix, Mix) else by_counts(self)))
         return filters
 
     def _open(self, planned: Span, stack: contextlib.ExitStack) -> None:

@@ -12,6 +12,7 @@ import msgspec
 from mrcore.corpus.values import order_of, value_of
 from mrcore.errors import BudgetError
 from mrcore.formats.text.token_counts import counter_of
+from mrcore.formats.text.token_ids import id_counter_of
 from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
 
 TYPE_CHECKING = False
@@ -38,7 +39,7 @@ class Statistics:
 
     def count_tokens_with(self, definition: bytes) -> None:
         """Takes the text of a ``tokenizer.json``."""
-        self._count = counter_of(definition, self._step.special_as_text)
+        self._count = id_counter_of(definition) if self._step.special_as_text else counter_of(definition)
 
     def _group(self, key: bytes) -> tuple[bytearray, HyperLogLog]:
         if key not in self.groups:

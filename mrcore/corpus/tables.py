@@ -178,7 +178,7 @@ class TableReader:
         self._rows = rows
         fields = self._fields
         columns = {}
-        for field in [field for field in {*fields.values, *self._composed} if self._paths[field]]:
+        for field in [field for field in sorted({*fields.values, *self._composed}) if self._paths[field]]:
             array = array_at(rows, self._paths[field])
             if arrow.types.is_timestamp(array.type):  # in UTC and with all digits, so that texts sort as times do
                 array = array.cast(arrow.timestamp(array.type.unit)).cast(arrow.string())

@@ -6,6 +6,7 @@ import contextlib
 import functools
 import itertools
 import mmap
+import os
 import weakref
 from typing import Any, cast
 
@@ -39,6 +40,8 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskSpec
 
     Totals = dict[tuple[bytes | None, bytes, bool], list[int]]
+    Results = Sequence[TaskResult]
+    Read = tuple[str, tuple[bytes, ...], int]  # an input of a task: the name it asks for, the files, the partition
     T = TypeVar("T")
 
 LOG, OWN, FIRST = 0, 1, 2
@@ -105,6 +108,11 @@ class Summary(msgspec.Struct, omit_defaults=True):
     def add_totals(self, totals: Totals) -> None:
         """Takes what :meth:`mrcore.kernels.corpus.documents.Documents.account` has added up."""
         self.totals += [(*key, documents, size) for key, (documents, size) in totals.items()]
+
+
+def read_of(name: str, results: Results, partition: int) -> Read:
+    """Returns the input that consists of one partition of these tasks' outputs, without the empty files."""
+    return name, tuple([os.path.basename(result.output) for result in results if result.records_out]), partition
 
 
 def summary_of(result: TaskResult) -> Summary:

@@ -63,7 +63,7 @@ def test_the_jobs_without_a_model(bench, capsys):
 def test_the_jobs_with_models(bench, capsys):
     for library in "fasttext", "tokenizers":
         pytest.importorskip(library)
-    subprocess.run([sys.executable, "-c", TRAIN], check=True, capture_output=True)
+    subprocess.run([sys.executable, "-P", "-c", TRAIN], check=True, capture_output=True)
     vocabulary = {word: number for number, word in enumerate(["?", *ENGLISH.split(), "<|endoftext|>"])}
     end = {"id": len(vocabulary) - 1, "content": "<|endoftext|>", "special": True, "normalized": False}
     definition = {

@@ -6,8 +6,7 @@ import array
 import bisect
 import itertools
 
-from mrcore.corpus.passes import read_of
-from mrcore.corpus.task import FIRST
+from mrcore.corpus.task import FIRST, read_of
 from mrcore.corpus.tokens.shards import LENGTHS, STREAMS
 from mrcore.engine.needs import WHOLE
 from mrcore.engine.spec import PartWrite
@@ -18,8 +17,9 @@ from mrcore.storage.outputs.partfile import read_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.corpus.passes import Passes, Read, Results
+    from mrcore.corpus.passes import Passes
     from mrcore.corpus.steps import Tokenize
+    from mrcore.corpus.task import Read, Results
 
     Offset = tuple[int, int]  # how many documents and how many tokens are before a place in the final order
 

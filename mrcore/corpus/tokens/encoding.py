@@ -108,17 +108,12 @@ def by_counts(scan: Scan) -> Callable[[], None]:
     """Returns the filter that gives the scan what :func:`send_counts` has sent, and removes what the output lacks."""
     batch = scan.batch
     records = scan.task.records("counts")
-    mix = scan.task.job.shuffle
 
     def apply() -> None:
         scan.counted = batch.receive(records)
         for index, record in enumerate(scan.counted):
             if record is not None and batch.reasons[index] is None and not COUNT.unpack_from(record)[0]:
                 batch.reasons[index] = NO_TOKENS
-        if isinstance(mix, Mix):
-            from mrcore.corpus.mixing import remove_untaken
-
-            remove_untaken(scan, mix)
 
     return apply
 

@@ -56,17 +56,8 @@ def compiled_tokenizer(definition: bytes) -> Any:
 
 
 @functools.lru_cache(maxsize=1)
-def counter_of(definition: bytes, special_as_text: bool = False) -> Callable[[str], int]:
-    """Returns what counts the tokens of a text, without truncation, padding or added special tokens.
-
-    Args:
-        special_as_text: text that spells a special token counts as ordinary text, as it does in token shards.
-    """
-    if special_as_text:
-        from mrcore.formats.text.token_ids import TokenEncoder
-
-        encoder = TokenEncoder(definition, 4)
-        return lambda text: len(encoder.encode(text)) // 4
+def counter_of(definition: bytes) -> Callable[[str], int]:
+    """Returns what counts the tokens of a text, without truncation, padding or added special tokens."""
     encode = compiled_tokenizer(definition).encode
     return lambda text: len(encode(text, add_special_tokens=False, padding=None, truncation=None))
 

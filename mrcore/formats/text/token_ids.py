@@ -17,6 +17,10 @@ from mrcore.formats.text.token_counts import compiled_tokenizer, definition_of, 
 from mrcore.kernels.corpus.token_ids import TokenPacker
 from mrcore.tuples import NamedTuple
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
 CONFIG = "tokenizer_config.json"
 _BYTE_TOKEN = re.compile(r"<0x[0-9A-F]{2}>")  # stands for a byte of ordinary text, even if it is flagged as special
 _UNSPELLABLE = "\uffff\ufffe"  # noncharacters
@@ -86,6 +90,13 @@ def configured_token(name: str, key: str) -> str | None:
         raise InputError(f"cannot read: {shown(path)}: {error}: fix it, or name the token with --eos (eos=)") from error
     token = token.get("content") if isinstance(token, dict) else token
     return token if isinstance(token, str) else None
+
+
+@functools.lru_cache(maxsize=1)
+def id_counter_of(definition: bytes) -> Callable[[str], int]:
+    """Returns what counts the ids that :class:`TokenEncoder` makes of a text."""
+    encode = TokenEncoder(definition, 4).encode
+    return lambda text: len(encode(text)) // 4
 
 
 class TokenEncoder:
