@@ -16,11 +16,12 @@ mrcore extract --whole-files -o books/ 'library/**/*.txt'
 """
 _CLASSIFY = """\
 mrcore classify --model lid.176.ftz --keep en,de --min 0.65 -o kept/ crawl/
-mrcore classify --model lid.176.ftz --column lang --partition-by lang -o languages/ crawl/
+mrcore classify --model lid.176.ftz --partition-by label -o languages/ crawl/
 mrcore classify --model quality.bin --label hq --min 0.9 -o good/ crawl/
 """
 _SCORE = """\
-mrcore score models.py:Educational --column edu --min 3 -o good/ crawl/ -- model.onnx
+mrcore score models.py:Educational --min 3 -o good/ crawl/ -- model.onnx
+mrcore score models.py:Toxicity --column toxic --max 0.5 -o safe/ crawl/
 """
 _BLOCK = """\
 mrcore block --domains adult/domains --urls adult/urls -o allowed/ crawl/
@@ -31,11 +32,11 @@ mrcore mask --email '<email>' --no-ip -o masked/ crawl/
 """
 _MIX = """\
 mrcore mix web/=0.7 code/=0.3 --tokens 10B --tokenizer tokenizer/ -o mixed/
-mrcore mix web/=0.7 code/=0.3 --tokens 10B --tokenizer tokenizer/ --to megatron -o shards/
+mrcore mix a/=2 b/=1 --tokens 1B --tokenizer tokenizer/ --to npy -o shards/
 """
 _TOKENIZE = """\
-mrcore tokenize --tokenizer tokenizer/ --to megatron --seed 1 -o shards/ clean/
-mrcore tokenize --tokenizer openai-community/gpt2 --eos '<|endoftext|>' -o train.bin clean/
+mrcore tokenize --tokenizer tokenizer/ --to megatron --seed 1 -o out/ clean/
+mrcore tokenize --tokenizer tokenizer.json --eos '</s>' -o train.bin clean/
 """
 _DEDUP = """\
 mrcore dedup -o unique/ crawl/
@@ -146,7 +147,7 @@ def _add_models(verbs: Commands) -> None:
     parser = _add(verbs, "classify", _CLASSIFY, "Label documents with a fastText model, and remove the unwanted ones.")
     add = parser.common.add_argument
     add("--model", required=True, metavar="FILE|NAME", help="a .bin or .ftz file, or OWNER/NAME on the Hub")
-    add("--keep", metavar="LABELS", help="the labels to keep, with commas")
+    add("--keep", action="append", metavar="NAMES", help="the labels to keep, with commas; repeatable")
     add("--min", type=float, metavar="N", help="the least probability")
     add("--label", metavar="NAME", help="take the probability of this label, not the best one's")
     add("--column", metavar="COLUMN", help="add the label as this column, and COLUMN_score")

@@ -169,7 +169,8 @@ def _step_of(given: argparse.Namespace, field: str) -> steps.Verb:
         case "classify":
             from mrcore.corpus.classifier import classify_step
 
-            return classify_step(given.model, field, given.keep, given.min, given.label, given.column)
+            keep = given.keep and ",".join(given.keep)
+            return classify_step(given.model, field, keep, given.min, given.label, given.column)
         case "score":
             from mrcore.cli.jobs.run import load_definition
             from mrcore.corpus.scoring import is_model, score_step

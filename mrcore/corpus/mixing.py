@@ -50,11 +50,13 @@ def mix_step(
     if not _is_positive(max_epochs) or max_epochs > EPOCHS_MAX:
         raise UsageError(f"max_epochs out of range: {max_epochs!r}: write a positive number up to {EPOCHS_MAX:,}")
     distinct = [name if names.count(name) == 1 else f"{name}#{number}" for number, name in enumerate(names, 1)]
-    name = "" if tokenizer is None else tokenizer_name(tokenizer)
-    return Mix(
-        seed, tuple(distinct), tuple(map(float, weights)), count_of("tokens", tokens), float(max_epochs),
-        field_of(field), name, vocabulary_of(name).digest if name else "",
-    )  # fmt: skip
+    budget = count_of("tokens", tokens)
+    step = Mix(seed, tuple(distinct), tuple(map(float, weights)), budget, float(max_epochs), field_of(field))
+    if tokenizer is None:
+        return step
+    name = tokenizer_name(tokenizer)
+    vocabulary = vocabulary_of(name)
+    return msgspec.structs.replace(step, tokenizer=name, digest=vocabulary.digest, tokenizer_bytes=vocabulary.memory)
 
 
 def _is_positive(number: object) -> bool:
@@ -73,7 +75,7 @@ def planned_mix(step: Mix, end: Write | Stats, forms: Sequence[RowForm]) -> Mix:
         return step
     if step.digest not in ("", end.digest) or step.field != end.field:
         raise UsageError("write_tokens() reuses the ids of mix(): give both the same tokenizer and field")
-    return msgspec.structs.replace(step, tokenizer=end.tokenizer, digest=end.digest)
+    return msgspec.structs.replace(step, tokenizer=end.tokenizer, digest=end.digest, tokenizer_bytes=end.reserved_bytes)
 
 
 def _hashes(scan: Scan, step: Mix) -> list[int]:

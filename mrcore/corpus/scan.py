@@ -20,7 +20,6 @@ from mrcore.corpus.masking import count_masked
 from mrcore.corpus.report import check_groups
 from mrcore.corpus.steps import (
     SELECTED_FIELDS_MAX,
-    TOKENIZER_BYTES,
     Block,
     Classify,
     Decontaminate,
@@ -90,7 +89,7 @@ class Scan:
         held = ARROW_MEMORY if isinstance(form, Columnar) else held_by_unpacking(self.source, task.memory)
         held += max([MEMORY[one] for one, _ in outputs], default=0) + EXTRACTION_BYTES.get(task.job.extracts, 0)
         if "tokenizer" in task.reads:
-            held += TOKENIZER_BYTES
+            held += max([step.reserved_bytes for step in task.job.steps[len(task.job.filters) :]])
         elif isinstance(self._step, Classify | Score):
             held += self._step.reserved_bytes
         task.memory = max(TASK_LEAST // 2, task.memory - held)

@@ -139,15 +139,18 @@ def write_step(
     if tokenizer is not None and not html:
         raise UsageError("the tokenizer counts tokens for the page: add --html (html=True), or omit it")
     counter = ""
+    counter_bytes = 0
     if tokenizer is not None:
         from mrcore.formats.text.token_counts import tokenizer_name
+        from mrcore.formats.text.token_ids import vocabulary_of
 
         counter = tokenizer_name(tokenizer)
+        counter_bytes = vocabulary_of(counter).memory
     return Write(
         name_of("mark", mark, is_optional=True), name_of("by", by, is_optional=True), reducers, single,
         target.compression if single or compression != "auto" else None, named_format=target.format,
         has_report_folder=has_report_folder, partition_by=name_of("partition_by", partition_by, is_optional=True),
-        html=bool(html), tokenizer=counter,
+        html=bool(html), tokenizer=counter, tokenizer_bytes=counter_bytes,
     )  # fmt: skip
 
 

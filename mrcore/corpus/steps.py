@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 
-TOKENIZER_BYTES = 128 * MIB  # of a loaded tokenizer, and what it needs for an ordinary document
+TOKENIZER_BYTES = 128 * MIB  # for the tokenizer of statistics, and what it needs for an ordinary document
 HASHES, HASHES_MAX, WORDS_MAX, SEED_MAX = 112, 1120, 64, (1 << 64) - 1
 SELECTED_FIELDS_MAX = 8  # of reference documents; every selection of so many fields is compared, which makes 255
 _MULTIPLES = {"": 1, "K": 10**3, "M": 10**6, "B": 10**9, "G": 10**9, "T": 10**12}
@@ -327,7 +327,7 @@ class Mix(Shuffle, frozen=True):
     Attributes:
         sources: their names in reports.
         tokens: the budget.
-        tokenizer, digest: empty until the planner has taken them from ``write_tokens()``.
+        tokenizer, digest, tokenizer_bytes: empty until the planner has taken them from ``write_tokens()``.
     """
 
     sources: tuple[str, ...] = ()
@@ -337,10 +337,15 @@ class Mix(Shuffle, frozen=True):
     field: str = "text"
     tokenizer: str = ""
     digest: str = ""
+    tokenizer_bytes: int = 0
+
+    @property
+    def options(self) -> dict[str, Any]:
+        return self._options_without("tokenizer_bytes")
 
     @property
     def reserved_bytes(self) -> int:
-        return TOKENIZER_BYTES
+        return self.tokenizer_bytes
 
     @property
     def slowdown(self) -> int:
@@ -379,6 +384,7 @@ class Write(Step, frozen=True, tag="write_like"):
         has_report_folder: the reports go to a sink of their own.
         html: the reports include a page.
         tokenizer: with which that page counts tokens; empty: that of a mix, or none.
+        tokenizer_bytes: its memory.
     """
 
     mark: str = ""
@@ -392,10 +398,11 @@ class Write(Step, frozen=True, tag="write_like"):
     partition_by: str = ""
     html: bool = False
     tokenizer: str = ""
+    tokenizer_bytes: int = 0
 
     @property
     def reserved_bytes(self) -> int:
-        return TOKENIZER_BYTES if self.tokenizer else 0
+        return self.tokenizer_bytes
 
     @property
     def writes_reports(self) -> bool:

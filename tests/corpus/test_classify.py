@@ -83,7 +83,7 @@ def test_the_output_is_divided_by_label(shell, model, form):
         shell.write("in/a.txt", "\n".join(texts).encode())
     else:
         (write_crawl if form == "wet" else write_corpus)("in", texts)
-    words = "classify", "--model", model, "--keep", "en,de", "--column", "lang", "--partition-by", "lang", "in", "-o"
+    words = "classify", "--model", model, "--keep=en", "--keep=de", "--column=lang", "--partition-by=lang", "in", "-o"
     assert shell.run(*words, "out", "-j", "0").status == shell.run(*words, "two", "--split", "2K").status == 0
     assert contents("out") == contents("two") and len(listed("out")) == 6
     assert sorted(name for name in os.listdir("out") if name[0] != "_") == ["lang=de", "lang=en"]

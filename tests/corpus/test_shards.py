@@ -4,6 +4,7 @@ import array
 import json
 import os
 import random
+import re
 import struct
 from pathlib import Path
 
@@ -14,6 +15,7 @@ from corpus_reference import contents, lines_of, listed, report, write_corpus
 from crawl_reference import END, END_ID, multilingual, shards_in, texts_in, write_tokenizer
 
 import mrcore as mr
+from mrcore.config import parse_size
 
 pytestmark = pytest.mark.usefixtures("here")
 INLINE = mr.Inline()
@@ -167,3 +169,14 @@ def test_published_tokenizers(name, eos):
     *ordinary, spelled = [ids for ids, *_ in shards_in("out")[0]]
     assert ordinary == [[*encode(text, add_special_tokens=False).ids, end] for text in texts[:-1]]
     assert spelled.count(end) == 1 and len(spelled) > 4
+
+
+def test_the_memory_of_the_tokenizer_and_of_a_long_document_is_planned(shell, tokenizer):
+    write_corpus("in", ["a" * 3_000_000], files=1)
+    words = "tokenize", "in", "-j", "1", "-o", "out", "--memory"
+    done = shell.run(*words, "160M", "--tokenizer", write_tokenizer("wide", entries=100_000))
+    assert done.failed(5, "not enough memory for this job")
+    done = shell.run(*words, "160M", "--tokenizer", tokenizer)
+    assert done.failed(5, "a document of 3,000,000 characters: in/0000.jsonl, line 1: raise --memory by")
+    more = parse_size(re.search(rb"by (\S+) for", done.err)[1].decode())
+    assert shell.run(*words, str(more + (160 << 20)), "--tokenizer", tokenizer, "--overwrite").status == 0

@@ -19,11 +19,11 @@ FILE, FOLDER, JOB, TOKENIZER, VERB, OTHER = "file", "folder", "job", "tokenizer"
 KINDS = {
     "PATH": FILE, "FILE": FILE, "JOB.py[:NAME]": FILE, "DIR": FOLDER, "STATE": FOLDER, "JOB": JOB, "COMMAND": VERB,
     "VIEW": FOLDER, "DIR|URL": FOLDER, "PREFIX,...": OTHER, "TOKENIZER": TOKENIZER, "SIZE|file": OTHER,
-    "FILE|NAME": FILE,
+    "FILE|NAME": FILE, "FILE.py[:NAME]": FILE, "PATH=WEIGHT": FILE,
     **dict.fromkeys(("N", "K", "SIZE", "SECONDS", "TIME", "N[-M]", "PHASE/N", "A:B"), OTHER),
     **dict.fromkeys(("HOST", "A,B,C", "HOST[:PORT]", "PORT", "PIN", "KEY", "NAME[:PORT]", "URL", "WORDS"), OTHER),
     **dict.fromkeys(("COLUMN", "CHAR", "TEXT", "AGGREGATE", "NAME", "NAMES", "COLUMN=TYPE"), OTHER),
-    **dict.fromkeys(("CONDITION", "COLUMN[:desc]", "LIST", "NAME=COMMAND", "RULE=LIMIT"), OTHER),
+    **dict.fromkeys(("CONDITION", "COLUMN[:desc]", "LIST", "NAME=COMMAND", "RULE=LIMIT", "TOKEN"), OTHER),
 }  # fmt: skip
 WORDS = {"SIZE|file": ("file",)}  # fixed words among the values of kind OTHER
 

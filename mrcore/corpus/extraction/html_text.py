@@ -123,7 +123,7 @@ class HtmlExtractor:
         stated[:0] = [name for mark, name in _MARKS.items() if body.startswith(mark)]
         candidates = [name for name in stated if name] or ["utf-8", ""]  # the empty one stands for a guess
         for candidate in candidates:
-            name = candidate or self._encodings.detect_encoding(body)
+            name = candidate or str(self._encodings.detect_encoding(body))
             # Unlike the web's Windows-1252, Python's lacks five bytes. A crawler may cut a page inside a character.
             errors = "replace" if codecs.lookup(name).name == "cp1252" else "strict"
             try:

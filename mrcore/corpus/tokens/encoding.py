@@ -15,11 +15,11 @@ from __future__ import annotations
 import struct
 
 from mrcore.config import show_size
-from mrcore.corpus.steps import TOKENIZER_BYTES, Mix, Tokenize
+from mrcore.corpus.steps import Mix, Tokenize
 from mrcore.corpus.task import FIRST, OWN
 from mrcore.corpus.tokens.layouts import DTYPES
 from mrcore.errors import BudgetError
-from mrcore.formats.text.token_ids import TokenEncoder
+from mrcore.formats.text.token_ids import DOCUMENT_BYTES, TokenEncoder, excess_memory
 from mrcore.kernels.corpus.documents import send
 
 TYPE_CHECKING = False
@@ -33,7 +33,6 @@ if TYPE_CHECKING:
 DOCUMENT = struct.Struct("<QIQ")
 COUNT = struct.Struct("<I")
 NO_TOKENS = b',"rule":"no_tokens"'
-BYTES_PER_CHARACTER = 24  # that the tokenizer may take for a document
 
 
 def width_of(job: CorpusJob) -> int:
@@ -53,7 +52,7 @@ class BatchEncoder:
         task = scan.task
         self._scan = scan
         self.width = width_of(task.job)
-        self._longest = (task.memory // 2 + TOKENIZER_BYTES // 2) // BYTES_PER_CHARACTER
+        self._memory = task.memory // 2 + DOCUMENT_BYTES
         name = task.reads["tokenizer"][0][0]
         self._encode = task.model(name, lambda: TokenEncoder(task.sealed("tokenizer"), self.width)).encode
 
@@ -63,10 +62,9 @@ class BatchEncoder:
         Raises:
             BudgetError: the text is too long for the task's memory.
         """
-        if len(text) > self._longest:
-            needed = show_size(2 * BYTES_PER_CHARACTER * len(text) + TOKENIZER_BYTES)
+        if needed := excess_memory(text, self._memory):
             what = f"not enough memory to tokenize a document of {len(text):,} characters"
-            how = f"raise --memory to {needed} for each worker, or lower -j"
+            how = f"raise --memory by {show_size(2 * (needed - self._memory) + DOCUMENT_BYTES)} for each worker"
             raise BudgetError(f"{what}: {self._scan.reader.place(index)}: {how}")
         return self._encode(text)
 

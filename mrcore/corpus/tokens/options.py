@@ -65,9 +65,9 @@ def tokens_plan(
         eos = _configured(name, vocabulary, "eos")
     if bos is True:
         bos = _configured(name, vocabulary, "bos")
-    common = msgspec.structs.asdict(msgspec.structs.replace(output, tokenizer=name, compression=""))
+    output = msgspec.structs.replace(output, tokenizer=name, tokenizer_bytes=vocabulary.memory, compression="")
     return documents, Tokenize(
-        **common, digest=vocabulary.digest,
+        **msgspec.structs.asdict(output), digest=vocabulary.digest,
         field=field_of("text" if field is None else field), to=to, dtype=_dtype(dtype, to, vocabulary.entries),
         bos=_token("bos", bos, name, vocabulary), eos=_token("eos", eos, name, vocabulary),
         shard_tokens=SHARD_TOKENS if shard_tokens is None else count_of("shard_tokens", shard_tokens),

@@ -12,6 +12,7 @@ from typing import Any
 
 import msgspec
 
+from mrcore.config import MIB
 from mrcore.errors import InputError, shown
 from mrcore.formats.text.token_counts import compiled_tokenizer, definition_of, digest_of
 from mrcore.kernels.corpus.token_ids import TokenPacker
@@ -22,6 +23,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 CONFIG = "tokenizer_config.json"
+DOCUMENT_BYTES = 64 * MIB  # of a tokenizer's memory that is left for the document that it encodes
+_BYTES_PER_ENTRY = 1700
+_BYTES_PER_BYTE = 20  # of a text, which may have a token for each
+_BYTES_PER_WORD_BYTE = 48  # more for its longest word, which a model may have to segment as a whole
+_LONG_WORD = re.compile(rb"(?:^| )([^ ]{4096,})")
 _BYTE_TOKEN = re.compile(r"<0x[0-9A-F]{2}>")  # stands for a byte of ordinary text, even if it is flagged as special
 _UNSPELLABLE = "\uffff\ufffe"  # noncharacters
 
@@ -42,6 +48,11 @@ class Vocabulary(NamedTuple):
     def entries(self) -> int:
         """The highest id plus one."""
         return max(self.ids.values(), default=0) + 1
+
+    @property
+    def memory(self) -> int:
+        """The bytes that a process takes to load it, as measured with BPE and Unigram models, and to use it."""
+        return DOCUMENT_BYTES + _BYTES_PER_ENTRY * len(self.ids)
 
 
 def vocabulary_of(name: str) -> Vocabulary:
@@ -90,6 +101,16 @@ def configured_token(name: str, key: str) -> str | None:
         raise InputError(f"cannot read: {shown(path)}: {error}: fix it, or name the token with --eos (eos=)") from error
     token = token.get("content") if isinstance(token, dict) else token
     return token if isinstance(token, str) else None
+
+
+def excess_memory(text: str, available: int) -> int:
+    """Returns about how many bytes it takes to encode a text, if that is more than are available; else 0."""
+    if 4 * len(text) * (_BYTES_PER_BYTE + _BYTES_PER_WORD_BYTE) <= available:
+        return 0
+    encoded = text.encode()
+    longest = max([word.end(1) - word.start(1) for word in _LONG_WORD.finditer(encoded)], default=0)
+    needed = _BYTES_PER_BYTE * len(encoded) + _BYTES_PER_WORD_BYTE * longest
+    return needed if needed > available else 0
 
 
 @functools.lru_cache(maxsize=1)
