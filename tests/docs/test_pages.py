@@ -23,6 +23,7 @@ from typing import NamedTuple
 
 import pytest
 from corpus_reference import lines_of
+from crawl_reference import prose, write_crawl, write_model, write_tokenizer
 
 import mrcore
 from tests.service.running_service import wait_for
@@ -74,6 +75,8 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/guides/text.md": {},
     "docs/guides/sorting.md": {},
     "docs/guides/corpus.md": {},
+    "docs/guides/models.md": {},
+    "docs/guides/token-shards.md": {},
     "docs/guides/bench.md": {"mrcore bench -j 2 --touch": How(NOT, "needs chdb and 1 GiB of text")},
     "docs/guides/parquet.md": {},
     "CONTRIBUTING.md": {"make develop": How(NOT, "installs, and runs these tests")},
@@ -228,11 +231,15 @@ class Reader:
         rows = [{"id": f"p{number}", "text": text, "source": "web"} for number, text in pages]
         (self.here / "crawl/a.jsonl").write_bytes(lines_of(rows))
         (self.here / "evals/quiz.jsonl").write_bytes(lines_of([{"question": texts[1][:60], "answer": "dog10"}]))
-        with (self.here / "a.wet.gz").open("wb") as file:
-            for name, text in ("en", BOOK), ("de", "Das ist ein kurzer Text, der auf Deutsch geschrieben wurde."):
-                head = f"WARC-Record-ID: <urn:{name}>\r\nWARC-Target-URI: https://example.com/{name}\r\n"
-                head += f"WARC-Type: conversion\r\nContent-Length: {len(text)}\r\n"
-                file.write(gzip.compress(f"WARC/1.0\r\n{head}\r\n{text}\r\n\r\n".encode()))
+        english = prose("en", 0)
+        write_crawl(self.here / "wet", [english, prose("de", 0), prose("ru", 0), english, prose("en", 1)], files=1)
+        (self.here / "wet/0000.warc.wet.gz").rename(self.here / "wet/a.warc.wet.gz")
+        (self.here / "blocked.txt").write_text("site4.example\n")
+        # These stand for the published files, so that nothing is downloaded.
+        write_model(self.here / "lid.176.ftz")
+        if importlib.util.find_spec("tokenizers"):
+            (self.here / "openai-community").mkdir()
+            write_tokenizer(self.here / "openai-community/gpt2", eos=None)
 
     def run(self, *command: str, status: int = 0) -> str:
         """What it prints, to standard output and standard error."""
@@ -295,7 +302,7 @@ class Reader:
         elif is_of_others(block):
             self.compare(block)
         elif block.language == "sh":
-            self.answer = self.sh(block.text, how.status)
+            self.answer = self.sh(block.text, how.status) if has_libraries(block.text) else LEFT_OUT
             return self.answer
         elif block.language == "python":
             self.answer = self.python(block.text) if has_libraries(block.text) else LEFT_OUT
@@ -312,8 +319,9 @@ def is_of_others(block: Block) -> bool:
 
 def has_libraries(program: str) -> bool:
     """Are the libraries there with which a program looks at results? They are no dependencies of the tests."""
-    names = "pandas", "polars", "duckdb", "fastwarc", "py3langid"
+    names = "pandas", "polars", "duckdb"
     needed = [name for name in names if re.search(rf"to_{name}\(|import {name}", program)]
+    needed += ["tokenizers"] * ("openai-community/gpt2" in program)
     return all(importlib.util.find_spec(name) for name in needed)
 
 
@@ -380,7 +388,7 @@ def test_the_commands_at_the_head_of_each_example(tmp_path):
     for name, text in INPUTS.items():
         (reader.here / name).write_text(text)
     (reader.here / "logs" / "x.log").write_text("it timed out\nfine\n")
-    for example in sorted(EXAMPLES.glob("*.py")):
+    for example in sorted(set(EXAMPLES.glob("*.py")) - {EXAMPLES / "score_onnx.py"}):  # which has a test of its own
         shutil.copy(example, reader.here)
         lines = re.findall(r"^    ((?:mrcore run|python) .*)$", example.read_text(), re.MULTILINE)
         assert lines, example
