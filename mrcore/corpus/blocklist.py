@@ -10,7 +10,6 @@ from __future__ import annotations
 import array
 import bisect
 import functools
-import io
 import os
 import re
 
@@ -22,6 +21,7 @@ from mrcore.corpus.steps import Block, name_of
 from mrcore.corpus.values import value_of
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.row_form import BOM
+from mrcore.notes import note
 from mrcore.storage.filesystem.sealed import HEAD_SIZE
 
 TYPE_CHECKING = False
@@ -74,10 +74,12 @@ class EntryList:
             with open_text(source) as read:
                 rest = b""
                 while count := read(buffer):
-                    lines, line_end, rest = (rest + buffer[:count]).rpartition(b"\n")
+                    text = rest + buffer[:count]
+                    end = max(text.rfind(b"\n"), text.rfind(b"\r", 0, -1)) + 1  # LF may follow a last CR
+                    rest = text[end:]
                     if len(rest) > MIB:
                         raise InputError(f"a line of more than 1 MiB: {shown(source.path)}: write one entry a line")
-                    yield source.path, lines + line_end
+                    yield source.path, text[:end]
                 yield source.path, rest
 
 
@@ -121,7 +123,7 @@ def sorted_hashes(step: Block) -> memoryview:
             if path != current_path:
                 current_path = path
                 number = 0
-            for line in io.BytesIO(lines):
+            for line in lines.splitlines():
                 number += 1
                 entry = line.strip()
                 if seed == _DOMAIN_SEED and _PLAIN_DOMAIN.fullmatch(entry):  # nearly all lines of the large lists
@@ -130,6 +132,8 @@ def sorted_hashes(step: Block) -> memoryview:
                     hashes.extend([xxh3_64_intdigest(key, seed) for key in _keys_in(entry, seed, path, number)])
     if digest.hexdigest() != step.digest:
         raise InputError("a list has changed since block() was called: call it again")
+    if not hashes:
+        note("block: the lists have no entry, so nothing is removed")
     if len(hashes) < 1 << 16:
         return memoryview(array.array("Q", sorted(hashes))).cast("B")
     import numpy  # which sorts in place
@@ -144,11 +148,11 @@ def _keys_in(line: bytes, seed: int, path: bytes, number: int) -> list[bytes]:
     if not words:
         return []
     if seed == _URL_SEED:
-        host, key = _host_and_key(b"%20".join(words))
-        if _DOMAIN.fullmatch(host):
+        host, key = _host_and_key(words[0])
+        if len(words) == 1 and _DOMAIN.fullmatch(host):
             return [key]
         what = "no URL"
-        how = "write one in each line, such as example.com/page"
+        how = "write one in each line and without blanks, such as example.com/page"
     else:
         names = words[1:] if len(words) > 1 and words[0] in _HOSTS_FILE_ADDRESSES else [b" ".join(words)]
         domains = [_normal_host(name.removeprefix(b"*.").removeprefix(b".")) for name in names]

@@ -34,7 +34,7 @@ BLOCKED = {
 def test_hosts_their_parents_and_urls_are_blocked(shell):
     domains = "\ufeff# a comment\r\nBad.Example\r\n\r\n0.0.0.0 hosts.example # more\nBücher.example\n*.wild.example"
     shell.write("domains.gz", gzip.compress(domains.encode()))
-    shell.write("urls", b"https://good.example/ads\n")
+    shell.write("urls", b"other.example/a\rhttps://good.example/ads\r")
     write_corpus("in", ["text"] * len(BLOCKED), url=list(BLOCKED))
     assert shell.run("block", "--domains", "domains.gz", "--urls", "urls", "in", "-o", "out").status == 0
     entries = {one["id"]: one["value"] for one in listed("out")}
@@ -57,11 +57,13 @@ def test_lists_of_the_program_and_other_formats():
     ("", 2, "block needs a list"),
     ("--domains missing", 3, "missing"),
     ("--domains urls", 3, "no domain: urls, line 2: https://a.example/b"),
+    ("--urls table", 3, "no URL: table, line 1"),
     ("--urls urls --url-field link", 3, "no document has the column 'link'"),
     ("--urls urls --url-field id", 3, "a URL that is no string"),
 ])  # fmt: skip
 def test_errors_of_block(shell, words, status, said):
     shell.write("urls", b"a.example\nhttps://a.example/b\n")
+    shell.write("table", b"a.example/b\tadult\n")
     done = shell.run("block", *words.split(), write_corpus("in", ["a"] * 3, url=["a.example"] * 3), "-o", "out")
     assert done.failed(status, said) and not os.path.exists("out")
 
@@ -70,8 +72,9 @@ def test_a_changed_list_is_another_job(shell):
     words = "block", "--domains", "list", write_corpus("in", ["a"] * 3, url=["a.example"] * 3), "-o", "out", "--resume"
     shell.write("list", b"a.example\n")
     assert shell.run(*words).status == shell.run(*words).status == 0
-    shell.write("list", b"b.example\n")
+    shell.write("list", b"")
     assert shell.run(*words).failed(4, "--overwrite")
+    assert b"the lists have no entry" in shell.run(*words[:-1], "--overwrite").err
 
 
 TEXT = 'Write to "jo.doe+x@mail.example.org", or 8.8.4.4.\nNot 10.0.0.1, 1.2.3.4.5 or a@b; ann@site.de'
