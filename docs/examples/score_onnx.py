@@ -36,7 +36,7 @@ class TopicSimilarity:
         self.tokenizer = tokenizers.Tokenizer.from_file(hf_hub_download(MODEL, "tokenizer.json")).compile()
         self.topic = self.embed([topic])[0]
 
-    def __call__(self, texts):
+    def __call__(self, texts) -> list[float]:
         """Returns the cosine similarity of each text to the topic, from -1 to 1."""
         return (self.embed(texts) * self.topic).sum(axis=1).tolist()
 

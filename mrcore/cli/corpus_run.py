@@ -255,7 +255,7 @@ def _summary(arguments: argparse.Namespace, counters: dict[str, int]) -> str:
         said = f"{counters['tokens_out']:,} tokens of " if arguments.writes_tokens else ""
         said += f"{written:,} documents written" + f", and {removed:,} removed" * bool(removed)
     elif arguments.verb == "mask":
-        said = f"{counters.get('addresses_masked', 0):,} addresses replaced in {written:,} documents"
+        said = f"{counters.get('addresses_masked', 0):,} addresses replaced, and {written:,} documents written"
     else:
         said = f"{removed:,} of {total:,} documents {'marked for removal' if arguments.mark else 'removed'}"
         said += f", and lines of {changed:,} more" * bool(changed)

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from mrcore.corpus.scan import Scan
+    from mrcore.formats.discovery.inputs import Input
 
 _DOMAIN_SEED = 0
 _URL_SEED = 1
@@ -46,6 +47,7 @@ class EntryList:
     """Files with an entry in each line, and entries that the program gives."""
 
     def __init__(self, what: str, given: object) -> None:
+        self._piped: dict[str, list[tuple[bytes, bytes]]] = {}  # a list is read twice, which a pipe cannot be
         if isinstance(given, str | bytes | os.PathLike):
             self._paths = [os.fsdecode(given)]
             self._entries: list[str] = []
@@ -62,25 +64,35 @@ class EntryList:
 
     def blocks(self) -> Iterator[tuple[bytes, bytes]]:
         """Yields the name of a file, or none for the program's entries, with some whole lines of it."""
-        from mrcore.formats.codecs.decompression import open_text
         from mrcore.formats.discovery.inputs import find_inputs
         from mrcore.formats.discovery.paths import text_paths
 
         yield b"", "\n".join(self._entries).encode(errors="replace")
-        buffer = memoryview(bytearray(MIB))
-        for source in find_inputs(text_paths(self._paths), look=True) if self._paths else ():
-            if source.is_stream:
-                raise UsageError(f"a list is read twice, which a pipe cannot be: {shown(source.path)}: save it first")
-            with open_text(source) as read:
-                rest = b""
-                while count := read(buffer):
-                    text = rest + buffer[:count]
-                    end = max(text.rfind(b"\n"), text.rfind(b"\r", 0, -1)) + 1  # LF may follow a last CR
-                    rest = text[end:]
-                    if len(rest) > MIB:
-                        raise InputError(f"a line of more than 1 MiB: {shown(source.path)}: write one entry a line")
-                    yield source.path, text[:end]
-                yield source.path, rest
+        for path in self._paths:
+            if path not in self._piped:
+                sources = find_inputs(text_paths([path]), look=True)
+                blocks = ((source.path, lines) for source in sources for lines in _lines_in(source))
+                if not any(source.is_stream for source in sources):
+                    yield from blocks
+                    continue
+                self._piped[path] = list(blocks)
+            yield from self._piped[path]
+
+
+def _lines_in(source: Input) -> Iterator[bytes]:
+    from mrcore.formats.codecs.decompression import open_text
+
+    buffer = memoryview(bytearray(MIB))
+    rest = b""
+    with open_text(source) as read:
+        while count := read(buffer):
+            text = rest + buffer[:count]
+            end = max(text.rfind(b"\n"), text.rfind(b"\r", 0, -1)) + 1  # LF may follow a last CR
+            rest = text[end:]
+            if len(rest) > MIB:
+                raise InputError(f"a line of more than 1 MiB: {shown(source.path)}: write one entry a line")
+            yield text[:end]
+    yield rest
 
 
 def block_step(domains: object, urls: object, url_field: object) -> Block:

@@ -79,6 +79,9 @@ def _check_new_columns(job: CorpusJob) -> None:
             if name in taken:
                 raise UsageError(f"{step.name}() adds the column {name!r}, as another step does: name another column")
             taken.add(name)
+        if isinstance(step, steps.Classify) and step.label and step.column and step.column == job.partition_by:
+            how = "omit --label (label=), so that each gets its best label"
+            raise UsageError(f"all documents get the label {step.label!r}, so there would be one partition: {how}")
         is_used = any(name in (job.end.by, job.partition_by) for name, _ in step.new_columns)
         if step.new_columns and isinstance(job.form, TextLines) and not is_used:
             how = "filter by the scores, or partition the output by the column"

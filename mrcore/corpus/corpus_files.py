@@ -6,13 +6,17 @@ stands for one file of JSON lines.
 
 from __future__ import annotations
 
+import collections
+import itertools
+
 from msgspec.structs import replace
 
 from mrcore.corpus.job import TASKS_MAX
 from mrcore.corpus.names import part_name, relative_names
 from mrcore.corpus.steps import Mix
-from mrcore.errors import UsageError
+from mrcore.errors import UsageError, shown
 from mrcore.formats.discovery.inputs import Input
+from mrcore.notes import note
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -61,6 +65,19 @@ def files_of_stage(job: CorpusJob, reads: Sequence[Documents], splits: Sequence[
     elif job.extracted and not job.extracts:  # the stage before has put a number in front of each name
         corpus = corpus._replace(names=[name.partition("/")[2] for name in corpus.names])
     return [corpus, *sources[1:]]
+
+
+def note_doubtful_files(kind: str, files: CorpusFiles) -> None:
+    """Tells of empty WARC files, which failed downloads leave, and of whole files that get the same id."""
+    if kind == "warc":
+        empty = [source.path for source in files.splits.inputs if source.size == 0]
+        if empty:
+            note(f"{len(empty):,} of the WARC files are empty, such as {shown(empty[0])}: check their download")
+        return
+    counts = collections.Counter(itertools.chain.from_iterable(files.ids))
+    for name, count in counts.most_common(1):
+        if count > 1:
+            note(f"{count:,} files have the id {shown(name)}: name a folder above them all, so that their ids differ")
 
 
 def _grouped(files: CorpusFiles, form: RowForm) -> CorpusFiles:

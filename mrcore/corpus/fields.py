@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 _INTEGER = re.compile(rb"-?\d+")
 _CONTENT_KEYS = ("content", "value")  # of a message, as OpenAI's and ShareGPT's formats have it
+_TEXT_KEYS = (*_CONTENT_KEYS, "text", "parts")  # the others count only beside a role, as in OpenAssistant and Gemini
 
 
 def parts_of(field: str) -> list[str]:
@@ -59,5 +60,7 @@ def _texts_in(value: Any) -> list[str]:
     if not isinstance(value, dict):
         return [] if value is None else [str(value)]
     if _is_message(value):
-        return _texts_in([value.get(key) for key in _CONTENT_KEYS])
+        # A message of another format must not count as empty, so there all that is no role is the content.
+        keys = [key for key in _TEXT_KEYS if key in value] or [key for key in value if key != "role"]
+        return _texts_in([value[key] for key in keys])
     return _texts_in(value.get("text") if "type" in value else list(value.values()))

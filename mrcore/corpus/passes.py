@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from mrcore import config, resources
-from mrcore.corpus.corpus_files import files_of_stage
+from mrcore.corpus.corpus_files import files_of_stage, note_doubtful_files
 from mrcore.corpus.fields import parts_of
 from mrcore.corpus.intermediate import IntermediateOutput
 from mrcore.corpus.job import TASKS_MAX, CorpusJob
@@ -129,6 +129,8 @@ class Passes(StageTasks):
         for number, source in enumerate(self.stage.sources):
             if isinstance(source.read, Documents) and isinstance(source.read.form, TextLines):
                 note_text_files(source.read.paths, self.steps.sizing.splits[self.index, number].inputs)
+        if job.extracts:
+            note_doubtful_files(job.extracts, self.corpus)
         with contextlib.ExitStack() as stack:
             if self.delivery is None:
                 self._output = IntermediateOutput(job, self.report, self.steps, self.index, self.corpus)
@@ -217,7 +219,10 @@ class Passes(StageTasks):
             raise DiskFullError(f"not enough space: {shown(self._work.path)}: {what} are free: write to another disk")
 
     def _paths(self, source: int) -> str:
-        return shown(", ".join(describe_inputs(self._sources[source].reads)))
+        files = self._sources[source]
+        if not source and self.job.extracted and not self.job.extracts:  # the stage reads intermediate files
+            return shown(files.names[0]) + ", ..." * (len(files.names) > 1)
+        return shown(", ".join(describe_inputs(files.reads)))
 
     def _file_name(self, name: str) -> str:
         """Returns the name of a file that the driver writes for this stage."""
@@ -406,6 +411,11 @@ class Passes(StageTasks):
                 is_text = source and name in self.job.filters[self._step].against_field  # type: ignore[union-attr]
                 what = "--against-field (against_field=)" if is_text else "the name"
                 how = f"correct {what}; mrcore schema lists the columns"
+                if self.job.extracted and not source:
+                    added = [column for step in self.job.filters for column, _ in step.new_columns]
+                    how = f"correct {what}; the columns are {', '.join(added)}"
+                if any(isinstance(step, Classify | Score) and not step.column for step in self.job.filters):
+                    how += "; --column (column=) adds that of a model"
                 raise InputError(f"no document has the column {name!r}: {self._paths(source)}: {how}")
 
     def _earlier(self, task: int) -> list[Read]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import math
 import os
+import re
 import types
 from collections.abc import Mapping
 from typing import Any
@@ -38,6 +39,7 @@ LIMITED_KEY = "score"  # of a dict, to which min and max apply
 BATCH_MAX = 1 << 20
 MEMBERS_MAX = 4096  # different keys in the dicts of a model, which become the fields of a struct in tables
 _NUMBER = ""  # among the members of a model's results: it has returned a number
+_FLOATS = re.compile(r"[\w.]*([Ll]ist|Sequence|Iterable|Iterator)\[(float( \| None)?|[\w.]*Optional\[float\])\]")
 _TYPES = {bool: "bool", int: "float", float: "float", str: "string"}
 
 
@@ -88,8 +90,14 @@ def score_step(
     return Score(
         UserModel(model, tuple(arguments)), field_of(field), column, least, most,
         "" if version is None else str(version), batch_size, reserved,
-        tuple([file_digest(path) for path in paths if os.path.isfile(path)]),
+        tuple([file_digest(path) for path in paths if os.path.isfile(path)]), _returns_floats(model),
     )  # fmt: skip
+
+
+def _returns_floats(model: Callable[..., Any]) -> bool:
+    function = model if isinstance(model, types.FunctionType | types.MethodType) else model.__call__  # type: ignore[operator]
+    annotation = getattr(function, "__annotations__", {}).get("return")  # a string, if it is postponed
+    return _FLOATS.fullmatch(str(annotation)) is not None
 
 
 def with_members(step: Score, of_tasks: Iterable[Iterable[tuple[str, str]]]) -> Score:
@@ -202,9 +210,11 @@ class _Scorer:
             if isinstance(score, float) and not math.isfinite(score):
                 raise self._refusal(score, "return a finite number, or None for a text without a score")
             self._types[_NUMBER] = "float"
-            return msgspec.json.encode(score)
+            return msgspec.json.encode(float(score) if self._step.returns_floats else score)
         if score is None:
             return b"null"
+        if self._step.returns_floats:
+            raise self._refusal(score, "return numbers, as its annotation says, or remove that")
         if not isinstance(score, Mapping):
             raise self._refusal(score, "return a number or a dict for each text")
         members = {key: _plain(value) for key, value in score.items()}
@@ -215,7 +225,7 @@ class _Scorer:
             if not isinstance(key, str) or not key:
                 raise self._refusal(score, "its keys must be names")
             if value is not None:
-                kind = _TYPES.get(type(value), "json")
+                kind = _type_of(value)
                 self._types[key] = kind if self._types.get(key, kind) == kind else "json"
         try:
             return msgspec.json.encode(members, enc_hook=_to_list)
@@ -224,6 +234,12 @@ class _Scorer:
 
     def _refusal(self, score: object, remedy: str) -> UserCodeError:
         return UserCodeError(f"{self._name} returned the score {shown_value(score)[:80]}: {self._where()}: {remedy}")
+
+
+def _type_of(value: Any) -> str:
+    if isinstance(value, list | tuple) and all(type(_plain(element)) in (int, float) for element in value):
+        return "floats"
+    return _TYPES.get(type(value), "json")
 
 
 def _plain(value: Any) -> Any:

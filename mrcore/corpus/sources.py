@@ -8,7 +8,7 @@ import re
 
 from mrcore.corpus.steps import Extract, Write, name_of
 from mrcore.corpus.warc import WARC_HEAD_BYTES, is_warc
-from mrcore.errors import UsageError, plain_text, shown
+from mrcore.errors import InputError, UsageError, plain_text, shown
 from mrcore.formats.codecs.decompression import open_start
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.discovery.paths import INTERMEDIATE, copied_paths, options_of, table_paths, text_paths
@@ -70,7 +70,13 @@ def documents_in(
     paths.is_quiet, paths.listing = True, []
     doubtful = b""
     is_stated = form is not None
-    if (form := form or format_of(paths, raw=raw)) == "csv":  # or any other text
+    try:
+        form = form or format_of(paths, raw=raw)
+    except InputError as error:
+        if not re.search(r"(?i)\.(warc|wet)(\.\w+)?: ", str(error)):
+            raise
+        return extracted(given, "warc", all_files=all_files, raw=raw)  # whose reader can skip a failed download
+    if form == "csv":  # or any other text
         inputs = find_inputs(paths, raw=raw)
         unknown = [source for source in inputs if source.size != 0 and b".txt" not in source.path.lower()]
         for source in (unknown or inputs)[:1]:

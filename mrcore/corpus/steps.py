@@ -245,6 +245,7 @@ class Score(Step, frozen=True):
     Attributes:
         model: a :class:`mrcore.corpus.scoring.UserModel`. Tasks get the model with their code instead.
         digests: of the files that the model's arguments name.
+        returns_floats: its annotation says so, which gives the column a type before the job.
         members: the names and types of the values in the dicts that the model has returned; None if it has returned
             numbers. The driver sets it after the model's pass.
     """
@@ -258,6 +259,7 @@ class Score(Step, frozen=True):
     batch_size: int = 32
     memory: int = 0
     digests: tuple[str, ...] = ()
+    returns_floats: bool = False
     members: tuple[tuple[str, str], ...] | None = None
 
     @property
@@ -266,7 +268,7 @@ class Score(Step, frozen=True):
 
     @property
     def new_columns(self) -> tuple[tuple[str, str], ...]:
-        return ((self.column, "json"),) if self.column else ()
+        return ((self.column, "float" if self.returns_floats else "json"),) if self.column else ()
 
     @property
     def reserved_bytes(self) -> int:

@@ -268,8 +268,8 @@ def _with(array: Any, path: Sequence[str], values: Any) -> Any:
 
 
 def _added_fields(job: CorpusJob) -> list[Any]:
-    """Returns the columns that models add. Numbers are floats, and values of several types are strings of JSON."""
-    types = {"float": arrow.float64(), "bool": arrow.bool_()}
+    """Returns the columns that models add. Numbers are floats, also in lists. Other nested values are JSON text."""
+    types = {"float": arrow.float64(), "bool": arrow.bool_(), "floats": arrow.list_(arrow.float64())}
     fields = []
     for step in job.filters:
         if isinstance(step, Classify):
@@ -285,6 +285,8 @@ def _as_type(value: Any, kind: Any) -> Any:
         return value
     if arrow.types.is_struct(kind):
         return {field.name: _as_type(value.get(field.name), field.type) for field in kind}
+    if arrow.types.is_list(kind):
+        return [_as_type(element, kind.value_type) for element in value]
     if arrow.types.is_floating(kind):
         return None if isinstance(value, dict) else float(value)  # a model whose dicts were all empty
     return value if isinstance(value, str) else json.dumps(value)

@@ -522,6 +522,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
             UsageError: a key is invalid, orderings are incompatible, or the dataset is a stream.
         """
         from mrcore.formats.text.sort_options import line_order
+        from mrcore.plan.untyped_scores import scored_columns
 
         if not self._plan.is_bounded:
             raise UsageError("a dataset that follows files is unbounded, so it cannot be sorted: remove follow=True")
@@ -530,7 +531,7 @@ class Dataset(CorpusMethods, Generic[T_co]):
             "r": reverse, "n": numeric, "g": general_numeric, "h": human_numeric, "M": month, "V": version,
             "f": ignore_case, "b": ignore_leading_blanks, "d": dictionary_order, "i": ignore_nonprinting,
         }  # fmt: skip
-        names = getattr(self, "columns", ())
+        names = getattr(self, "columns", ()) or scored_columns(self._plan) or ()
         has_columns = any(key in names if isinstance(key, str) else not isinstance(key, int) for key in keys)
         if has_columns or columns_of(self._plan) is not None or element_type(self._plan) == "pairs":
             from mrcore.dataflow.methods.row_methods import sorted_rows
@@ -821,6 +822,10 @@ class Dataset(CorpusMethods, Generic[T_co]):
 
                 made = fit_expression(rows.plan, (condition & True).made) if is_bool(rows.plan, made) else made
             check_condition(made, TypesOf(known))
+        else:
+            from mrcore.dataflow.methods.column_checks import check_scored
+
+            check_scored(rows.plan, made)
         return rows._transform(nodes.Where, made)
 
     def select(self, /, *columns: Any, **computed: Any) -> Dataset[dict[str, Any]]:

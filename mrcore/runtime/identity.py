@@ -320,6 +320,8 @@ def _changed_job(old: dict[str, Any], new: dict[str, Any]) -> str | None:
         before, now = old.get(name), new.get(name)
         if before == now:
             continue
+        if name == "steps" and isinstance(before, list) and isinstance(now, list) and len(before) == len(now):
+            return next(filter(None, map(_changed_job, before, now)))  # of a corpus job
         if name == "files":
             changed = {*(before or {}).items()} ^ {*(now or {}).items()}
             return f"the data file {min(changed)[0]} was added, removed or changed"
@@ -328,6 +330,8 @@ def _changed_job(old: dict[str, Any], new: dict[str, Any]) -> str | None:
         what = {"verb": "the job", "name": "the job", "n": "-n"}.get(
             name, f"--{name.replace('_', '-')}"
         )
+        if name in ("digest", "digests"):
+            return f"the model, list or tokenizer of {new.get('verb')} changed"
         before, now = _value(name, before), _value(name, now)
         return f"{what} changed" if before == now else f"{what} is {now}, was {before}"
     return None

@@ -68,12 +68,17 @@ def test_errors_of_block(shell, words, status, said):
     assert done.failed(status, said) and not os.path.exists("out")
 
 
+def test_a_list_from_a_pipe(shell):
+    write_corpus("in", ["a", "b"], files=1, url=["a.example", "b.example"])
+    assert b"1 of 2" in shell.run("block", "--domains", "-", "in", "-o", "out", stdin_bytes=b"a.example\n").err
+
+
 def test_a_changed_list_is_another_job(shell):
     words = "block", "--domains", "list", write_corpus("in", ["a"] * 3, url=["a.example"] * 3), "-o", "out", "--resume"
     shell.write("list", b"a.example\n")
     assert shell.run(*words).status == shell.run(*words).status == 0
     shell.write("list", b"")
-    assert shell.run(*words).failed(4, "--overwrite")
+    assert shell.run(*words).failed(4, "the model, list or tokenizer of block changed", "--overwrite")
     assert b"the lists have no entry" in shell.run(*words[:-1], "--overwrite").err
 
 
@@ -84,7 +89,7 @@ MASKED = 'Write to "email@example.com", or 192.0.2.1.\nNot 10.0.0.1, 1.2.3.4.5 o
 def test_addresses_are_replaced_and_only_counted(shell, here):
     untouched = b'{ "text" : "\\u0061", "n": 1e2 }\n'
     shell.write("a.jsonl", lines_of([{"id": 0, "text": TEXT, "from": "me@site.de"}]) + untouched)
-    assert b"3 addresses replaced in 2 documents" in shell.run("mask", "a.jsonl", "-o", "out", "--html").err
+    assert b"3 addresses replaced, and 2 documents written" in shell.run("mask", "a.jsonl", "-o", "out", "--html").err
     assert rows_in("out")[0] == {"id": 0, "text": MASKED, "from": "me@site.de"}
     assert (here / "out/a.jsonl").read_bytes().endswith(untouched) and report("out")["masked"] == {"email": 2, "ip": 1}
     reports = b"".join(data for name, data in contents("out").items() if name.startswith("_"))

@@ -173,6 +173,25 @@ def test_a_broken_page_is_named_or_skipped(shell, html, bad, what):
     assert shell.run("extract", "a.warc", "--skip-bad", "1").out.count(SENTENCE.encode()) == 2
 
 
+@pytest.mark.parametrize(("charset", "codec", "text"), [
+    ("Shift_JIS", "cp932", "日本語①"), ("euc-jp", "euc_jis_2004", "日本語①"), ("euc-kr", "cp949", "똠방각하"),
+    ("big5", "cp950", "這裏恒"), ("gb2312", "gb18030", "中文𠀀"), ("tis-620", "cp874", "ไทย…"),
+    ("latin1", "cp1252", "é€"),
+])  # fmt: skip
+def test_charsets_are_those_of_browsers(shell, html, charset, codec, text):
+    shell.write("a.warc", response(page(text).encode(codec), headers=[f"Content-Type: text/html; charset={charset}"]))
+    assert mr.read_warc("a.warc").field("text").collect(INLINE) == [text]
+
+
+def test_failed_downloads_are_named(shell):
+    write_crawl("in", ["a"], files=1)
+    shell.write("in/0.wet.gz", b"")
+    assert b"1 of the WARC files are empty, such as in/0.wet.gz" in shell.run("dedup", "in").err
+    shell.write("in/0.wet.gz", b"<html><body>Slow down</body></html>")
+    assert shell.run("dedup", "in", "-o", "out").failed(3, "no WARC record: in/0.wet.gz, byte 0")
+    assert shell.run("dedup", "in", "--skip-bad", "1").out.count(b"\n") == 1
+
+
 def test_large_pages_with_the_usual_faults_are_extracted(shell, html):
     script = "<script>" + "if (a<b) c = d; " * 20_000 + "</script>"
     rows = "<table>" + "<tr><td><font size=2>cell<br><td><p><b>bold" * 4000 + "</table>"
@@ -201,6 +220,8 @@ def test_whole_files_are_documents(shell):
     ]  # fmt: skip
     assert shell.run("dedup", "--whole-files", "books", "-o", "out").status == 0
     assert causes("out") == {"old/b.md": "a.txt"} and len(rows_in("out")) == 4
+    shell.write("a.txt", b"")
+    assert b"2 files have the id a.txt" in shell.run("extract", "--whole-files", "a.txt", "books").err
     shell.write("books/latin.txt", b"caf\xe9 au lait")
     assert shell.run("extract", "--whole-files", "books", "-o", "new").failed(3, "not UTF-8: books/latin.txt, byte 3")
     assert shell.run("extract", "--whole-files", "books", "--skip-bad", "1", "-o", "new").status == 0

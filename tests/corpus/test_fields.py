@@ -45,6 +45,13 @@ def test_other_forms_of_messages(shell):
     assert texts_in("ids") == ["Look\nA cat"] * 2
 
 
+def test_chats_with_other_keys_are_not_empty(shell):
+    messages = [{"text": "one"}, {"parts": [{"text": "two"}]}, {"utterance": "three"}, {"content": "one", "name": "a"}]
+    shell.write("a.jsonl", lines_of([{"messages": [{"role": "user", **message}]} for message in messages]))
+    mr.read_jsonl("a.jsonl").dedup("messages").write_like("out", executor=INLINE)
+    assert [(one["row"], one["kept"]["row"]) for one in listed("out")] == [(4, 1)]
+
+
 def test_several_fields_are_joined(shell, file_of):
     pairs = [("Add", "3"), ("Add", "4"), ("Add", "3"), ("Add\n3", None)]
     path = file_of([{"instruction": first, "output": second} for first, second in pairs])

@@ -9,7 +9,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 from corpus_reference import contents, lines_of, listed, report, write_corpus
-from crawl_reference import rows_in
+from crawl_reference import rows_in, write_crawl
 
 import mrcore as mr
 
@@ -97,6 +97,43 @@ def test_dicts_and_arrays(shell, form):
     assert scored.where(mr.col("rank") > 1).field("id").collect(INLINE) == [2, 3]
     assert scored.sort_by("rank", descending=True).field("id").collect(INLINE) == [3, 2, 1, 0]
     assert docs.score(described, column="about").where(mr.col("about.first") == "b").field("id").collect(INLINE) == [1]
+
+
+def test_lists_of_numbers_stay_lists_in_tables():
+    pq.write_table(pa.table({"text": ["a"]}), "a.parquet")
+    docs = mr.read_parquet("a.parquet").score(lambda texts: [{"vector": np.array([0.5, 1]), "tags": ["x"]}])
+    docs.write_like("out", executor=INLINE)
+    assert pq.read_table("out")["score"].to_pylist() == [{"vector": [0.5, 1], "tags": '["x"]'}]
+
+
+def test_an_annotation_gives_the_column_its_type():
+    class Length:
+        def __call__(self, texts) -> list[float | None]:
+            return [len(text) or None for text in texts]
+
+    def liar(texts) -> "list[float]":
+        return [{} for _ in texts]
+
+    docs = mr.read_jsonl(write_corpus("in", ["bb", "", "a"]))
+    docs.score(Length).sort("score").write_parquet("out.parquet", executor=INLINE)
+    assert pq.read_table("out.parquet")["score"].to_pylist() == [None, 1.0, 2.0]
+    with pytest.raises(mr.UsageError, match=r"annotate it with -> list\[float\]"):
+        docs.score(lengths).sort("score")
+    with pytest.raises(mr.UserCodeError, match="as its annotation says"):
+        docs.score(liar).collect(INLINE)
+
+
+def test_a_misspelled_column_after_a_score_is_an_error():
+    docs = mr.read_jsonl(write_corpus("in", ["a", "b", "c"])).score(lengths, column="edu").dedup()
+    for name in "edu_score", "txet":
+        with pytest.raises(mr.UsageError, match=f"no column '{name}'"):
+            docs.where(mr.col(name) > 2)
+
+
+def test_a_changed_option_of_a_chain_is_named(shell):
+    shell.write("models.py", MODELS)
+    words = "score", "models.py", write_crawl("in", ["a", "b", "c"]), "-o", "out", "--resume", "--min"
+    assert shell.run(*words, "1").status == 0 and shell.run(*words, "3").failed(4, "--min is 3.0, was 1.0")
 
 
 def test_the_model_sees_each_kept_text_once(here):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import contextlib
 import re
 from typing import Any
 
@@ -25,6 +26,10 @@ _RESOURCE_TYPE = re.compile(rb"(?im)^content-type:[ \t]*([^;\s]*)(?:[^\n]*charse
 _HTML_START = re.compile(rb"(?i)(?:\xef\xbb\xbf)?\s*<(?:!doctype html|html|head|body)")
 _META_CHARSET = re.compile(rb"(?i)<(?:meta[^>]+charset|\?xml[^>]+encoding)\s*=\s*[\"']?\s*([\w-]+)")
 _MARKS = {codecs.BOM_UTF8: "utf-8-sig", codecs.BOM_UTF16_LE: "utf-16", codecs.BOM_UTF16_BE: "utf-16"}
+_WEB_CODECS = {  # browsers take these names for larger sets of characters than Python does
+    "shift_jis": ["cp932"], "euc_jp": ["euc_jp", "euc_jis_2004"], "iso2022_jp": ["iso2022_jp_ext"], "euc_kr": ["cp949"],
+    "big5": ["cp950", "big5hkscs"], "gbk": ["gb18030"], "gb2312": ["gb18030"], "iso8859-11": ["cp874"],
+}  # fmt: skip
 _META_BYTES = 4096  # at the beginning of a page, in which its charset is looked for
 _REMOVE = "remove the record"
 
@@ -123,13 +128,12 @@ class HtmlExtractor:
         stated[:0] = [name for mark, name in _MARKS.items() if body.startswith(mark)]
         candidates = [name for name in stated if name] or ["utf-8", ""]  # the empty one stands for a guess
         for candidate in candidates:
-            name = candidate or str(self._encodings.detect_encoding(body))
-            # Unlike the web's Windows-1252, Python's lacks five bytes. A crawler may cut a page inside a character.
-            errors = "replace" if codecs.lookup(name).name == "cp1252" else "strict"
-            try:
-                return codecs.getincrementaldecoder(name)(errors).decode(body)
-            except UnicodeError:
-                continue
+            name = codecs.lookup(candidate or str(self._encodings.detect_encoding(body))).name
+            for codec in _WEB_CODECS.get(name, [name]):
+                # Python's Windows code pages lack a few bytes of the web's. A crawler may cut a page in a character.
+                errors = "replace" if codec.startswith(("cp125", "cp874")) else "strict"
+                with contextlib.suppress(UnicodeError):
+                    return codecs.getincrementaldecoder(codec)(errors).decode(body)
         raise MalformedPage(f"HTML that is not {candidates[0].upper().removesuffix('-SIG')}", _REMOVE)
 
 

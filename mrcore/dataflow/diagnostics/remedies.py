@@ -10,6 +10,7 @@ _BY_FUNCTION = "compute it with a function, as in with_columns(x=f) after: def f
 _COUNTS = "write group_by('column').len().sort('len', descending=True)"
 
 _DATASET = {
+    "tokenize": "write token shards with write_tokens(path, tokenizer), or split words with words()",
     "shape n_rows num_rows empty": "a dataset is lazy: size() runs a job that counts its rows, and columns lists those",
     "quantile first last shift diff rank": "write select(mr.col('column').NAME()), or mr.all() for each column",
     "cumsum": "write with_columns(mr.col('column').cum_sum())",
@@ -203,6 +204,8 @@ NAMES = {
 """By what messages call an object, the remedies for its attributes."""
 
 ARGUMENTS = {
+    "write_tokens.eos_token": "write eos=",
+    "write_tokens.bos_token": "write bos=",
     "ascending": "write descending=True for the largest first",
     "inplace": "a dataset never changes: assign the result",
     "axis": "leave it out: drop() removes columns, and filter() rows",

@@ -58,9 +58,12 @@ def column_names(method: str, rows: Node) -> list[str]:
 def no_columns(method: str, rows: Node) -> UsageError:
     """Returns the error of a method that needs to know the columns."""
     from mrcore.plan.unions import difference
+    from mrcore.plan.untyped_scores import REMEDY, scored_columns
 
     if reason := difference(rows):
         return UsageError(f"{method}() needs rows with one schema: {reason}")
+    if scored_columns(rows) is not None:
+        return UsageError(f"{method}() needs rows whose columns are known: {REMEDY}")
     if isinstance(source := maker_of(rows), Items) and source.items and isinstance(source.items[0], dict):
         return UsageError(f"{method}() needs rows whose columns are known: use mr.from_dicts(), or call named()")
     return UsageError(

@@ -11,6 +11,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
 
@@ -34,6 +35,19 @@ def key_types(plan: Node) -> dict[str, str] | None:
 def is_timedelta(plan: Node, name: str) -> bool:
     """Whether a column has ``datetime.timedelta`` objects."""
     return (schema_of(plan) or NO_COLUMNS).logical_type(name).unit == TIMEDELTA
+
+
+def check_scored(plan: Node, expression: Expression) -> None:
+    """Checks the columns of an expression on rows that have no schema only because of ``score()``."""
+    from mrcore.engine.expr.expressions import columns_in
+    from mrcore.plan.untyped_scores import scored_columns
+
+    names = scored_columns(plan)
+    if names is None:
+        return
+    for name in columns_in(expression):
+        if name.partition(".")[0] not in names:  # only the job knows the members of a score
+            check_column(name, dict.fromkeys(names, UNSEEN))
 
 
 def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = False, is_key: bool = False) -> None:

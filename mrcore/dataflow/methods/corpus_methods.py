@@ -146,7 +146,8 @@ class CorpusMethods:
 
         Args:
             model: a class, of which each worker makes one object; or a function. It is called with a list of texts,
-                and returns a number, a dict or None for each. It must be deterministic.
+                and returns a number, a dict or None for each. It must be deterministic. If it is annotated with
+                ``-> list[float]``, the new column has that type for later steps.
             args: for the class, or for the function behind the texts. Files that they name count for the job's
                 identity.
             column: add the score under this name. It is ``score`` if nothing is to be removed.
