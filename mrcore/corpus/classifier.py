@@ -1,15 +1,12 @@
 """``classify``: labels documents with a fastText model, which the driver checks and each worker maps.
 
-The model's pass sends a prediction to the task with the same number in later passes, which apply the limits to it::
-
-    prediction := probability:f64 label        little-endian; the label is a JSON string, or null if no word is known
+The model's pass sends each prediction to the task with the same number in later passes, which apply the limits to it.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
-import struct
 
 import msgspec
 
@@ -19,8 +16,8 @@ from mrcore.corpus.digests import file_digest
 from mrcore.corpus.steps import Classify, field_of, limit_of, name_of
 from mrcore.corpus.task import OWN
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
-from mrcore.kernels.corpus.documents import send
 from mrcore.kernels.corpus.fasttext import Model, ModelError
+from mrcore.kernels.corpus.predictions import apply_predictions, send_predictions
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.filesystem.mapping import map_read_only
 from mrcore.urls import is_url
@@ -34,8 +31,6 @@ if TYPE_CHECKING:
 CACHE_BYTES = 4 * MIB  # of the sums of words' character n-grams
 DEFAULT_COLUMN = "label"
 _PREFIX = "__label__"
-_DECIMALS = 6  # of a probability, which is computed with 32 bits
-_PROBABILITY = struct.Struct("<d")
 
 
 def classify_step(
@@ -133,13 +128,10 @@ def predict(scan: Scan) -> None:
     model = task.model(step.digest, load)
     labels = _labels_of(model)
     wanted = labels.index(step.label) if step.label else -1
-    encoded = [*map(msgspec.json.encode, labels), b"null"]  # the last one is that of the number -1
+    encoded = list(map(msgspec.json.encode, labels))
     for _ in scan.batches():
         check_new(scan, step)
-        for position, prediction in zip(scan.batch.positions, model.predict_batch(scan.batch, wanted), strict=True):
-            if prediction is not None:
-                label, probability = prediction
-                send(task.writer, OWN, position, _PROBABILITY.pack(round(probability, _DECIMALS)) + encoded[label])
+        send_predictions(scan.batch, task.writer, OWN, model.predict_batch(scan.batch, wanted), encoded)
 
 
 def by_predictions(scan: Scan, number: int, step: Classify) -> Callable[[], None]:
@@ -150,17 +142,7 @@ def by_predictions(scan: Scan, number: int, step: Classify) -> Callable[[], None
     limit = b"" if step.min is None else b',"limit":%r' % step.min
 
     def apply() -> None:
-        labels: list[bytes | None] = [None] * batch.count
-        scores: list[bytes | None] = [None] * batch.count
-        for index, record in enumerate(batch.receive(records)):
-            if record is None:
-                continue
-            (probability,) = _PROBABILITY.unpack_from(record)
-            label = labels[index] = record[_PROBABILITY.size :]
-            score = scores[index] = b"%r" % probability
-            is_kept = (not kept or label in kept) and probability >= (step.min or 0)
-            if not is_kept and batch.reasons[index] is None:
-                batch.reasons[index] = b',"rule":"classifier","label":%b,"value":%b%b' % (label, score, limit)
+        labels, scores = apply_predictions(batch, batch.receive(records), kept, step.min or 0, limit)
         if scan.languages is None and not step.label:
             scan.languages = labels
         if step.column:

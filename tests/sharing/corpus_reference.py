@@ -120,10 +120,15 @@ class _Run:
 
 def shuffled(add):
     """Returns the sorted records that a function gives to the first of two partitions."""
-    (writer := BucketWriter((2, 2 << 20))).begin(run := _Run())
+    return partitions_of(add, 2)[0]
+
+
+def partitions_of(add, count):
+    (writer := BucketWriter((count, 8 << 20))).begin(run := _Run())
     add(writer)
     writer.finish()
-    return Records(BucketReader([run.partitions.get(0, [])], 1 << 18, 1 << 18, 1 << 16))
+    runs = [[run.partitions.get(partition, [])] for partition in range(count)]
+    return [Records(BucketReader(blocks, 1 << 18, 1 << 18, 1 << 16)) for blocks in runs]
 
 
 def decoded(texts):

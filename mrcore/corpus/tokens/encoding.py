@@ -1,8 +1,6 @@
 """The pass that tokenizes, which is the only one that calls the tokenizer for kept documents.
 
-It sends each document to its place in the final order, under its shuffle key or else its position::
-
-    document := position:u64 id-size:u32 ids-size:u64 id ids          little-endian; the id is in JSON
+It sends each document to its place in the final order, under its shuffle key or else its position.
 
 A mix knows only after this pass which documents it takes, and the page needs their lengths. For these the pass sends a
 record to the task with the same number in later passes::
@@ -19,8 +17,9 @@ from mrcore.corpus.steps import Mix, Tokenize
 from mrcore.corpus.task import FIRST, OWN
 from mrcore.corpus.tokens.layouts import DTYPES
 from mrcore.errors import BudgetError
-from mrcore.formats.text.token_ids import DOCUMENT_BYTES, TokenEncoder, excess_memory
+from mrcore.formats.text.token_ids import DOCUMENT_BYTES, TokenEncoder, excess_memory, may_exceed
 from mrcore.kernels.corpus.documents import send
+from mrcore.kernels.corpus.shards import send_documents
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,7 +29,6 @@ if TYPE_CHECKING:
     from mrcore.corpus.scan import Scan
     from mrcore.corpus.task import Totals
 
-DOCUMENT = struct.Struct("<QIQ")
 COUNT = struct.Struct("<I")
 NO_TOKENS = b',"rule":"no_tokens"'
 
@@ -72,8 +70,12 @@ class BatchEncoder:
         """Returns the ids of each document that is kept so far, and removes those that have none."""
         self._scan.decode(field)
         batch = self._scan.batch
-        encoded = [None if text is None else self.encode(index, text) for index, text in enumerate(batch.strings())]
-        for index, ids in enumerate(encoded):
+        texts = batch.strings()
+        if may_exceed(max(map(len, filter(None, texts)), default=0), self._memory):
+            encoded = [None if text is None else self.encode(index, text) for index, text in enumerate(texts)]
+        else:
+            encoded = [None if text is None else self._encode(text) for text in texts]
+        for index, ids in enumerate(encoded) if b"" in encoded else ():
             if ids == b"":
                 batch.reasons[index] = NO_TOKENS
         return encoded
@@ -116,20 +118,17 @@ def by_counts(scan: Scan) -> Callable[[], None]:
     return apply
 
 
-def scatter_ids(scan: Scan, encoded: Sequence[bytes | None], epoch: int) -> None:
+def scatter_ids(scan: Scan, encoded: list[bytes | None], epoch: int) -> None:
     """Sends the documents that are kept to the partitions from ``FIRST`` on, which follow each other in the output."""
     task = scan.task
     batch = scan.batch
-    writer = task.writer
     partitions = task.arguments.partitions
     positions = batch.positions
     if task.job.shuffle is None:
         keys = positions
-        targets = [FIRST + task.spec.task * partitions // task.arguments.tasks] * batch.count
+        first = FIRST + task.spec.task * partitions // task.arguments.tasks
+        partitions = 1
     else:
         keys = batch.shuffle_keys(scan.shuffle_salt(epoch))
-        targets = [FIRST + (key * partitions >> 64) for key in keys]
-    documents = zip(batch.reasons, targets, keys, positions, batch.column(0), encoded, strict=True)
-    for reason, target, key, position, written_id, ids in documents:
-        if reason is None and ids is not None:
-            send(writer, target, key, DOCUMENT.pack(position, len(written_id), len(ids)) + written_id + ids)
+        first = FIRST
+    send_documents(task.writer, first, partitions, batch.reasons, keys, positions, batch.column(0), encoded)

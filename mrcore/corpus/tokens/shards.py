@@ -21,15 +21,13 @@ import re
 
 import msgspec
 
-from mrcore.config import KIB
 from mrcore.corpus.lines import LineWriter
 from mrcore.corpus.steps import Tokenize
 from mrcore.corpus.task import NAMED
-from mrcore.corpus.tokens.encoding import DOCUMENT
 from mrcore.corpus.tokens.layouts import DTYPES, LAYOUTS, MAP_ENDING
 from mrcore.corpus.values import value_of
 from mrcore.errors import CorruptionError
-from mrcore.kernels.corpus.documents import send
+from mrcore.kernels.corpus.shards import IDS, LENGTHS, ORIGINS, BlockWriter, MapReader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -37,14 +35,7 @@ if TYPE_CHECKING:
 
     from mrcore.corpus.task import Task
 
-LENGTHS = 0
-ORIGINS = 1
-IDS = 2
-STREAMS = 3
-_BLOCK_BYTES = 256 * KIB  # of ids
-_BLOCK_DOCUMENTS = 4096
 _NEEDS_QUOTES = re.compile(rb'[,"\r\n]')
-_PLAIN_STRING = re.compile(rb'"([^,"\\]*)"')
 
 
 def run_shard_task(task: Task) -> None:
@@ -52,21 +43,6 @@ def run_shard_task(task: Task) -> None:
     step = task.job.end
     assert isinstance(step, Tokenize)
     {"order": _order, "cut": _cut, "shards": _write_shards}[task.function](task, step)
-
-
-def _documents(task: Task) -> Iterator[tuple[int, bytes, bytes]]:
-    """Yields the position, the id in JSON and the token ids of each document of a partition."""
-    records = iter(task.records("runs"))
-    for _, record in records:
-        position, id_size, ids_size = DOCUMENT.unpack_from(record)
-        ids_start = DOCUMENT.size + id_size
-        if (missing := ids_start + ids_size - len(record)) > 0:
-            pieces = [record]
-            while missing > 0:
-                pieces.append(_next_value(records))
-                missing -= len(pieces[-1])
-            record = b"".join(pieces)
-        yield position, record[DOCUMENT.size : ids_start], record[ids_start:]
 
 
 def _next_value(records: Iterator[tuple[bytes, bytes]]) -> bytes:
@@ -82,8 +58,6 @@ def _cell(text: str) -> bytes:
 
 
 def _id_cell(written: bytes) -> bytes:
-    if plain := _PLAIN_STRING.fullmatch(written):
-        return plain[1]
     value = value_of(written)
     return b"" if value is None else _cell(value if isinstance(value, str) else json.dumps(value))
 
@@ -93,38 +67,9 @@ def _order(task: Task, step: Tokenize) -> None:
     start, end = [b"" if token is None else token[1].to_bytes(width, "little") for token in (step.bos, step.eos)]
     places = msgspec.msgpack.decode(task.sealed("places"))
     spans = [span for span in places if span[2].endswith(b'"')]  # a flag follows the name of a reference file
-    first_positions = [first for first, _, _ in spans]
-    files = [(_cell(json.loads(name)), rows_before + 1 - first) for first, rows_before, name in spans]
-    keys = (task.spec.task.to_bytes(8) + number.to_bytes(8) for number in itertools.count())
-    lengths = array.array("I")
-    origins: list[bytes] = []
-    block = bytearray()
-    documents = 0
-    tokens = 0
-
-    def flush() -> None:
-        nonlocal documents, tokens
-        key = next(keys)
-        send(task.writer, LENGTHS, key, lengths.tobytes())
-        send(task.writer, ORIGINS, key, msgspec.msgpack.encode(origins))
-        send(task.writer, IDS, key, bytes(block))
-        documents += len(lengths)
-        tokens += len(block) // width
-        del lengths[:], origins[:], block[:]
-
-    for position, written_id, ids in _documents(task):
-        file, shift = files[bisect.bisect_right(first_positions, position) - 1]
-        origins.append(b"%b,%b,%d\n" % (_id_cell(written_id), file, position + shift))
-        size = len(block)
-        block += start
-        block += ids
-        block += end
-        lengths.append((len(block) - size) // width)
-        if len(block) >= _BLOCK_BYTES or len(lengths) == _BLOCK_DOCUMENTS:
-            flush()
-    if lengths:
-        flush()
-    task.found["sizes"] = (documents, tokens)
+    files = [(first, rows_before + 1, _cell(json.loads(name))) for first, rows_before, name in spans]
+    blocks = BlockWriter(task.writer, task.spec.task, width, start, end, files, _id_cell)
+    task.found["sizes"] = blocks.write(task.records("runs"))
 
 
 def _blocks(task: Task, stream: int) -> Iterator[bytes]:
@@ -168,35 +113,20 @@ def _write_shards(task: Task, step: Tokenize) -> None:
     first, skipped_documents, skipped_tokens, *counts = task.arguments.numbers
     layout = LAYOUTS[step.to]
     width = DTYPES[step.dtype].width
-    all_lengths = itertools.chain.from_iterable(array.array("I", block) for block in _blocks(task, LENGTHS))
-    all_origins = itertools.chain.from_iterable(map(msgspec.msgpack.decode, _blocks(task, ORIGINS)))
-    documents = itertools.islice(zip(all_lengths, all_origins, strict=True), skipped_documents, None)
+    origins = MapReader(_blocks(task, ORIGINS))
+    origins.skip(skipped_documents)
     ids = _Ids(task)
     ids.copy(skipped_tokens * width, len)
     for number, count in enumerate(counts, first):
         stem = f"{NAMED}part-{number:05d}"
         lengths = task.allocate(4 * count).cast("I")
         with task.part(stem + MAP_ENDING) as file:
-            tokens = _write_map(LineWriter(file.write, "gzip"), documents, lengths)
+            writer = LineWriter(file.write, "gzip")
+            tokens = origins.write(writer.write, lengths)
+            writer.close()
         with task.part(stem + layout.ending, lengths.__len__) as file:
             ids.copy(tokens * width, file.write)
         for ending, blocks in layout.indexes(step, lengths).items():
             with task.part(stem + ending) as file:
                 for block in blocks:
                     file.write(block)
-
-
-def _write_map(writer: LineWriter, documents: Iterator[tuple[int, bytes]], lengths: memoryview) -> int:
-    """Writes the lines of as many documents as ``lengths`` has room for, fills that, and returns their tokens."""
-    start = 0
-    lines = []
-    for index, (length, origin) in enumerate(itertools.islice(documents, len(lengths))):
-        lengths[index] = length
-        lines.append(b"%d,%d,%b" % (start, start + length, origin))
-        start += length
-        if len(lines) == _BLOCK_DOCUMENTS:
-            writer.write(b"".join(lines))
-            lines.clear()
-    writer.write(b"".join(lines))
-    writer.close()
-    return start

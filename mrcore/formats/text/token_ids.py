@@ -103,9 +103,14 @@ def configured_token(name: str, key: str) -> str | None:
     return token if isinstance(token, str) else None
 
 
+def may_exceed(characters: int, available: int) -> bool:
+    """Whether a text of this length may take more memory to encode than is available."""
+    return 4 * characters * (_BYTES_PER_BYTE + _BYTES_PER_WORD_BYTE) > available
+
+
 def excess_memory(text: str, available: int) -> int:
     """Returns about how many bytes it takes to encode a text, if that is more than are available; else 0."""
-    if 4 * len(text) * (_BYTES_PER_BYTE + _BYTES_PER_WORD_BYTE) <= available:
+    if not may_exceed(len(text), available):
         return 0
     encoded = text.encode()
     longest = max([word.end(1) - word.start(1) for word in _LONG_WORD.finditer(encoded)], default=0)

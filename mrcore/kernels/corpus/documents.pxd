@@ -137,5 +137,6 @@ cdef class Documents:
     cdef int flush(self, write) except -1
 
 
+cdef int send_pieces(BucketWriter to, uint32_t partition, mr_string key, const uint8_t *data, size_t size) except -1
 cdef int add_verdict(BucketWriter to, uint32_t partition, uint64_t position, int64_t number, uint64_t cause,
                      mr_string id, Scratch scratch, bytes more=*) except -1

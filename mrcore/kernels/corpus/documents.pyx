@@ -717,18 +717,20 @@ cdef inline uint64_t shuffle_key(uint64_t salt, uint64_t place) noexcept:
 
 def send(BucketWriter to not None, uint32_t partition, key, bytes record not None):
     """Writes a record of any size in pieces, under a key that is a number or at least 8 bytes."""
-    cdef size_t at = 0, size = len(record)
     cdef uint8_t[8] number
     cdef mr_string key_bytes = mr_string(&number[0], 8)
     if isinstance(key, bytes):
         key_bytes = mr_string(<bytes>key, len(<bytes>key))
     else:
         put(number, key)
-    while True:
-        to.add_to(partition, key_bytes.at, key_bytes.size, <const uint8_t *>record + at, min(<size_t>PIECE, size - at))
-        at += PIECE
-        if at >= size:
-            return
+    send_pieces(to, partition, key_bytes, record, len(record))
+
+
+cdef int send_pieces(BucketWriter to, uint32_t partition, mr_string key, const uint8_t *data, size_t size) except -1:
+    while size > PIECE:
+        to.add_to(partition, key.at, key.size, data, PIECE)
+        data, size = data + <size_t>PIECE, size - PIECE
+    return to.add_to(partition, key.at, key.size, data, size)
 
 
 cdef class Scattered:
@@ -739,10 +741,7 @@ cdef class Scattered:
     cdef uint8_t[8] key
 
     cdef int add(self, const uint8_t *data, size_t size) except -1:
-        while size > PIECE:
-            self.to.add_to(self.partition, self.key, 8, data, PIECE)
-            data, size = data + <size_t>PIECE, size - PIECE
-        return self.to.add_to(self.partition, self.key, 8, data, size)
+        return send_pieces(self.to, self.partition, mr_string(&self.key[0], 8), data, size)
 
     def write(self, const uint8_t[::1] data not None):
         self.add(&data[0], data.shape[0])

@@ -1,0 +1,9 @@
+from mrcore.kernels.corpus.documents import Documents
+from mrcore.kernels.shuffle.buckets import BucketWriter
+
+def send_predictions(
+    batch: Documents, to: BucketWriter, partition: int, predictions: list[tuple[int, float] | None], labels: list[bytes]
+) -> None: ...
+def apply_predictions(
+    batch: Documents, received: list[bytes | None], kept: set[bytes], least: float, limit: bytes
+) -> tuple[list[bytes | None], list[bytes | None]]: ...
