@@ -5,6 +5,7 @@ import os
 import subprocess
 import sys
 
+import killed_crawl
 import pytest
 from corpus_reference import contents, near_copies, write_corpus
 from crawl_reference import multilingual, texts_in, write_crawl, write_model, write_tokenizer
@@ -15,25 +16,13 @@ from tests.stores.test_executors import Cluster
 
 pytestmark = [pytest.mark.usefixtures("here"), pytest.mark.slow]
 
-KILLED = """
-import os, sys
+KILLED = f"""
+import runpy, sys
 from mrcore.cli.main import main
 from mrcore.corpus import passes
-from mrcore.executors.job_events import AttemptBegan, AttemptEnded
-from mrcore.runtime.job_control import JobControl
-from mrcore.runtime.sinks.publication import Publication
 
-phase, passes.TABLE_MAX, say, publish = sys.argv[1], int(sys.argv[2]), JobControl.say, Publication.publish
-
-def watched(control, event):
-    say(control, event)
-    if isinstance(event, AttemptBegan):
-        print(control.meter.now().stage, flush=True)
-    if isinstance(event, AttemptEnded) and control.meter.now().stage == phase:
-        os.killpg(0, 9)
-
-JobControl.say = watched
-Publication.publish = lambda *given: os.killpg(0, 9) if given[2] == phase.encode() else publish(*given)
+runpy.run_path({killed_crawl.__file__!r})["kill_in"](sys.argv[1])
+passes.TABLE_MAX = int(sys.argv[2])
 sys.exit(main(sys.argv[3:]))
 """
 
