@@ -116,4 +116,8 @@ def test_models_lists_and_tokenizers_reach_a_cluster(shell, tmp_path):
             scored.write_tokens(f"{folder}/shards/", tokenizer, to="nanotron", shard_tokens="4K", executor=executor)
             mixed.write_tokens(f"{folder}/mixed/", tokenizer, html=True, executor=executor)
             scored.write_tokens(f"{folder}/train.bin", tokenizer, seed=2, executor=executor)
+        shell.write("helper.py", b"def length(text):\n    return len(text)\n")
+        shell.write("model.py", b"import helper\n\ndef lengths(texts):\n    return list(map(helper.length, texts))\n")
+        for folder, where in ("here", ()), ("there", cluster.words):
+            assert shell.run("score", "model.py", "in", "-o", f"{folder}/scored/", *where).status == 0
     assert contents("there") == contents("here") and shell.gone(60)

@@ -140,7 +140,7 @@ def test_the_model_sees_each_kept_text_once(here):
     def logged(texts, path):
         with open(path, "a") as file:
             print(*texts, file=file)
-        return lengths(texts)
+        return list(map(len, texts))
 
     docs = mr.read_jsonl(write_corpus("in", ["a", "b", "a", "cc"], files=1)).dedup()
     docs.score(logged, [os.fspath(here / "log")], column="n").dedup(near=0.8).shuffle().write_like("out", html=True)
