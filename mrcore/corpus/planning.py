@@ -114,8 +114,9 @@ class _Cutter:
         end = steps.Write(compression="", is_stored=True)
         chain, sources = _chain_of(last, end)
         is_shuffle = isinstance(last, nodes.Curate) and isinstance(last.step, steps.Shuffle)
-        corpora = sources if _is_mix(chain) else sources[:1]
-        if is_shuffle and any(column.in_path for corpus in corpora for column in getattr(corpus, "columns", ())):
+        corpora = nodes.walk(last) if _is_mix(chain) else sources[:1]  # the sources of a mix may be chains
+        tables = [corpus for corpus in corpora if isinstance(corpus, nodes.Table)]
+        if is_shuffle and any(column.in_path for table in tables for column in table.columns):
             # A shuffle mixes the files of all folders, so the values of Hive partitions have to go into the rows.
             files = list(map(self._stored, sources if _is_mix(chain) else last.inputs))
             chain = chain[-1:]

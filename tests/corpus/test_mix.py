@@ -61,6 +61,13 @@ def test_sources_are_any_datasets(tokenizer):
     assert mixed.stats(executor=INLINE).collect()[0]["documents"] == 80
 
 
+def test_the_values_of_partitions_outlast_a_mix_or_a_shuffle(tokenizer):
+    write_corpus("hive/lang=en", ["a", "b", "a"], files=1)
+    docs = mr.read_jsonl("hive")
+    for shuffled in mr.mix([docs.dedup()], [1], tokens=2, tokenizer=tokenizer), docs.select("text", "lang").shuffle():
+        assert set(shuffled.field("lang").collect(INLINE)) == {"en"}
+
+
 def test_tables_are_mixed(tokenizer):
     for name, texts in ("a", WEB[:1]), ("b", CODE):
         pq.write_table(pa.table({"text": texts}), f"{name}.parquet")

@@ -1,5 +1,6 @@
 """Splits of CSV that begin inside quotes: the rows are right, the work is linear, and workers do it."""
 
+import contextlib
 import csv
 import glob
 import io
@@ -129,7 +130,7 @@ def bytes_read():
     """Returns what the threads of this process have read, without its child processes."""
     total = 0
     for path in glob.glob("/proc/self/task/*/io"):
-        with open(path) as file:
+        with contextlib.suppress(ProcessLookupError, FileNotFoundError), open(path) as file:  # the thread has ended
             total += int(file.readline().split()[1])
     return total
 
