@@ -16,6 +16,7 @@ import ssl
 import threading
 import time
 import urllib.parse
+import weakref
 from typing import Any, Self
 
 from mrcore.errors import UsageError, shown
@@ -67,6 +68,8 @@ class HttpClient:
         self._accepts_gzip = False
         self._lock = threading.Lock()
         self._idle: dict[Origin, list[tuple[http.client.HTTPConnection, float]]] = {}  # each with its last use
+        # With __del__, the collector of cycles could finalize the sockets first, and warn that they are not closed.
+        weakref.finalize(self, _close_all, self._idle).atexit = False
 
     def send(
         self, method: str, url: str, headers: Mapping[str, str], body: bytes | None = None, timeout_s: float = 0.0
@@ -150,10 +153,11 @@ class HttpClient:
             address = f"{self.address} by way of the proxy {proxy}" if proxy else self.address
             raise no_answer(address, _cause_of(error)) from None
 
-    def __del__(self) -> None:
-        for connections in getattr(self, "_idle", {}).values():
-            for connection, _ in connections:
-                connection.close()
+
+def _close_all(idle: Mapping[Origin, list[tuple[http.client.HTTPConnection, float]]]) -> None:
+    for connections in idle.values():
+        for connection, _ in connections:
+            connection.close()
 
 
 class Response:
