@@ -180,3 +180,11 @@ def test_the_memory_of_the_tokenizer_and_of_a_long_document_is_planned(shell, to
     assert done.failed(5, "a document of 3,000,000 characters: in/0000.jsonl, line 1: raise --memory by")
     more = parse_size(re.search(rb"by (\S+) for", done.err)[1].decode())
     assert shell.run(*words, str(more + (160 << 20)), "--tokenizer", tokenizer, "--overwrite").status == 0
+
+
+@pytest.mark.parametrize("written", ["256.0", '"256"', "null", "-1"])
+def test_a_tokenizer_with_a_damaged_id_is_refused(shell, here, tokenizer, written):
+    path = here / tokenizer / "tokenizer.json"
+    path.write_text(path.read_text().replace('"id": 256', f'"id": {written}'))
+    done = shell.run("tokenize", "--tokenizer", tokenizer, write_corpus("in", ["a", "b", "c"]), "-o", "out")
+    assert done.failed(3, "the tokenizer", "tokenizer.json")

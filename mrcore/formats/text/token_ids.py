@@ -8,7 +8,7 @@ from __future__ import annotations
 import functools
 import os
 import re
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
 
@@ -29,6 +29,7 @@ _BYTES_PER_BYTE = 20  # of a text, which may have a token for each
 _BYTES_PER_WORD_BYTE = 48  # more for its longest word, which a model may have to segment as a whole
 _LONG_WORD = re.compile(rb"(?:^| )([^ ]{4096,})")
 _BYTE_TOKEN = re.compile(r"<0x[0-9A-F]{2}>")  # stands for a byte of ordinary text, even if it is flagged as special
+_Id = Annotated[int, msgspec.Meta(ge=0, lt=1 << 31)]
 _UNSPELLABLE = "\uffff\ufffe"  # noncharacters
 
 
@@ -69,7 +70,12 @@ def vocabulary_of(name: str) -> Vocabulary:
 @functools.lru_cache(maxsize=1)  # a job needs it when it is planned, and when it runs
 def _vocabulary(name: str, state: object) -> Vocabulary:
     definition = definition_of(name)
-    return Vocabulary(definition, digest_of(definition), _ids_in(msgspec.json.decode(definition)))
+    try:  # the library checks the ids only when a worker compiles the tokenizer
+        ids = msgspec.convert(_ids_in(msgspec.json.decode(definition)), dict[str, _Id])
+    except (AttributeError, KeyError, TypeError, ValueError, msgspec.ValidationError) as error:
+        what = f"cannot use the tokenizer: {shown(name)}: its vocabulary is damaged ({shown(str(error))})"
+        raise InputError(f"{what}: download it again, or name another") from error
+    return Vocabulary(definition, digest_of(definition), ids)
 
 
 def _ids_in(parsed: dict[str, Any]) -> dict[str, int]:
