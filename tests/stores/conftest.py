@@ -16,10 +16,12 @@ from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.storage.stores import access, retries
 from tests.net.ports import reserved_port
 from tests.stores import servers
+from tests.stores.kafka_server import Kafka
+from tests.stores.postgres_server import Database, Postgres
 from tests.stores.proxy import Proxy
 
-SLOW_TO_START = ("hdfs", "azurite")
-CLIENT_VARIABLES = ("AWS_", "AZURE_", "GOOGLE_", "HADOOP_", "FSSPEC_", "SSH_AUTH_SOCK")
+SLOW_TO_START = ("hdfs", "azurite", "kafka")
+CLIENT_VARIABLES = ("AWS_", "AZURE_", "GOOGLE_", "HADOOP_", "FSSPEC_", "SSH_AUTH_SOCK", "PG")
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
@@ -76,6 +78,24 @@ def rclone_s3() -> Iterator[servers.S3]:
 def sftp() -> Iterator[servers.Sftp]:
     with servers.sftp() as server:
         yield server
+
+
+@pytest.fixture(scope="session")
+def kafka() -> Iterator[Kafka]:
+    with servers.kafka() as server:
+        yield server
+
+
+@pytest.fixture(scope="session")
+def postgres() -> Iterator[Postgres]:
+    with servers.postgres() as server:
+        yield server
+
+
+@pytest.fixture
+def database(postgres: Postgres) -> Database:
+    """A new, empty database."""
+    return postgres.new_database()
 
 
 @pytest.fixture

@@ -2,7 +2,7 @@
 
 ``tests/stores/install DIR`` installs them, and the variable ``MRCORE_TEST_SERVERS`` names that folder. Each function in
 ``SERVERS`` is a context manager that starts one server with empty storage and made-up keys, and then removes it.
-``python -m tests.stores.servers minio azurite`` starts some, prints ``export`` lines, and waits for a signal.
+``python -m tests.stores.servers minio kafka`` starts some, prints ``export`` lines, and waits for a signal.
 
 The helpers of a :class:`Server` use neither mrcore nor its clients. So they are an independent check, and the calling
 process can still fork: obstore hangs in a child once the parent has made a request.
@@ -21,27 +21,24 @@ import http.client
 import json
 import os
 import shlex
-import shutil
 import signal
 import socket
-import subprocess
-import tempfile
-import time
 import uuid
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Self
 from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 from xml.etree import ElementTree
 
 from tests.net.ports import reserved_port
+from tests.stores.kafka_server import kafka
+from tests.stores.launcher import Launcher, installed, program
+from tests.stores.postgres_server import postgres
 
-FOLDER_VARIABLE = "MRCORE_TEST_SERVERS"
 BUCKET = "bucket"
 KEY_ID, SECRET = "testkey", "testsecret123"
 ACCOUNT, ACCOUNT_KEY = "testacct", base64.b64encode(b"a made-up key for Azurite").decode()
 USER = "tester"
-START_S = 120
 
 
 class Server(abc.ABC):
@@ -252,75 +249,25 @@ def _http(method: str, url: str, query: Mapping[str, str], data: bytes, headers:
     return body
 
 
-def _installed(path: str) -> str:
-    """Returns the full path of a file that ``tests/stores/install`` has made."""
-    advice = f"run `tests/stores/install DIR`, and set {FOLDER_VARIABLE}=DIR"
-    if not os.environ.get(FOLDER_VARIABLE):
-        raise RuntimeError(f"the servers' folder is unknown: {advice}")
-    found = os.path.abspath(os.path.join(os.environ[FOLDER_VARIABLE], path))
-    if not os.path.exists(found):
-        raise RuntimeError(f"{found} is missing: {advice}")
-    return found
-
-
-def _program(name: str) -> str:
-    """Returns the installed copy of Node.js or Java, or else that on the PATH."""
-    path = os.pathsep.join([_installed("conda/bin"), *os.get_exec_path()])
-    return shutil.which(name, path=path) or _installed(f"conda/bin/{name}")
-
-
-class _Launcher:
-    """Runs a server in a temporary folder, which is also its home. The stack ends the one and removes the other."""
-
-    def __init__(self, stack: contextlib.ExitStack) -> None:
-        self.port = reserved_port()
-        self.address = f"127.0.0.1:{self.port}"
-        self.home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="store-")))
-        self.data = self.home / "data"
-        self.data.mkdir()
-        self._stack = stack
-
-    def start(self, command: Sequence[str | Path], **variables: str) -> None:
-        """Starts it without the user's settings for such servers. The variables of the tests' own plugins stay."""
-        env = {name: value for name, value in os.environ.items() if name == "PATH" or name.startswith("MRCORE_TEST_")}
-        env |= {"HOME": os.fspath(self.home), "TMPDIR": os.fspath(self.home), "LANG": "C.UTF-8"} | variables
-        with open(self.home / "log", "wb") as log:
-            process = subprocess.Popen(command, cwd=self.home, env=env, stdin=subprocess.PIPE, stdout=log, stderr=log)
-        self._process = self._stack.enter_context(process)
-        self._stack.callback(process.kill)
-
-    def wait_until(self, works: Callable[[], object]) -> None:
-        """Calls a function until it raises nothing. If the server ends or takes too long, the error shows its log."""
-        end = time.monotonic() + START_S
-        while True:
-            try:
-                works()
-                return
-            except Exception as error:
-                if self._process.poll() is not None or time.monotonic() > end:
-                    log = (self.home / "log").read_text(errors="replace")[-4000:]
-                    raise RuntimeError(f"{self._process.args[0]} did not start:\n{log}") from error
-            time.sleep(0.05)
-
-    def wait_until_writable(self, server: Server) -> None:
-        self.wait_until(lambda: server.put("probe", b"x"))
-        server.delete("probe")
+def _wait_until_writable(launcher: Launcher, server: Server) -> None:
+    launcher.wait_until(lambda: server.put("probe", b"x"))
+    server.delete("probe")
 
 
 @contextlib.contextmanager
 def minio() -> Iterator[S3]:
     """MinIO, which honours conditional writes."""
     with contextlib.ExitStack() as stack:
-        launcher = _Launcher(stack)
+        launcher = Launcher(stack)
         launcher.start(
-            [_installed("conda/bin/minio"), "server", "--quiet", "--address", launcher.address, launcher.data],
+            [installed("conda/bin/minio"), "server", "--quiet", "--address", launcher.address, launcher.data],
             MINIO_ROOT_USER=KEY_ID, MINIO_ROOT_PASSWORD=SECRET, MINIO_UPDATE="off", MINIO_BROWSER="off",
             MINIO_CALLHOME_ENABLE="off",
         )  # fmt: skip
         server = S3(launcher.port)
         stack.callback(server.client.close)
         launcher.wait_until(lambda: server.client.create_bucket(Bucket=BUCKET))
-        launcher.wait_until_writable(server)
+        _wait_until_writable(launcher, server)
         yield server
 
 
@@ -328,10 +275,10 @@ def minio() -> Iterator[S3]:
 def azurite() -> Iterator[Azure]:
     """The blob service of Azurite, Microsoft's emulator."""
     with contextlib.ExitStack() as stack:
-        launcher = _Launcher(stack)
+        launcher = Launcher(stack)
         launcher.start(
             [
-                _program("node"), _installed("node_modules/azurite/dist/src/blob/main.js"), "--blobHost", "127.0.0.1",
+                program("node"), installed("node_modules/azurite/dist/src/blob/main.js"), "--blobHost", "127.0.0.1",
                 "--blobPort", str(launcher.port), "--location", launcher.data, "--disableTelemetry",
                 "--skipApiVersionCheck", "--silent",
             ],
@@ -346,11 +293,11 @@ def azurite() -> Iterator[Azure]:
 def hdfs() -> Iterator[Hdfs]:
     """Apache's MiniDFSCluster, with blocks of 8 MiB. Its superuser is called ``hdfs``."""
     with contextlib.ExitStack() as stack:
-        launcher, web_port = _Launcher(stack), reserved_port()
+        launcher, web_port = Launcher(stack), reserved_port()
         launcher.start(
             [
-                _program("java"), "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData",
-                f"-Djava.io.tmpdir={launcher.home}", "--class-path", f"{_installed('hdfs')}/*",
+                program("java"), "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData",
+                f"-Djava.io.tmpdir={launcher.home}", "--class-path", f"{installed('hdfs')}/*",
                 Path(__file__).absolute().with_name("hdfs") / "Cluster.java", launcher.data, str(launcher.port),
                 str(web_port),
             ],
@@ -359,13 +306,13 @@ def hdfs() -> Iterator[Hdfs]:
         server, superuser = Hdfs(launcher.port, web_port), {"user.name": "hdfs"}
         launcher.wait_until(lambda: server.request("PUT", "", "MKDIRS", **superuser))
         server.request("PUT", "", "SETOWNER", owner=USER, **superuser)
-        launcher.wait_until_writable(server)
+        _wait_until_writable(launcher, server)
         yield server
 
 
-def _start_rclone(launcher: _Launcher, protocol: str, *options: str) -> None:
+def _start_rclone(launcher: Launcher, protocol: str, *options: str) -> None:
     (launcher.data / BUCKET).mkdir()
-    serve = [_installed("conda/bin/rclone"), "serve", protocol, "--addr", launcher.address]
+    serve = [installed("conda/bin/rclone"), "serve", protocol, "--addr", launcher.address]
     launcher.start([*serve, *options, launcher.data])
 
 
@@ -373,11 +320,11 @@ def _start_rclone(launcher: _Launcher, protocol: str, *options: str) -> None:
 def rclone_s3() -> Iterator[S3]:
     """rclone's S3 server, which ignores the condition of a create-only PUT."""
     with contextlib.ExitStack() as stack:
-        launcher = _Launcher(stack)
+        launcher = Launcher(stack)
         _start_rclone(launcher, "s3", "--auth-key", f"{KEY_ID},{SECRET}")
         server = S3(launcher.port)
         stack.callback(server.client.close)
-        launcher.wait_until_writable(server)
+        _wait_until_writable(launcher, server)
         yield server
 
 
@@ -385,14 +332,14 @@ def rclone_s3() -> Iterator[S3]:
 def sftp() -> Iterator[Sftp]:
     """rclone's sftp server, with a new host key."""
     with contextlib.ExitStack() as stack:
-        launcher = _Launcher(stack)
+        launcher = Launcher(stack)
         uncached = "--dir-cache-time", "0s"  # the helpers write behind its back; the S3 server would hang in a delete
         _start_rclone(launcher, "sftp", "--user", USER, "--pass", SECRET, "--authorized-keys", "", *uncached)
         launcher.wait_until(lambda: socket.create_connection(("127.0.0.1", launcher.port)).close())
         yield Sftp(launcher.port, launcher.data / BUCKET)
 
 
-SERVERS = {start.__name__: start for start in (minio, azurite, hdfs, rclone_s3, sftp)}
+SERVERS = {start.__name__: start for start in (minio, azurite, hdfs, rclone_s3, sftp, kafka, postgres)}
 
 
 def main() -> None:

@@ -88,6 +88,8 @@ HOMES = {  # an optional dependency -> the only place that may import it
     "paramiko": "mrcore.storage.stores.fsspec_store",
     "huggingface_hub": "mrcore.storage.stores",
     **dict.fromkeys(("resiliparse", "fastwarc"), "mrcore.corpus.extraction.html_text"),
+    **dict.fromkeys(("confluent_kafka", "fastavro"), "mrcore.connectors.kafka"),
+    "psycopg": "mrcore.connectors.postgres",
     "urllib3": "mrcore.storage.stores.http_routes",
     "distributed": "mrcore.distributed.dask_ray.dask_pool",
     "ray": "mrcore.distributed.dask_ray.ray_pool",
