@@ -75,7 +75,7 @@ _DEFINED_IN = {
             "MrcoreError", "UsageError", "InputError", "BadRecordError", "OutputExistsError", "BudgetError",
             "DiskFullError", "UserCodeError", "SerializationError", "CorruptionError", "WorkerLostError",
             "JobCancelledError", "ProtocolError", "AuthenticationError", "StoreUnavailableError",
-            "InputUnavailableError", "OutputUnavailableError",
+            "InputUnavailableError", "OutputUnavailableError", "Unavailable",
         ),
         "mrcore.errors",
     ),
@@ -240,6 +240,7 @@ if TYPE_CHECKING:
     from mrcore.errors import ProtocolError as ProtocolError
     from mrcore.errors import SerializationError as SerializationError
     from mrcore.errors import StoreUnavailableError as StoreUnavailableError
+    from mrcore.errors import Unavailable as Unavailable
     from mrcore.errors import UsageError as UsageError
     from mrcore.errors import UserCodeError as UserCodeError
     from mrcore.errors import WorkerLostError as WorkerLostError

@@ -79,6 +79,14 @@ class OutputUnavailableError(StoreUnavailableError, OutputExistsError):
     """The store of an output is unavailable."""
 
 
+class Unavailable(MrcoreError):
+    """The server of a source or sink cannot be reached, and may be back later.
+
+    A :class:`mrcore.StreamSource` or :class:`mrcore.StreamSink` raises it to have the call repeated. A stream waits
+    for as long as that takes. It fails with this error if it is stopped meanwhile, or if it has never started before.
+    """
+
+
 class BudgetError(MrcoreError):
     """The job does not fit in its memory or disk budget."""
 

@@ -1,1 +1,1 @@
-"""The sources of streams."""
+"""The sources and sinks of streams."""

@@ -29,6 +29,8 @@ from mrcore.dataflow.arguments import (
 )
 from mrcore.dataflow.executors import Executor, options_of
 from mrcore.dataflow.methods.corpus_methods import CorpusMethods
+from mrcore.dataflow.methods.kafka_methods import KafkaMethods
+from mrcore.dataflow.methods.postgres_methods import PostgresMethods
 from mrcore.dataflow.sink import Sink, explain_end, in_memory, place_at
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Clock, TypesOf, check_condition
@@ -135,7 +137,7 @@ class WriteOptions(NamedTuple):
 
 
 @explains_methods
-class Dataset(CorpusMethods, Generic[T_co]):
+class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     """A lazy, immutable collection of elements, created by a source such as ``mr.read_text()`` or ``mr.from_items()``.
 
     A *transformation*, such as :meth:`map` or :meth:`count`, returns a new dataset and runs nothing. An *action*, such

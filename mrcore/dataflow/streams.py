@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from mrcore.dataflow.executors import Executor
     from mrcore.dataflow.sink import Sink
     from mrcore.streaming.planner.stream_code import StreamCode
+    from mrcore.streaming.planner.stream_options import StreamSettings
     from mrcore.streaming.runner.handle import StreamHandle
     from mrcore.streaming.runner.stream_tables import TableSource
     from mrcore.streaming.sinks.epoch_sinks import StreamEnd
@@ -29,6 +30,7 @@ MEMORY = 256 << 20
 """Bytes that a stream may hold, if its executor says nothing."""
 MEMORY_MIN = 16 << 20
 WORKERS_MAX = 64
+EXTERNAL_EPOCH_US = 250_000
 
 
 class StreamOptions(TypedDict, total=False):
@@ -93,6 +95,7 @@ def stream_of(
     Raises:
         UsageError: an argument is wrong, or streams do not have a step of the dataset.
     """
+    from mrcore.connectors.outages import Outages
     from mrcore.dataflow.unbounded.begun_streams import as_begun, code_of
     from mrcore.streaming.epochs.options import Options, TimedSource
     from mrcore.streaming.planner.kept_schema import schema_of
@@ -116,6 +119,8 @@ def stream_of(
     if len({end.name for end in ends}) < len(ends):
         raise UsageError("two sinks have the same name: give each its own directory or name")
     code = _with_views(code_of(sinks, begun, is_upgrade=settings.upgrade), ends)
+    if any(getattr(end, "is_external", False) for end in ends):
+        settings = _for_external_sinks(settings)
     resources = options_of(executor)
     if resources.cluster is not None:
         raise UsageError("streams cannot run on a cluster: remove the executor, or use mr.Local()")
@@ -144,9 +149,20 @@ def stream_of(
     steps = " and ".join([sink.show_steps(is_whole=True) + _text_steps(sink) for sink in sinks])
     schemas = {number: schema_of([sink.end for sink in sinks], one.leaf.paths) for number, one in code.sources.items()}
     return StreamHandle(StreamPlan(
-        code, steps, options, state, ends, memory, settings.sync, workers, settings, is_command, schemas,
+        code, steps, options, Outages(), state, ends, memory, settings.sync, workers, settings, is_command, schemas,
         _tables_of(code, memory),
     ))  # fmt: skip
+
+
+def _for_external_sinks(settings: StreamSettings) -> StreamSettings:
+    """Returns the options of a stream with a :class:`mrcore.StreamSink`.
+
+    A power failure must not take an epoch from the journal that the sink has. And nothing is read during a commit, so
+    commits should be rare.
+    """
+    if settings.sync == "none":
+        note_unused(["sync"], "a stream that writes to a server, which always syncs each epoch")
+    return settings._replace(sync="epoch", epoch=EXTERNAL_EPOCH_US if settings.epoch is None else settings.epoch)
 
 
 def _tables_of(code: StreamCode, memory: int) -> tuple[TableSource, ...]:

@@ -147,6 +147,8 @@ class StreamHandle(JobHandle[StreamResult]):
 
     def ask_to_end(self, *, drains: bool) -> None:
         """Ends the stream like :meth:`stop` or :meth:`drain`, but does not wait."""
+        if not drains:
+            self._plan.outages.give_up_soon()
         with self._starting:
             self._wanted = drains
             if self._loop is not None:

@@ -51,6 +51,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.connectors.base import Growing
+    from mrcore.connectors.outages import Outages
     from mrcore.errors import MrcoreError
     from mrcore.storage.epochs.dead_letters import DeadLetters
     from mrcore.storage.epochs.epoch_records import PartitionCut, Snapshot
@@ -119,13 +120,16 @@ class StreamLoop:
         reports: tells the operator about the input.
         letters: takes the rows that workers skip.
         tables: of its joins.
+        outages: of the servers of its sources and sinks.
     """
 
     def __init__(
         self, options: Options, workers: int, open_source: Callable[[Snapshot], StreamSources],
         start_workers: Callable[[StreamSources, Callable[[str], Growing], Retry | None], Workers], state: StateFolder,
         output: EpochSinks, meter: Meter, reports: Reports, letters: DeadLetters, tables: StreamTables,
+        outages: Outages,
     ) -> None:  # fmt: skip
+        self.outages = outages
         self.meter, self._turn = meter, meter.watch.turn
         self._open_source, self._start_workers = open_source, start_workers
         self.state, self._output, self._letters = state, output, letters
@@ -152,7 +156,13 @@ class StreamLoop:
 
     def stop(self, *, drains: bool) -> None:
         """Ends the stream soon; from any thread."""
+        if not drains:
+            self.outages.give_up_soon()
         self._want(StopWanted(drains))
+
+    def stop_behind_journal(self) -> None:
+        """Ends the stream when it has made the epochs of its journal again, however long servers are away."""
+        self._want(StopWanted(False))
 
     def cut(self) -> Future[Cut]:
         """Ends an epoch soon, and returns what will say how far the stream has read by then; from any thread."""

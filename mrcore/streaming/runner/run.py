@@ -6,15 +6,11 @@ import contextlib
 import functools
 import os
 import secrets
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from mrcore.connectors.files.followed import Followed
-from mrcore.connectors.files.listing import covers
-from mrcore.connectors.listen.source import ListeningSource
-from mrcore.errors import OutputExistsError, plain_text, shown
-from mrcore.formats.discovery.paths import followed_paths
+from mrcore.errors import plain_text, shown
 from mrcore.notes import note
 from mrcore.storage.epochs.dead_letters import DeadLetters
 from mrcore.storage.outputs.output_guard import Kind, check_output, claim_output
@@ -26,35 +22,30 @@ from mrcore.streaming.runner.control import StreamControl
 from mrcore.streaming.runner.first_start import FirstStart
 from mrcore.streaming.runner.loop import StreamLoop
 from mrcore.streaming.runner.meter import Meter
-from mrcore.streaming.runner.own_worker import OwnWorker
+from mrcore.streaming.runner.opening_sources import check_apart, source_opener
 from mrcore.streaming.runner.reports import Reports
+from mrcore.streaming.runner.starting_workers import start_workers
 from mrcore.streaming.runner.state_folder import VERSION, Identity, SourceIdentity, StateFolder
 from mrcore.streaming.runner.stored import check_place
 from mrcore.streaming.runner.stored_functions import store_functions
 from mrcore.streaming.runner.stream_inputs import inputs_of
-from mrcore.streaming.runner.stream_sources import StreamSources
 from mrcore.streaming.runner.stream_tables import StreamTables, TableSource
 from mrcore.streaming.runner.upgrade import fit_state
-from mrcore.streaming.runner.worker_processes import WorkerProcesses, start_supply
+from mrcore.streaming.runner.worker_processes import start_supply
 from mrcore.streaming.sinks.epoch_sinks import EpochSinks
 from mrcore.streaming.sinks.output_folder import FolderEnd
 from mrcore.streaming.state.table_files import TABLES
-from mrcore.streaming.worker.bad_rows import Skipping
-from mrcore.streaming.worker.worker import Settings, SourceSettings
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
-    from mrcore.connectors.base import Source
-    from mrcore.executors.local.dedicated_workers import DedicatedWorkers
-    from mrcore.storage.epochs.epoch_records import Record, Snapshot
+    from mrcore.connectors.outages import Outages
+    from mrcore.storage.epochs.epoch_records import Record
     from mrcore.streaming.planner.kept_schema import KeptSchema
     from mrcore.streaming.program import Program
-    from mrcore.streaming.runner.loop import Workers
     from mrcore.streaming.sinks.epoch_sinks import StreamEnd
     from mrcore.streaming.sinks.served_end import ServedSink
-    from mrcore.streaming.worker.bad_rows import Retry
 
     Began = Callable[[StreamLoop, Mapping[str, ServedSink]], None]
 
@@ -65,6 +56,7 @@ class StreamPlan(NamedTuple):
     Attributes:
         code: what the stream does.
         steps: of the dataset, as text.
+        outages: repeats its calls to servers.
         state: absolute path.
         ends: where its rows go.
         memory: bytes that all its processes may hold.
@@ -79,6 +71,7 @@ class StreamPlan(NamedTuple):
     code: StreamCode
     steps: str
     options: Options
+    outages: Outages
     state: bytes
     ends: tuple[StreamEnd, ...]
     memory: int
@@ -121,7 +114,7 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
     """
     check_place(plan.state)
     wanted = _identity_of(plan)
-    _check_apart(plan, wanted)
+    check_apart(plan, wanted)
     places = _places_of(plan)
     for path, kind in places:
         check_output(path, kind, [own for own, _ in places])
@@ -182,14 +175,12 @@ def _opened(
         plan = plan._replace(workers=1)
     with contextlib.ExitStack() as opened:
         supply, is_checked = None, plan.options.checks_replay
-        heard = [number for number, source in plan.code.sources.items() if source.listener is not None]
-        first_looks = {number: state.keep_first_look(number) for number in state.identity.paths if number not in heard}
-        output = EpochSinks(plan.ends, state, plan.memory // 4, plan.sync, is_checked=is_checked)
+        open_source = source_opener(plan, state)
+        output = EpochSinks(plan.ends, state, plan.memory // 4, plan.sync, plan.outages, is_checked=is_checked)
         opened.callback(output.leave)
         if plan.workers > 1:
             supply = start_supply()  # it loads while the state is read
             opened.callback(supply.close)
-        open_source = functools.partial(_open_sources, plan, state, first_looks)
         meter = Meter(plan.workers)
         last = state.records[-1] if state.records else state.snapshot
         tables = StreamTables(plan.tables, os.path.join(state.path, TABLES), last.tables)
@@ -204,12 +195,13 @@ def _opened(
             syncs=plan.sync == "epoch",
         )  # fmt: skip
         opened.callback(letters.clear)
-        start = functools.partial(_start_workers, supply, plan, state, output, meter, letters)
+        start = functools.partial(start_workers, supply, plan, state, output, meter, letters)
         has_keyed = any(isinstance(operator, Keyed) for operator in state.program.operators)
         reports = reporter(totals, is_command=plan.is_command, letters=letters.path, has_keyed=has_keyed)
         loop = StreamLoop(
-            plan.options, plan.workers, open_source, start, state, output, meter, reports, letters, tables
-        )
+            plan.options, plan.workers, open_source, start, state, output, meter, reports, letters, tables,
+            plan.outages,
+        )  # fmt: skip
         opened.callback(lambda: loop.source.close())  # the last one
         yield loop, output
 
@@ -226,83 +218,17 @@ def _recover(plan: StreamPlan, identity: Identity, records: list[Record], progra
     with StateFolder(plan.state, identity, plan.sync) as state:
         state.records, state.program = records, program
         with _opened(plan, state, _NoReports) as (loop, _):
-            loop.stop(drains=False)
+            loop.stop_behind_journal()
             loop.run()
-
-
-def _check_apart(plan: StreamPlan, identity: Identity) -> None:
-    """Refuses a stream that would read what it writes.
-
-    Raises:
-        OutputExistsError: its state or output lies in its input.
-    """
-    places = [("state", os.fsdecode(plan.state)), *[("output", path) for end in plan.ends for path in end.paths]]
-    if plan.settings.skipped is not None:
-        places.append(("dead-letter file", os.fsdecode(plan.settings.skipped)))
-    followed = [(source, identity.paths[number]) for number, source in plan.code.sources.items() if not source.listener]
-    for what, place in places:
-        for source, path in [(source, path) for source, paths in followed for path in paths]:
-            if covers(path, os.fsencode(place), source.leaf.paths):
-                lies = f"{what} is inside the input: {shown(place)} is in {shown(path)}"
-                raise OutputExistsError(f"{lies}: choose a location outside it")
 
 
 def _run(loop: StreamLoop, control: StreamControl, output: EpochSinks, began: Began) -> bool:
     """Runs the loop to its end. Returns whether the stream was drained."""
-    heard = loop.source.listening
-    if heard is not None:
-        heard.start(functools.partial(loop.stop, drains=True))
+    loop.source.start(functools.partial(loop.stop, drains=True))
     with control.attend(loop, output.views):
         began(loop, output.views)
         is_drained = loop.run()
         if is_drained:
             output.finish()
-            if heard is not None:
-                heard.forget()
+            loop.source.forget()
     return is_drained
-
-
-def _start_workers(
-    supply: DedicatedWorkers | None, plan: StreamPlan, state: StateFolder, output: EpochSinks, meter: Meter,
-    letters: DeadLetters, source: StreamSources, lineage_of: Callable[[str], Any], retry: Retry | None,
-) -> Workers:  # fmt: skip
-    """Starts the workers of a source."""
-    memory, count = plan.memory // plan.workers, plan.workers
-    code, limit = plan.code, plan.settings.skip_bad
-    letters.begin(count, is_counted=limit.rows > 0)
-    skipping = Skipping(limit, state.path, code.listener is not None, letters.count > 0, retry)
-    sources = {number: SourceSettings(one.idle_us, one.clock) for number, one in code.sources.items()}
-    tables = os.path.join(state.path, TABLES)
-    settings = [
-        Settings(number, state.runs, output.staged, memory, count, sources=sources, skipping=skipping, tables=tables)
-        for number in range(count)
-    ]
-    if supply is not None and source.listening is None:
-        return WorkerProcesses(supply, state.program, settings, source.followed, lineage_of, meter.hear, code.functions)
-    return OwnWorker(state.program, plan.code.functions, settings[0], lineage_of, meter.watch)
-
-
-def _open_sources(
-    plan: StreamPlan, state: StateFolder, first_looks: dict[int, bytes], snapshot: Snapshot
-) -> StreamSources:
-    """Opens what the stream reads, from what the last snapshot knew of it."""
-    paths = state.identity.paths
-    settings = plan.settings
-    is_raw = {source.number: source.raw for source in state.program.sources}
-
-    def open_source(number: int, found: bytes) -> Source:
-        code = plan.code.sources.get(number)  # the program before an upgrade may have had another source
-        if code is not None and code.listener is not None:
-            listener = replace(code.listener, spool=paths[number][0])
-            return ListeningSource(listener, is_durable=plan.sync == "epoch", state=found)
-        return Followed(
-            followed_paths(() if code is None else code.leaf.paths, paths[number]), on_gap=settings.on_gap,
-            is_raw=is_raw[number], state=found, memory=plan.memory // plan.workers,
-            idle_s=code and code.idle_us and code.idle_us / 1e6, first_look=first_looks.get(number, b""),
-            olddirs=() if settings.olddir is None else (settings.olddir,),
-        )  # fmt: skip
-
-    sources = StreamSources(open_source, paths, snapshot)
-    if sources.listening is not None:
-        state.spooled = sources
-    return sources

@@ -253,6 +253,11 @@ class StateFolder:
         first = self.records[0] if self.records else None
         return first if isinstance(first, Snapshot) else Snapshot(0, (), 0, TIME_MIN, ())
 
+    @property
+    def is_first_start(self) -> bool:
+        """Whether the stream has never ended an epoch."""
+        return not self.records
+
     def keep_first_look(self, source: int) -> bytes:
         """Returns which logs of a source were there when the stream began, and stores that if it begins now."""
         path = os.path.join(self.path, _FIRST_LOOK + (b"-%d" % source if source else b""))

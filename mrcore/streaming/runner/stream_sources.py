@@ -44,6 +44,14 @@ class StreamSources:
         self.followed = {number: source for number, source in self._sources.items() if isinstance(source, Followed)}
         self.listening = next((one for one in self._sources.values() if isinstance(one, ListeningSource)), None)
 
+    def start(self, drain: Callable[[], None]) -> None:
+        if self.listening is not None:
+            self.listening.start(drain)
+
+    def forget(self) -> None:
+        if self.listening is not None:
+            self.listening.forget()
+
     def descriptors(self) -> list[int]:
         """Returns those that can be read when there may be something new; none: ask often."""
         descriptors = [source.fileno() for source in self._sources.values()]

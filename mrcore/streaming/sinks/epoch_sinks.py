@@ -21,6 +21,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from mrcore.connectors.outages import Outages
     from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.program import Output as Files
     from mrcore.streaming.program import Program
@@ -85,6 +86,8 @@ class SinkPlace(NamedTuple):
         do_beside: as of :class:`mrcore.streaming.runner.state_folder.StateFolder`.
         added: the program, if the end also gets what each epoch has added to a key.
         columns_since: the epochs up to this one have other columns than ``files``.
+        outages: repeats its calls to a server.
+        is_first_start: whether the stream has never run, so that a server that does not answer is likely mistyped.
     """
 
     stream: str
@@ -101,6 +104,8 @@ class SinkPlace(NamedTuple):
     do_beside: Callable[[Callable[[], None]], None]
     added: Program | None = None
     columns_since: int = 0
+    outages: Outages | None = None
+    is_first_start: bool = False
 
 
 class StreamEnd(Protocol):
@@ -129,6 +134,7 @@ class EpochSinks:
         state: of the stream.
         memory: bytes that each end may hold.
         sync: as of :class:`SinkPlace`.
+        outages: as of :class:`SinkPlace`.
         is_checked: False: the journal's epochs may come with other rows. Only views take these in place of the old.
 
     Raises:
@@ -137,8 +143,9 @@ class EpochSinks:
     """
 
     def __init__(
-        self, ends: Sequence[StreamEnd], state: StateFolder, memory: int, sync: str, *, is_checked: bool = True
-    ) -> None:
+        self, ends: Sequence[StreamEnd], state: StateFolder, memory: int, sync: str, outages: Outages | None = None,
+        *, is_checked: bool = True,
+    ) -> None:  # fmt: skip
         self._sinks = list[EpochSink]()
         epochs = [one for one in state.records if isinstance(one, Epoch)]
         self._unchecked = {} if is_checked else {one.epoch: one.outputs for one in epochs}
@@ -150,7 +157,7 @@ class EpochSinks:
                     state.id, number, state.path, state.runs, kept, last, max(published, default=last), files, memory,
                     sync, lambda: state.settled, state.do_beside,
                     state.program if number in state.program.sink_of(number).output.added else None,
-                    state.identity.columns_since,
+                    state.identity.columns_since, outages, state.is_first_start,
                 )  # fmt: skip
                 self._sinks.append(end.open(place))
             if {sink.is_finished for sink in self._sinks} - {None} == {True}:

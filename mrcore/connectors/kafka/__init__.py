@@ -1,0 +1,1 @@
+"""Apache Kafka as an input and an output, through confluent-kafka."""

@@ -1,0 +1,206 @@
+"""What all clients of a Kafka cluster share: its address, their settings, and the meaning of their errors."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from typing import Any
+
+from mrcore.errors import AuthenticationError, MrcoreError, Unavailable, UsageError, reason, shown
+from mrcore.extras import install_advice
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+CONFIG_VARIABLE = "MRCORE_KAFKA_CONFIG"
+"""Names a file of settings for all clients of this machine. Those of ``config=`` take precedence."""
+REQUEST_S = 2.0
+"""How long the first attempt of a request may take. Attempts are short, so that a stop is noticed."""
+REQUEST_MAX_S = 30.0
+
+_ADDRESS = r"([\w.-]+|\[[\da-fA-F:.]+\])(:\d{1,5})?"
+_TOPIC = r"(?!\.\.?$)[A-Za-z0-9._-]{1,249}"
+_SECRET = r"password|secret|passphrase|\.pem$|jaas|oauthbearer\.(config|extensions)|user\.info"
+_DEFAULTS = {
+    "client.id": "mrcore",
+    "log_level": 0,  # failures become errors and notes of ours
+    "reconnect.backoff.max.ms": 1000,
+    "socket.keepalive.enable": True,
+    "socket.nagle.disable": True,
+    "allow.auto.create.topics": False,
+}
+_TRANSIENT = (
+    "_TRANSPORT", "_TIMED_OUT", "_TIMED_OUT_QUEUE", "_MSG_TIMED_OUT", "_ALL_BROKERS_DOWN", "_RESOLVE", "_WAIT_COORD",
+    "_DESTROY_BROKER", "_NOENT", "LEADER_NOT_AVAILABLE", "NOT_LEADER_FOR_PARTITION", "NOT_LEADER_OR_FOLLOWER",
+    "REQUEST_TIMED_OUT", "BROKER_NOT_AVAILABLE", "REPLICA_NOT_AVAILABLE", "NETWORK_EXCEPTION", "NOT_COORDINATOR",
+    "COORDINATOR_LOAD_IN_PROGRESS", "COORDINATOR_NOT_AVAILABLE", "NOT_ENOUGH_REPLICAS", "OFFSET_NOT_AVAILABLE",
+    "NOT_ENOUGH_REPLICAS_AFTER_APPEND", "KAFKA_STORAGE_ERROR", "FENCED_LEADER_EPOCH", "UNKNOWN_LEADER_EPOCH",
+    "UNSTABLE_OFFSET_COMMIT", "CONCURRENT_TRANSACTIONS",
+)  # fmt: skip
+
+
+def confluent() -> Any:
+    """Returns the module ``confluent_kafka``, with ``admin``.
+
+    Raises:
+        UsageError: it is not installed.
+    """
+    try:
+        import confluent_kafka
+        import confluent_kafka.admin
+    except ImportError:
+        raise UsageError(f"Kafka needs the package confluent-kafka: {install_advice('kafka')}") from None
+    return confluent_kafka
+
+
+def checked_topic(topic: object) -> str:
+    """Returns the name of a topic, or raises UsageError."""
+    if not isinstance(topic, str) or not re.fullmatch(_TOPIC, topic):
+        raise UsageError(f"invalid name of a topic: {topic!r}: write up to 249 letters, digits, '.', '_' and '-'")
+    return topic
+
+
+def is_secret_setting(name: str) -> bool:
+    """Whether the value of a client's setting must never be shown or stored."""
+    return re.search(_SECRET, name) is not None
+
+
+def read_settings(path: str | os.PathLike[str]) -> dict[str, str]:
+    """Returns the settings in a file with a ``name=value`` on each line, as librdkafka's tools take them.
+
+    Raises:
+        UsageError: it is unreadable, or has another line.
+    """
+    try:
+        with open(path, encoding="utf-8", errors="replace") as file:
+            lines = [line.strip() for line in file]
+    except OSError as error:
+        raise UsageError(f"cannot read Kafka's settings: {shown(os.fspath(path))}: {reason(error)}") from None
+    settings = {}
+    for number, line in enumerate(lines, 1):
+        if not line or line.startswith("#"):
+            continue
+        name, equals, value = line.partition("=")
+        if not equals:  # the line is not shown, because it may be a password
+            raise UsageError(f"invalid setting of Kafka: {shown(os.fspath(path))}, line {number}: write name=value")
+        settings[name.strip()] = value.strip()
+    return settings
+
+
+class Brokers:
+    """A Kafka cluster, and the user's settings for its clients. It is picklable, and shows no setting.
+
+    Args:
+        address: ``host:port``, or several of these in a list or with commas.
+        config: settings of librdkafka.
+
+    Raises:
+        UsageError: an argument is invalid.
+    """
+
+    def __init__(self, address: str | Sequence[str], config: Mapping[str, Any] | None = None) -> None:
+        given = [address] if isinstance(address, str) or not hasattr(address, "__iter__") else list(address)
+        hosts = [host.strip() for one in given for host in str(one).removeprefix("kafka://").split(",")]
+        if any("@" in host for host in hosts):
+            raise UsageError("the address of a broker takes no user or password: pass them as settings of the client")
+        for host in hosts or [""]:
+            if not all(isinstance(one, str) for one in given) or not re.fullmatch(_ADDRESS, host, re.ASCII):
+                raise UsageError(f"invalid address of a broker: {host!r}: write HOST:PORT, such as 'localhost:9092'")
+        if config is not None and not (hasattr(config, "items") and all(isinstance(name, str) for name in config)):
+            raise UsageError("config= needs a dict of librdkafka's settings, such as {'security.protocol': 'SSL'}")
+        self.address = ",".join(hosts)
+        self.config = dict(config or {})
+
+    def __repr__(self) -> str:
+        return f"Brokers({self.address!r})"
+
+    def open(self, kind: str, defaults: Mapping[str, Any], fixed: Mapping[str, Any]) -> Client:
+        """Returns a new client, which connects in the background.
+
+        Args:
+            kind: ``Consumer``, ``Producer`` or ``AdminClient``.
+            defaults: settings that the user may override.
+            fixed: those on which correctness depends.
+
+        Raises:
+            UsageError: a setting is invalid, or conflicts with a fixed one.
+        """
+        for name, value in fixed.items():
+            if str(self.config.get(name, value)).lower() != str(value).lower():
+                raise UsageError(f"config= cannot change Kafka's setting {name}, which mrcore depends on: remove it")
+        # A file is shared with other programs, so its values for fixed settings are ignored.
+        of_file = read_settings(path) if (path := os.environ.get(CONFIG_VARIABLE)) else {}
+        own = of_file | self.config
+        shows_log = {"log_level": 7} if "debug" in own else {}
+        settings = {**_DEFAULTS, **shows_log, **defaults, **own, **fixed, "bootstrap.servers": self.address}
+        return Client(kind, settings)
+
+
+class Client:
+    """A client of confluent-kafka, and what it has said of its connections.
+
+    Attributes:
+        raw: the client itself.
+        timeout_s: for its next request. It grows while requests time out, since a distant cluster may need longer.
+    """
+
+    def __init__(self, kind: str, settings: dict[str, Any]) -> None:
+        self.kafka = confluent()
+        self.address: str = settings["bootstrap.servers"]
+        self.timeout_s = REQUEST_S
+        self._is_consumer = kind == "Consumer"
+        self._secrets = [str(value) for name, value in settings.items() if is_secret_setting(name) and value]
+        # The callback must not refer to this object: a cycle would keep the client's threads until a collection.
+        self._failures: list[Any] = []
+        failures = self._failures
+
+        def note_failure(error: Any) -> None:
+            if error.name() != "_ALL_BROKERS_DOWN":  # which follows the failure that says why
+                failures[:] = [error]
+
+        make = getattr(self.kafka.admin if kind == "AdminClient" else self.kafka, kind)
+        try:
+            self.raw = make(settings | {"error_cb": note_failure})
+        except (self.kafka.KafkaException, TypeError, ValueError) as error:
+            text = error.args[0].str() if isinstance(error, self.kafka.KafkaException) else str(error)
+            raise UsageError(f"invalid settings of Kafka: {self._cleaned(text)}: see librdkafka's list") from None
+
+    @contextlib.contextmanager
+    def errors(self, what: str) -> Iterator[None]:
+        """Turns the library's exceptions in a block into ours; see :meth:`error_of`."""
+        try:
+            yield
+        except self.kafka.KafkaException as exception:
+            raise self.error_of(exception.args[0], what) from None
+        self._failures.clear()
+
+    def error_of(self, error: Any, what: str) -> MrcoreError:
+        """Returns our error for a ``KafkaError``: :class:`mrcore.Unavailable` if a later attempt may succeed.
+
+        Args:
+            what: has failed, such as ``reading topic clicks``.
+        """
+        place = f"Kafka at {self.address}, {what}"
+        text = self._cleaned(error.str())
+        if error.name().endswith("AUTHORIZATION_FAILED"):
+            return AuthenticationError(f"not authorized: {place}: {text}: grant this user access in the cluster's ACLs")
+        if error.name() not in (*_TRANSIENT, "_AUTHENTICATION", "_SSL") and not error.retriable():
+            return MrcoreError(f"{text}: {place}")
+        if not self._is_consumer:  # whose poll would take a message; its reader serves the callbacks
+            self.raw.poll(0)
+        cause = self._failures[-1] if self._failures else error
+        text = self._cleaned(cause.str())
+        if cause.name() == "_AUTHENTICATION" and "disconnected" not in text.lower():
+            return AuthenticationError(f"login refused: {place}: {text}: check the settings sasl.*")
+        if cause.name() == "_SSL" and "certificate" in text:
+            return AuthenticationError(f"TLS has failed: {place}: {text}: check the settings ssl.*")
+        if cause is error and error.name() in ("_TIMED_OUT", "_TIMED_OUT_QUEUE", "_TRANSPORT"):
+            self.timeout_s = min(2 * self.timeout_s, REQUEST_MAX_S)
+        return Unavailable(f"no answer: {place}: {text}: check the address, the broker, and security.protocol")
+
+    def _cleaned(self, text: str) -> str:
+        for secret in self._secrets:
+            text = text.replace(secret, "***")
+        return re.sub(r" \(after \d+ms in state [^)]*\)", "", text)

@@ -1,0 +1,46 @@
+"""Starts the workers of a stream: one in this process, or several processes."""
+
+from __future__ import annotations
+
+import os
+from typing import Any
+
+from mrcore.streaming.runner.own_worker import OwnWorker
+from mrcore.streaming.runner.stream_sources import StreamSources
+from mrcore.streaming.runner.worker_processes import WorkerProcesses
+from mrcore.streaming.state.table_files import TABLES
+from mrcore.streaming.worker.bad_rows import Skipping
+from mrcore.streaming.worker.worker import Settings, SourceSettings
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.executors.local.dedicated_workers import DedicatedWorkers
+    from mrcore.storage.epochs.dead_letters import DeadLetters
+    from mrcore.streaming.runner.loop import Workers
+    from mrcore.streaming.runner.meter import Meter
+    from mrcore.streaming.runner.run import StreamPlan
+    from mrcore.streaming.runner.state_folder import StateFolder
+    from mrcore.streaming.sinks.epoch_sinks import EpochSinks
+    from mrcore.streaming.worker.bad_rows import Retry
+
+
+def start_workers(
+    supply: DedicatedWorkers | None, plan: StreamPlan, state: StateFolder, output: EpochSinks, meter: Meter,
+    letters: DeadLetters, source: StreamSources, lineage_of: Callable[[str], Any], retry: Retry | None,
+) -> Workers:  # fmt: skip
+    """Starts the workers of a source."""
+    memory, count = plan.memory // plan.workers, plan.workers
+    code, limit = plan.code, plan.settings.skip_bad
+    letters.begin(count, is_counted=limit.rows > 0)
+    skipping = Skipping(limit, state.path, code.listener is not None, letters.count > 0, retry)
+    sources = {number: SourceSettings(one.idle_us, one.clock) for number, one in code.sources.items()}
+    tables = os.path.join(state.path, TABLES)
+    settings = [
+        Settings(number, state.runs, output.staged, memory, count, sources=sources, skipping=skipping, tables=tables)
+        for number in range(count)
+    ]
+    if supply is not None and source.listening is None:
+        return WorkerProcesses(supply, state.program, settings, source.followed, lineage_of, meter.hear, code.functions)
+    return OwnWorker(state.program, plan.code.functions, settings[0], lineage_of, meter.watch)
