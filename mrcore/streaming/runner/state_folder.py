@@ -258,6 +258,12 @@ class StateFolder:
         """Whether the stream has never ended an epoch."""
         return not self.records
 
+    def check_held(self) -> None:
+        """Raises if another process has taken over the state. Nobody can while this one has the lock of a local state.
+
+        A sink calls it before it opens or reopens a connection that would fence the other process. Any thread may.
+        """
+
     def keep_first_look(self, source: int) -> bytes:
         """Returns which logs of a source were there when the stream began, and stores that if it begins now."""
         path = os.path.join(self.path, _FIRST_LOOK + (b"-%d" % source if source else b""))
