@@ -39,6 +39,8 @@ _DEFINED_IN = {
     **dict.fromkeys(("configure_store", "register_store"), "mrcore.storage.stores.settings"),
     "listen": "mrcore.dataflow.readers.listening",
     **dict.fromkeys(("ForEachEpoch", "View", "open_view"), "mrcore.dataflow.unbounded.stream_ends"),
+    **dict.fromkeys(("SinkContext", "SinkCursor", "StreamSink"), "mrcore.connectors.sinks"),
+    "EpochRows": "mrcore.connectors.epoch_rows",
     "serve": "mrcore.dataflow.unbounded.view_ends",
     **dict.fromkeys(
         ("read_csv", "read_files", "read_ipc", "read_jsonl", "read_parquet"), "mrcore.dataflow.readers.sources"
@@ -139,6 +141,10 @@ if TYPE_CHECKING:
 
     from mrcore import testing as testing
     from mrcore.client.client import Client as Client
+    from mrcore.connectors.epoch_rows import EpochRows as EpochRows
+    from mrcore.connectors.sinks import SinkContext as SinkContext
+    from mrcore.connectors.sinks import SinkCursor as SinkCursor
+    from mrcore.connectors.sinks import StreamSink as StreamSink
     from mrcore.dataflow.dataset import Dataset as Dataset
     from mrcore.dataflow.dataset import concat as concat
     from mrcore.dataflow.executors import Cluster as Cluster

@@ -64,6 +64,7 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack
 
     from mrcore.connectors.files.cut import Cut
+    from mrcore.connectors.sinks import StreamSink
     from mrcore.dataflow.expr.expressions import Expr
     from mrcore.dataflow.methods.grouped import Grouped
     from mrcore.dataflow.methods.windowed import Windowed
@@ -1648,13 +1649,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> JobHandle[JobResult]: ...  # fmt: skip
     @overload
     def submit(
-        self, path: Path | View | ForEachEpoch, *, state: Path, executor: Executor | None = None,
+        self, path: Path | View | ForEachEpoch | StreamSink, *, state: Path, executor: Executor | None = None,
         **stream: Unpack[StreamOptions],
     ) -> StreamHandle: ...
     @overload
-    def submit(self, path: View | ForEachEpoch, *, run: Literal[False], **stream: Unpack[StreamOptions]) -> Sink: ...
     def submit(
-        self, path: Path | View | ForEachEpoch | None = None, *, reducers: int | None = None,
+        self, path: View | ForEachEpoch | StreamSink, *, run: Literal[False], **stream: Unpack[StreamOptions]
+    ) -> Sink: ...
+    def submit(
+        self, path: Path | View | ForEachEpoch | StreamSink | None = None, *, reducers: int | None = None,
         split: int | str | None = None, single: bool = False, overwrite: bool = False, resume: bool = False,
         executor: Executor | None = None, run: bool = True, compression: str = "auto", **stream: Any,
     ) -> JobHandle[JobResult] | StreamHandle | Sink:  # fmt: skip
@@ -1663,7 +1666,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Args:
             path: where to write the pairs or rows, as :meth:`write_tsv` does with the same arguments; the file name
                 selects the format of rows. None: keep the elements in memory for ``handle.wait().read()``. An unbounded
-                dataset goes to a directory, a :class:`mrcore.View` or a :class:`mrcore.ForEachEpoch`.
+                dataset goes to a directory, a :class:`mrcore.View`, a :class:`mrcore.ForEachEpoch` or a
+                :class:`mrcore.StreamSink`.
             run: as for :meth:`collect`; only for the sinks of unbounded datasets.
             stream: as for :meth:`write_csv`.
 

@@ -123,7 +123,7 @@ def run(
         UsageError, InputError, OutputExistsError, BudgetError, DiskFullError, MrcoreError: see :mod:`mrcore.errors`.
     """
     how = dict(locals())
-    if _endless(job):
+    if _endless([job] if isinstance(job, Sink) else job):
         raise UsageError("a dataset with follow=True is unbounded: run it with mr.submit([...], state=DIR)")
     results = run_now(_planned(how.pop("job"), how.pop("inputs"), how.pop("output"), how))
     return results[0] if _is_class(job) else results
@@ -135,7 +135,7 @@ def submit(
 ) -> JobHandle[JobResults]: ...
 @overload
 def submit(
-    job: Sequence[Sink], *, state: Path, executor: Executor | None = None, **stream: Unpack[StreamOptions]
+    job: Sink | Sequence[Sink], *, state: Path, executor: Executor | None = None, **stream: Unpack[StreamOptions]
 ) -> StreamHandle: ...
 @overload
 def submit(
@@ -155,6 +155,8 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
     Raises:
         UsageError: an argument is invalid. ``handle.wait()`` raises all other errors.
     """
+    if isinstance(lone := resolved(job, options.get("state")), Sink) and not lone.end.is_bounded:
+        job = [lone]
     if isinstance(job, list | tuple):
         job = [resolved(one, options.get("state")) for one in job]
     if sinks := _endless(job):

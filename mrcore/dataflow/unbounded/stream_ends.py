@@ -6,7 +6,9 @@ import os
 from inspect import isasyncgenfunction, iscoroutinefunction, isgeneratorfunction
 from typing import Any
 
+from mrcore.connectors.sinks import StreamSink
 from mrcore.dataflow.arguments import Path, function_of, path_of
+from mrcore.dataflow.external_sinks import sink_for, staged_write
 from mrcore.dataflow.sink import Sink, in_memory
 from mrcore.engine.column_names import BOUNDS
 from mrcore.errors import UsageError, did_you_mean
@@ -140,14 +142,13 @@ class ForEachEpoch(NamedTuple):
         Raises:
             UsageError: a call of the function would do nothing.
         """
-        from mrcore.streaming.sinks.function_end import FunctionEnd
+        from mrcore.streaming.sinks.external_end import ExternalEnd
+        from mrcore.streaming.sinks.function_end import EpochFunction
 
         function = function_of("ForEachEpoch", self.function)
         if any(is_lazy(function) for is_lazy in (iscoroutinefunction, isgeneratorfunction, isasyncgenfunction)):
             raise UsageError("ForEachEpoch() cannot run a generator or an async function: use a plain function")
-        columns = columns_of(plan) or ()
-        form = "pairs" if element_type(plan) == "pairs" else "csv" if columns else "elements"
-        return Sink(Write(plan, form, columns=columns), in_memory, FunctionEnd(function))
+        return Sink(staged_write(plan, "csv"), in_memory, ExternalEnd(EpochFunction(function), is_external=False))
 
 
 def open_view(state: Path, name: str = "") -> StreamView:
@@ -183,16 +184,20 @@ class _Elsewhere(NamedTuple):
 
 
 def submit_to(
-    end: View | ForEachEpoch, plan: Node, executor: Executor | None, how: Mapping[str, Any], *, run: bool
+    end: View | ForEachEpoch | StreamSink, plan: Node, executor: Executor | None, how: Mapping[str, Any], *, run: bool
 ) -> StreamHandle | Sink:
     """Starts the stream of a dataset with one end; without ``run``, returns the end for :func:`mrcore.submit`."""
     from mrcore.dataflow.streams import stream_to, with_options
 
-    if not isinstance(end, View | ForEachEpoch):
-        raise UsageError(f"submit({end!r}): write a path, mr.View('name') or mr.ForEachEpoch(function)")
-    if plan.is_bounded:
-        raise UsageError(f"{type(end).__name__}() needs an unbounded dataset: read with follow=True, or call collect()")
-    sink = end.end_of(plan)
+    if not isinstance(end, View | ForEachEpoch | StreamSink):
+        raise UsageError(
+            f"submit({end!r}): write a path, mr.View('name') or mr.ForEachEpoch(function), or pass an instance of "
+            "mr.StreamSink"
+        )
+    if plan.is_bounded and (run or not isinstance(end, StreamSink)):
+        remedy = "pass run=False, and call mr.run([...])" if isinstance(end, StreamSink) else "call collect()"
+        raise UsageError(f"{type(end).__name__}() needs an unbounded dataset: read with follow=True, or {remedy}")
+    sink = sink_for(end, plan) if isinstance(end, StreamSink) else end.end_of(plan)
     if not run:
         return with_options(sink, how)
     handle = stream_to(sink, executor, how)

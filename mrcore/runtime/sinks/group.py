@@ -5,7 +5,8 @@ later run can resume the work there. The group commits the other sinks first and
 main result means that all are complete. Until then it can take back each result, and each place keeps the files that
 prove it is ours. Nothing brings back what datasets and stores replace, so they come after the other sinks, and a commit
 that has reached a prefix of a store can only go forward. Datasets even follow a main directory, when the parts of all
-of them are on the workers: no job that writes a dataset can be resumed.
+of them are on the workers: no job that writes a dataset can be resumed. So does a database, which would get its rows
+twice if a resumed job repeated the commit.
 """
 
 from __future__ import annotations
@@ -109,7 +110,8 @@ class SinkGroup:
         if len(self.sinks) > 1:
             for dataset in self._datasets:
                 dataset.prepare()
-        last = self.main if self.is_resumable and not self._datasets else None
+        has_external = any(getattr(sink, "is_external", False) for sink in self.sinks)
+        last = self.main if self.is_resumable and not self._datasets and not has_external else None
         ranks = [(sink is not None and (sink.is_final or sink is last), sink is self.main) for sink in self.sinks]
         try:
             for at, sink in sorted(enumerate(self.sinks), key=lambda one: ranks[one[0]]):

@@ -88,6 +88,8 @@ class SinkPlace(NamedTuple):
         columns_since: the epochs up to this one have other columns than ``files``.
         outages: repeats its calls to a server.
         is_first_start: whether the stream has never run, so that a server that does not answer is likely mistyped.
+        journalled: the epochs behind the snapshot that have rows for this end, each with its files.
+        check_held: as of :class:`mrcore.streaming.runner.state_folder.StateFolder`.
     """
 
     stream: str
@@ -106,6 +108,8 @@ class SinkPlace(NamedTuple):
     columns_since: int = 0
     outages: Outages | None = None
     is_first_start: bool = False
+    journalled: tuple[tuple[int, tuple[Output, ...]], ...] = ()
+    check_held: Callable[[], None] = lambda: None
 
 
 class StreamEnd(Protocol):
@@ -152,12 +156,14 @@ class EpochSinks:
         kept, last = state.snapshot.kept, state.snapshot.epoch
         try:
             for number, (end, files) in enumerate(zip(ends, state.program.ends, strict=True)):
-                published = [one.epoch for one in epochs if any(output.end == number for output in one.outputs)]
+                own = [(one.epoch, tuple([file for file in one.outputs if file.end == number])) for one in epochs]
+                journalled = tuple([(epoch, outputs) for epoch, outputs in own if outputs])
+                published = [epoch for epoch, _ in journalled]
                 place = SinkPlace(
                     state.id, number, state.path, state.runs, kept, last, max(published, default=last), files, memory,
                     sync, lambda: state.settled, state.do_beside,
                     state.program if number in state.program.sink_of(number).output.added else None,
-                    state.identity.columns_since, outages, state.is_first_start,
+                    state.identity.columns_since, outages, state.is_first_start, journalled, state.check_held,
                 )  # fmt: skip
                 self._sinks.append(end.open(place))
             if {sink.is_finished for sink in self._sinks} - {None} == {True}:

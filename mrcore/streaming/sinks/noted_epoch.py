@@ -31,7 +31,8 @@ class NotedSink:
     """Delivers each epoch once; see :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink`.
 
     Args:
-        deliver: takes the number of an epoch, and the paths of the files with its rows.
+        deliver: takes the number of an epoch, and the files with its rows.
+        is_synced: whether the number survives a power failure.
 
     Raises:
         CorruptionError: the file of the number has something else.
@@ -39,9 +40,12 @@ class NotedSink:
 
     is_finished: bool | None = None
 
-    def __init__(self, place: SinkPlace, deliver: Callable[[int, list[bytes]], None]) -> None:
+    def __init__(
+        self, place: SinkPlace, deliver: Callable[[int, Sequence[Output]], None], *, is_synced: bool = False
+    ) -> None:
         self.staged = make_staged(place)
         self._deliver = deliver
+        self._is_synced = is_synced
         self._path = os.path.join(place.state, DONE + b"%d" % place.number)
         text = read_own_file(self._path) or b"0"
         if not text.isdigit():
@@ -50,10 +54,17 @@ class NotedSink:
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
         """Delivers the rows, unless that has happened before."""
-        if epoch > self._last_delivered:
-            self._deliver(epoch, [os.path.join(self.staged, output.name.encode()) for output in outputs])
+        if self._is_due(epoch):
+            self._deliver(epoch, outputs)
             self._note(epoch)
         remove_epoch(self.staged, outputs)
+
+    def paths_of(self, outputs: Sequence[Output]) -> list[bytes]:
+        """Returns the paths of staged files."""
+        return [os.path.join(self.staged, output.name.encode()) for output in outputs]
+
+    def _is_due(self, epoch: int) -> bool:
+        return epoch > self._last_delivered
 
     def retract(self, epoch: int) -> None:
         """Forgets the epochs behind one, which a power failure has taken from the journal."""
@@ -62,7 +73,7 @@ class NotedSink:
 
     def _note(self, epoch: int) -> None:
         self._last_delivered = epoch
-        replace_file(self._path, b"%d" % epoch, sync=False)
+        replace_file(self._path, b"%d" % epoch, sync=self._is_synced)
 
     def keep(self, epoch: int) -> tuple[str, ...]:
         """Keeps nothing: whoever has got the rows has them."""

@@ -28,9 +28,10 @@ class PrintedEnd(NamedTuple):
     is_raw: bool = False  # a terminal gets control codes unescaped
 
     def open(self, place: SinkPlace) -> NotedSink:
-        return NotedSink(place, self._print)
+        sink: NotedSink = NotedSink(place, lambda epoch, outputs: self._print(sink.paths_of(outputs)))
+        return sink
 
-    def _print(self, epoch: int, paths: list[bytes]) -> None:
+    def _print(self, paths: list[bytes]) -> None:
         """Prints the rows of an epoch.
 
         Raises:

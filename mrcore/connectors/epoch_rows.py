@@ -1,0 +1,241 @@
+"""The rows that a :class:`mrcore.StreamSink` commits: staged files, read in the form that the sink asks for."""
+
+from __future__ import annotations
+
+import itertools
+import os
+from typing import Any, NamedTuple
+
+import msgspec
+
+from mrcore.engine.spec import RowSource, Span
+from mrcore.errors import UsageError
+from mrcore.formats.csv.csv_header import head_of
+from mrcore.formats.row_form import Csv, JsonLines
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from mrcore.engine.scan.text_rows import RowReader
+    from mrcore.formats.row_form import Column
+    from mrcore.kernels.values.columns import Columns
+
+PIECE_BYTES = 256 << 10
+PIECE_ROWS = 4096
+_TYPED = ("bytes", "number")  # the columns of lines that give back the same objects
+
+
+class StagedFile(NamedTuple):
+    """A file with so many rows. One of CSV begins with a header, unless ``has_header`` is False."""
+
+    path: bytes
+    rows: int
+    has_header: bool = True
+
+
+class EpochRows:
+    """The rows of an epoch, as :meth:`mrcore.StreamSink.commit` gets them.
+
+    Each method reads them anew from files, in pieces of bounded size. Their order is the same in all forms and on every
+    replay, also with another number of workers. ``len(rows)`` is the number of rows that the methods yield.
+
+    Attributes:
+        columns: each has a ``name`` and a ``type``; empty if the elements have no known columns.
+        checksum: of the whole epoch, for the :class:`mrcore.SinkCursor`: at most 32 ASCII letters and digits.
+        start: how many rows at the beginning of the epoch are left out, because the cursor says that the sink has them.
+    """
+
+    def __init__(
+        self, files: Sequence[StagedFile], form: str, columns: tuple[Column, ...], checksum: str, start: int = 0
+    ) -> None:
+        self._files = files
+        self._form = form
+        self.columns = columns
+        self.checksum = checksum
+        self.start = start
+
+    def __len__(self) -> int:
+        return sum([file.rows for file in self._files]) - self.start
+
+    def __iter__(self) -> Iterator[Any]:
+        return self.dicts()
+
+    def __repr__(self) -> str:
+        return f"<EpochRows: {len(self):,} rows, checksum {self.checksum}>"
+
+    def dicts(self) -> Iterator[Any]:
+        """Yields each row as :meth:`mrcore.Dataset.collect` has it: a dict, unless the elements are no rows."""
+        for file, skipped in self._remaining():
+            yield from itertools.islice(self._elements(file), skipped, None)
+
+    def csv(self) -> Iterator[bytes]:
+        """Yields pieces of CSV in UTF-8, without a header. Each has whole rows, which end with a line feed.
+
+        Null is an empty field, and the empty string is ``""``.
+
+        Raises:
+            UsageError: the columns are not known.
+        """
+        self._require_columns("csv")
+        return self._text("csv")
+
+    def json_lines(self) -> Iterator[bytes]:
+        """Yields pieces of JSON lines, as ``write_jsonl()`` writes them. Each has whole lines."""
+        return self._text("jsonl")
+
+    def batches(self) -> Iterator[Any]:
+        """Yields ``pyarrow.RecordBatch`` objects.
+
+        Raises:
+            UsageError: the columns are not known, or pyarrow is missing.
+        """
+        self._require_columns("batches")
+        if self._form != "arrow":
+            from mrcore.formats.arrow.record_batches import batch_of_rows
+
+            return (batch_of_rows(rows, self.columns) for rows in _chunks(self.dicts()))
+        return (batch for file, skipped in self._remaining() for batch in _arrow_batches(file.path, skipped))
+
+    def column_batches(self) -> Iterator[Columns]:
+        """Yields native batches, for mrcore's own sinks; no part of the public interface.
+
+        The rows must be staged as text, with known columns. The batches include the first ``start`` rows, and each is
+        valid until the next.
+        """
+        return (batch for file in self._files if file.rows for _, batch in self._parsed(file))
+
+    def _require_columns(self, method: str) -> None:
+        if not self.columns:
+            raise UsageError(f"{method}() needs rows with known columns: call dicts(), or select() the columns first")
+
+    def _remaining(self) -> Iterator[tuple[StagedFile, int]]:
+        """Yields the files that have rows behind ``start``, each with the number of its rows before that."""
+        skipped = self.start
+        for file in self._files:
+            if skipped < file.rows:
+                yield file, skipped
+            skipped = max(0, skipped - file.rows)
+
+    def _text(self, form: str) -> Iterator[bytes]:
+        for file, skipped in self._remaining():
+            if form == self._form:
+                has_header = form == "csv" and file.has_header
+                pieces = _read(file.path, len(head_of(form, self.columns)) if has_header else 0)
+            else:
+                pieces = self._converted(file, form)
+            yield from _without_first(_whole_rows(pieces, is_csv=form == "csv"), skipped, is_csv=form == "csv")
+
+    def _converted(self, file: StagedFile, form: str) -> Iterator[bytes]:
+        from mrcore.engine.functions.row_functions import line_of
+        from mrcore.kernels.values.columns import LineWriter
+
+        if self._form != "csv":
+            line = line_of(form, self.columns)
+            for rows in _chunks(self._elements(file)):
+                yield b"".join(map(line, rows))
+            return
+        writer = LineWriter(form, [column.name for column in self.columns])
+        for _, batch in self._parsed(file):
+            yield from map(bytes, writer.write(batch))
+        yield from map(bytes, writer.finish())
+
+    def _elements(self, file: StagedFile) -> Iterator[Any]:
+        if self._form == "arrow":
+            for batch in _arrow_batches(file.path, 0):
+                yield from batch.to_pylist()
+        elif self._form == "csv" or (self._form == "jsonl" and self.columns):
+            for reader, _ in self._parsed(file):
+                yield from reader.rows_at()[0]
+        else:
+            yield from _elements_of_lines(file.path, self._form)
+
+    def _parsed(self, file: StagedFile) -> Iterator[tuple[RowReader, Columns]]:
+        from mrcore.engine.scan.row_reader import MEMORY
+        from mrcore.engine.scan.text_rows import RowReader
+
+        names = None if file.has_header else tuple([column.name for column in self.columns])
+        form = Csv(names=names) if self._form == "csv" else JsonLines()
+        reader = RowReader(RowSource((), form, self.columns, certain=True), MEMORY)
+        size = os.path.getsize(file.path)
+        for batch in reader.batches(Span(file.path, 0, size, size, raw=True)):
+            yield reader, batch
+
+
+def _elements_of_lines(path: bytes, form: str) -> Iterator[Any]:
+    from mrcore.formats.typed_text import parse_line
+    from mrcore.storage.outputs.partfile import lines_of_part
+
+    for line in lines_of_part(path):
+        if form == "jsonl":
+            yield msgspec.json.decode(line)
+        elif form in ("pairs", "elements"):
+            pair = parse_line(line, _TYPED)
+            yield pair if form == "pairs" else pair[0]
+        else:
+            word, _, number = line[:-1].rpartition(b"\t")
+            yield word, int(number)
+
+
+def _arrow_batches(path: bytes, skipped: int) -> Iterator[Any]:
+    from mrcore.formats.arrow.arrow_library import import_pyarrow
+
+    with open(path, "rb") as file:
+        reader = import_pyarrow("Arrow").ipc.open_file(file)
+        for number in range(reader.num_record_batches):
+            batch = reader.get_batch(number)
+            if skipped < batch.num_rows:
+                yield batch.slice(skipped)
+            skipped = max(0, skipped - batch.num_rows)
+
+
+def _chunks(elements: Iterator[Any]) -> Iterator[list[Any]]:
+    while chunk := list(itertools.islice(elements, PIECE_ROWS)):
+        yield chunk
+
+
+def _read(path: bytes, offset: int) -> Iterator[bytes]:
+    with open(path, "rb", buffering=0) as file:
+        file.seek(offset)
+        while piece := file.read(PIECE_BYTES):
+            yield piece
+
+
+def _whole_rows(pieces: Iterable[bytes], *, is_csv: bool) -> Iterator[bytes]:
+    """Yields the same text in pieces that end where a row does. In CSV, a line feed within quotes ends none."""
+    held: list[bytes] = []
+    is_quoted = False  # at the end of the text so far
+    for piece in pieces:
+        if is_csv and b'"' in piece:
+            is_quoted ^= piece.count(b'"') % 2 == 1
+        end = _last_row_end(piece, is_quoted=is_quoted, is_csv=is_csv)
+        if end:
+            yield b"".join([*held, memoryview(piece)[:end]])
+            held = []
+        held.append(piece[end:])
+    assert not any(held), "a staged file ends within a row"
+
+
+def _last_row_end(piece: bytes, *, is_quoted: bool, is_csv: bool) -> int:
+    """Returns the offset behind the last row that ends in a piece, or 0. ``is_quoted`` holds at the piece's end."""
+    end = len(piece)
+    while (at := piece.rfind(b"\n", 0, end)) >= 0:
+        is_quoted ^= is_csv and piece.count(b'"', at, end) % 2 == 1
+        if not is_quoted:
+            break
+        end = at
+    return at + 1
+
+
+def _without_first(pieces: Iterator[bytes], rows: int, *, is_csv: bool) -> Iterator[bytes]:
+    """Yields pieces of whole rows, but for so many rows at the beginning."""
+    for piece in pieces:
+        begin = 0
+        is_quoted = False
+        while rows and begin < len(piece):
+            end = piece.index(b"\n", begin) + 1
+            is_quoted ^= is_csv and piece.count(b'"', begin, end) % 2 == 1
+            rows -= not is_quoted
+            begin = end
+        if begin < len(piece):
+            yield piece[begin:]

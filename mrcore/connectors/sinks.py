@@ -1,0 +1,174 @@
+"""The public interface of sinks that write to other systems, such as a database or a message broker.
+
+Once the journal of a stream has an epoch, its rows are fixed. So exactly-once output needs no two-phase commit: a sink
+stores a cursor together with the rows, and the stream asks for that cursor after a crash or an outage.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Literal, NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.connectors.epoch_rows import EpochRows
+    from mrcore.formats.row_form import Column
+
+SinkFormat = Literal["csv", "jsonl", "arrow"]
+CursorKind = Literal["durable", "expiring", "none"]
+
+
+class SinkCursor(NamedTuple):
+    """The last epoch that a :class:`mrcore.StreamSink` has stored.
+
+    Attributes:
+        epoch: its number; 0: none yet.
+        checksum: :attr:`mrcore.EpochRows.checksum` of its rows.
+        rows: None if the sink has the whole epoch. A sink that commits an epoch in several transactions sets it to the
+            number of rows that it has so far, counted from the beginning of the epoch.
+    """
+
+    epoch: int
+    checksum: str
+    rows: int | None = None
+
+
+def _is_never() -> bool:
+    return False
+
+
+def _check_nothing() -> None:
+    pass
+
+
+class SinkContext(NamedTuple):
+    """What :meth:`mrcore.StreamSink.setup` learns about the stream or job.
+
+    Attributes:
+        columns: of the rows, each with a ``name`` and a ``type``; empty if they are not known.
+        is_updating: whether a row may replace earlier ones, as with ``changes()``, ``early=`` and ``grace=``. Rows of
+            such windows have the further column ``pane``, and those of sessions also ``replaces``.
+        is_batch: whether it is a batch job, whose whole result is epoch 1 of a new stream ID.
+        check_held: raises if a standby has taken over the state. Call it before anything that would fence the standby.
+        should_give_up: returns whether the stream or job has been told to stop, and waits no longer. A call that waits
+            for a silent server should poll it, and raise :class:`mrcore.Unavailable`.
+    """
+
+    columns: tuple[Column, ...] = ()
+    is_updating: bool = False
+    is_batch: bool = False
+    check_held: Callable[[], None] = _check_nothing
+    should_give_up: Callable[[], bool] = _is_never
+
+
+class StreamSink:
+    """Base class of sinks that write each row of a stream exactly once to another system.
+
+    >>> class Ledger(mr.StreamSink):
+    ...     name = "ledger"
+    ...     def open(self, stream_id):
+    ...         self.stream_id = stream_id
+    ...         self.database = connect()
+    ...         found = self.database.cursor_of(stream_id)
+    ...         return found and mr.SinkCursor(*found)
+    ...     def commit(self, epoch, previous, rows):
+    ...         with self.database:  # one transaction
+    ...             if not self.database.move_cursor(self.stream_id, previous, epoch, rows.checksum):
+    ...                 raise mr.Unavailable("the cursor has moved")
+    ...             self.database.add(rows.dicts())
+    ...     def close(self):
+    ...         self.database.close()
+    >>> clicks.submit(Ledger(), state="state/")
+
+    The sink stays in the process that runs the stream, and is not pickled. Calls never overlap, but may come from
+    different threads. The stream reads nothing during a call. It syncs its journal at each epoch, and its epochs last
+    250 ms unless ``epoch=`` is given.
+
+    A method that raises :class:`mrcore.Unavailable` need not know whether it had an effect: the stream calls
+    :meth:`close` and :meth:`open`, with exponential backoff, and goes on behind the cursor that it then gets. Any other
+    error fails the stream, and the next start repeats the epoch.
+
+    The stream refuses a cursor that is ahead of its journal (an old copy of the state), older than its checkpoint (a
+    restored database), or has another checksum. :class:`mrcore.testing.SinkContract` tests an implementation.
+
+    Attributes:
+        name: says which destination this is, in errors and in the state. A stream resumes only with the same name, so
+            leave out passwords and settings that may change.
+        format: how workers stage the rows: ``csv``, ``jsonl`` or ``arrow``. :class:`mrcore.EpochRows` offers all
+            forms, but this one costs no conversion. ``csv`` is also the fastest for dicts.
+        cursor_kind: ``durable``: the destination keeps the cursor as long as the rows. ``expiring``: it may drop the
+            cursor, so the state keeps a copy; the sink must implement :meth:`store_cursor`. ``none``: :meth:`open`
+            returns None, and delivery is at-least-once, as with :class:`mrcore.ForEachEpoch`.
+        refresh_seconds: how long an expiring cursor may stay unwritten before :meth:`store_cursor` renews it.
+        destination_id: :meth:`open` may set it to a text that changes when the destination is deleted and created
+            again. The state keeps it, and the stream refuses another one. A durable cursor needs none.
+    """
+
+    name: str = ""
+    format: SinkFormat = "csv"
+    cursor_kind: CursorKind = "durable"
+    refresh_seconds: float = 3600.0
+    destination_id: str = ""
+
+    def setup(self, context: SinkContext) -> None:
+        """Receives the columns and other facts, once per run and before :meth:`open`. By default it does nothing."""
+
+    def open(self, stream_id: str) -> SinkCursor | None:
+        """Connects, and returns the stored cursor; None if there is none. It is called before any input is read.
+
+        A commit of an earlier connection must not take effect after this call has read the cursor, unless
+        :meth:`commit` compares ``previous``.
+
+        Args:
+            stream_id: the key under which to store the cursor. It differs for each sink of each stream, stays the same
+                across restarts, and has at most 40 ASCII letters, digits and hyphens.
+        """
+        raise NotImplementedError(f"{type(self).__name__} must implement open()")
+
+    def commit(self, epoch: int, previous: int, rows: EpochRows) -> None:
+        """Stores the rows and the cursor ``SinkCursor(epoch, rows.checksum)`` in one transaction.
+
+        Args:
+            epoch: increases from call to call, with gaps: epochs without rows are skipped.
+            previous: the epoch of the stored cursor; 0 if there is none. If the destination has another one, store
+                nothing and raise :class:`mrcore.Unavailable`. It equals ``epoch`` if a part of that is stored already.
+            rows: valid until the call returns.
+        """
+        raise NotImplementedError(f"{type(self).__name__} must implement commit()")
+
+    def store_cursor(self, cursor: SinkCursor) -> None:
+        """Stores an expiring cursor without any rows.
+
+        It is called when :meth:`open` has found none, which includes the first start, and from a background thread
+        whenever nothing was stored for ``refresh_seconds``.
+        """
+        raise NotImplementedError(f"{type(self).__name__} has an expiring cursor, so it must implement store_cursor()")
+
+    def remove_cursor(self) -> None:
+        """Removes the cursor of a batch job that has committed its result. By default it does nothing."""
+
+    def close(self) -> None:
+        """Disconnects. It follows each :meth:`open`, also one that has failed. By default it does nothing."""
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.name}>"
+
+
+def check_sink(sink: Any) -> None:
+    """Checks the attributes of a sink.
+
+    Raises:
+        UsageError: one is invalid.
+    """
+    from mrcore.errors import UsageError
+
+    kind = type(sink).__name__
+    if not isinstance(sink.name, str) or not sink.name:
+        raise UsageError(f"{kind}.name is {sink.name!r}: set it to a text that identifies the destination")
+    if sink.format not in ("csv", "jsonl", "arrow"):
+        raise UsageError(f"{kind}.format is {sink.format!r}: use 'csv', 'jsonl' or 'arrow'")
+    if sink.cursor_kind not in ("durable", "expiring", "none"):
+        raise UsageError(f"{kind}.cursor_kind is {sink.cursor_kind!r}: use 'durable', 'expiring' or 'none'")
+    if not isinstance(sink.refresh_seconds, int | float) or not sink.refresh_seconds > 0:
+        raise UsageError(f"{kind}.refresh_seconds is {sink.refresh_seconds!r}: use a positive number")

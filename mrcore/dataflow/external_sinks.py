@@ -1,0 +1,77 @@
+"""Plans the end of a dataset that goes to a :class:`mrcore.StreamSink`, for a stream or a batch job."""
+
+from __future__ import annotations
+
+import functools
+from typing import Any
+
+from mrcore.connectors.sinks import check_sink
+from mrcore.dataflow.sink import Sink, in_memory
+from mrcore.errors import UsageError
+from mrcore.plan.nodes import Changes, InSessions, InWindows, Write, walk
+from mrcore.plan.properties import columns_of, element_type
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from mrcore.connectors.sinks import SinkFormat, StreamSink
+    from mrcore.dataflow.executors import Executor
+    from mrcore.plan.nodes import Node
+    from mrcore.runtime.results import JobResult
+    from mrcore.streaming.runner.run import StreamResult
+
+
+def sink_for(sink: StreamSink, plan: Node) -> Sink:
+    """Returns the end of a dataset. That of a batch job commits the whole result as epoch 1 of a new stream ID.
+
+    Raises:
+        UsageError: the sink's attributes are invalid, or its format needs columns that are not known.
+    """
+    check_sink(sink)
+    end = staged_write(plan, sink.format)
+    if plan.is_bounded:
+        from mrcore.runtime.sinks.external import ExternalSink
+
+        return Sink(end, functools.partial(ExternalSink, sink, end.format, end.columns))
+    from mrcore.streaming.sinks.external_end import ExternalEnd
+
+    return Sink(end, in_memory, ExternalEnd(sink, is_updating(plan)))
+
+
+def write_to(
+    sink: StreamSink, plan: Node, executor: Executor | None, split: int | str | None, how: Mapping[str, Any], *,
+    run: bool,
+) -> JobResult | Sink | StreamResult:  # fmt: skip
+    """Does what a ``write_`` method does: runs the job or the stream; without ``run``, returns the end."""
+    from mrcore.dataflow.dataset import Dataset
+
+    return Dataset[Any](plan)._write(sink_for(sink, plan), executor, split, how, run=run)
+
+
+def staged_write(plan: Node, form: SinkFormat) -> Write:
+    """Returns the node that stages the elements of a dataset. Those that are no rows are staged as Python objects."""
+    columns = columns_of(plan) or ()
+    if form == "arrow":
+        from mrcore.formats.arrow.arrow_library import import_pyarrow
+
+        import_pyarrow("Arrow")
+        if not columns:
+            raise UsageError("a sink with format='arrow' needs rows with known columns: select() them first")
+    if plan.is_bounded:
+        if not columns and form != "jsonl":
+            raise UsageError(f"a sink with format={form!r} needs rows with known columns: select() them first")
+        return Write(plan, form, True, None, columns)
+    if form == "jsonl":
+        return Write(plan, form, columns=columns)
+    return Write(plan, "pairs" if element_type(plan) == "pairs" else form if columns else "elements", columns=columns)
+
+
+def is_updating(plan: Node) -> bool:
+    """Whether a later row of a stream may replace an earlier one."""
+    for node in walk(plan):
+        step = node.step if isinstance(node, InWindows) else node
+        has_panes = isinstance(node, InWindows | InSessions) and (step.early or step.grace)  # type: ignore[union-attr]
+        if not node.is_bounded and (has_panes or isinstance(node, Changes)):
+            return True
+    return False
