@@ -8,19 +8,23 @@ from typing import TypedDict
 
 from mrcore.dataflow.arguments import path_of
 from mrcore.dataflow.executors import Local, local_of, options_of
-from mrcore.errors import UsageError
+from mrcore.errors import UsageError, shown
 from mrcore.notes import note
 from mrcore.streaming.planner.stream_options import OPTIONS, parse_settings, spelled
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+    from mrcore.connectors.outages import Outages
     from mrcore.dataflow.executors import Executor
     from mrcore.dataflow.sink import Sink
     from mrcore.streaming.planner.stream_code import StreamCode
     from mrcore.streaming.planner.stream_options import StreamSettings
     from mrcore.streaming.runner.handle import StreamHandle
+    from mrcore.streaming.runner.run import StreamPlan
+    from mrcore.streaming.runner.state_folder import Identity
     from mrcore.streaming.runner.stream_tables import TableSource
     from mrcore.streaming.sinks.epoch_sinks import StreamEnd
     from mrcore.windowing.times import Timedelta
@@ -31,12 +35,17 @@ MEMORY = 256 << 20
 MEMORY_MIN = 16 << 20
 WORKERS_MAX = 64
 EXTERNAL_EPOCH_US = 250_000
+STORE_EPOCH_US = 1_000_000
 
 
 class StreamOptions(TypedDict, total=False):
     """The options of a stream, in addition to ``state``.
 
     ``state`` is the directory from which the stream resumes after a stop or a crash; one stream at a time can use it.
+    It may be a URL in an object store with conditional writes, such as ``s3://bucket/clicks/``. Any machine can then
+    resume the stream, so its sources and sinks must not be local files. Every epoch is durable, and lasts one second by
+    default. The state has pickles: whoever can write there can run code in the stream.
+
     Options of a sink created with ``run=False`` apply to the whole stream, except ``compact``, which is per sink.
 
     Attributes:
@@ -59,6 +68,9 @@ class StreamOptions(TypedDict, total=False):
         skipped: the dead-letter file, to which each such row is appended once; by default ``skipped.jsonl`` in the
             state.
         olddir: a folder into which the logs are rotated, if it is not near them: logrotate's directive of that name.
+        standby: wait while another process holds the state, and take over when it stops or dies. With a state in a
+            store, that takes about ten seconds after a crash, and a process that has lost the state waits again. A
+            standby ends when the stream was drained.
     """
 
     sync: str
@@ -71,6 +83,7 @@ class StreamOptions(TypedDict, total=False):
     skip_bad: int | str
     skipped: str | os.PathLike[str]
     olddir: str | os.PathLike[str]
+    standby: bool
 
 
 def stream_to(
@@ -96,22 +109,34 @@ def stream_of(
         UsageError: an argument is wrong, or streams do not have a step of the dataset.
     """
     from mrcore.connectors.outages import Outages
-    from mrcore.dataflow.unbounded.begun_streams import as_begun, code_of
-    from mrcore.streaming.epochs.options import Options, TimedSource
-    from mrcore.streaming.planner.kept_schema import schema_of
-    from mrcore.streaming.planner.stream_code import is_passing
-    from mrcore.streaming.program import Keyed
     from mrcore.streaming.runner.handle import StreamHandle
-    from mrcore.streaming.runner.run import StreamPlan
     from mrcore.streaming.runner.state_folder import read_begun
 
     state = _state_of(sinks, how)
     if any(sink.end.is_bounded for sink in sinks):
         raise UsageError("state= is only for streams: read with follow=True, or remove state=")
     given = [("in the command" if is_command else "in the call", how), ("in the executor", _of_executor(executor))]
+    plan_for = functools.partial(_plan_of, sinks, executor, given, state, Outages(), is_command=is_command)
+    if is_url(state):
+        _check_sinks(sinks, state)  # before the first request
+    return StreamHandle(plan_for(read_begun(state))._replace(replan=plan_for))
+
+
+def _plan_of(
+    sinks: Sequence[Sink], executor: Executor | None, given: Sequence[tuple[str, Mapping[str, object]]], state: bytes,
+    outages: Outages, begun: Identity | None, *, is_command: bool,
+) -> StreamPlan:  # fmt: skip
+    """Returns the plan of a stream, given its options by where they were given, and what its state says."""
+    from mrcore.dataflow.unbounded.begun_streams import as_begun, code_of
+    from mrcore.streaming.epochs.options import Options, TimedSource
+    from mrcore.streaming.planner.kept_schema import schema_of
+    from mrcore.streaming.planner.stream_code import is_passing
+    from mrcore.streaming.program import Keyed
+    from mrcore.streaming.runner.run import StreamPlan
+
     of_ends = [("in a sink", dict(sink.options) | {"compact": None}) for sink in sinks]
     settings = parse_settings([*given, *of_ends])
-    sinks, begun = sorted(sinks, key=lambda sink: is_passing(sink.end)), read_begun(state)
+    sinks = sorted(sinks, key=lambda sink: is_passing(sink.end))
     sinks = sinks if begun is None else as_begun(sinks, state, begun, is_upgrade=settings.upgrade)
     sizes = [parse_settings([*given, ("in a sink", dict(sink.options))]).compact for sink in sinks]
     _check_compacted([sink for sink, size in zip(sinks, sizes, strict=True) if size])
@@ -119,6 +144,9 @@ def stream_of(
     if len({end.name for end in ends}) < len(ends):
         raise UsageError("two sinks have the same name: give each its own directory or name")
     code = _with_views(code_of(sinks, begun, is_upgrade=settings.upgrade), ends)
+    if is_url(state):
+        _check_sources(code, state)
+        settings = _for_store(settings, state)
     if any(getattr(end, "is_external", False) for end in ends):
         settings = _for_external_sinks(settings)
     resources = options_of(executor)
@@ -148,10 +176,37 @@ def stream_of(
     )
     steps = " and ".join([sink.show_steps(is_whole=True) + _text_steps(sink) for sink in sinks])
     schemas = {number: schema_of([sink.end for sink in sinks], one.leaf.paths) for number, one in code.sources.items()}
-    return StreamHandle(StreamPlan(
-        code, steps, options, Outages(), state, ends, memory, settings.sync, workers, settings, is_command, schemas,
-        _tables_of(code, memory),
-    ))  # fmt: skip
+    return StreamPlan(
+        code, steps, options, outages, state, ends, memory, settings.sync, workers, settings, is_command, schemas,
+        _tables_of(code, memory), begun,
+    )  # fmt: skip
+
+
+def _check_sinks(sinks: Sequence[Sink], state: bytes) -> None:
+    """Refuses the sinks that a successor on another machine could not go on with."""
+    for end in [_end_of(sink, 0) for sink in sinks]:
+        if end.paths:
+            remedy = "write to Kafka, PostgreSQL or another mr.StreamSink, or use a local state"
+            what = f"a local output with a state in a store: {shown(end.paths[0])} and {shown(state)}"
+            raise UsageError(f"{what}: {remedy}")
+
+
+def _check_sources(code: StreamCode, state: bytes) -> None:
+    """Refuses the sources that a successor on another machine could not read again."""
+    for source in code.sources.values():
+        if getattr(source, "is_local", True):
+            what = "listen()" if source.listener is not None else shown(source.leaf.paths[0])
+            remedy = "read from Kafka or another mr.StreamSource, or use a local state"
+            raise UsageError(f"a local input with a state in a store: {what} and {shown(state)}: {remedy}")
+
+
+def _for_store(settings: StreamSettings, state: bytes) -> StreamSettings:
+    """Returns the options of a stream whose state is in a store, where each epoch costs a request."""
+    if settings.skipped is not None:
+        raise UsageError(f"skipped= with a state in a store: remove it, and read the rows in {shown(state)}skipped/")
+    if settings.sync == "none":
+        note_unused(["sync"], "a state in a store, where each epoch is durable")
+    return settings._replace(sync="epoch", epoch=STORE_EPOCH_US if settings.epoch is None else settings.epoch)
 
 
 def _for_external_sinks(settings: StreamSettings) -> StreamSettings:
@@ -207,9 +262,12 @@ def note_unused(names: Sequence[str], what: str = "a stream", remedy: str = "rem
 
 
 def _state_of(sinks: Sequence[Sink], how: Mapping[str, object]) -> bytes:
-    """Returns the path of the state, without links. That of the call counts before those of its ends."""
+    """Returns the URL of the state, or its path without links. That of the call counts before those of its ends."""
+    from mrcore.streaming.runner.state_folder import state_url
+
     named = [one["state"] for one in (how, *[dict(sink.options) for sink in sinks]) if "state" in one]
-    paths = [os.path.realpath(os.fsencode(path_of(one))) for one in named]  # type: ignore[arg-type]
+    given = [os.fsencode(path_of(one, may_be_url=True)) for one in named]  # type: ignore[arg-type]
+    paths = [state_url(path).encode() if is_url(path) else os.path.realpath(path) for path in given]
     if not paths:
         raise UsageError("a dataset with follow=True is unbounded: give a state directory: state='DIR'")
     if len(set(paths)) > 1:

@@ -1,10 +1,13 @@
 """A simulated world for the ledger of a stream: workers, messages on their way, a journal, and an output with a reader.
 
 All that happens is drawn from a seed: who does the next thing, and who dies. :mod:`epoch_laws` watches.
+
+:class:`StoreWorld` is one for the journal in an object store, whose holders succeed each other.
 """
 
 from __future__ import annotations
 
+import threading
 from collections import Counter, deque
 from random import Random
 from typing import TYPE_CHECKING
@@ -15,10 +18,12 @@ from epoch_laws import Laws, broken
 from epoch_worker import Disk, Row, Worker
 from seeded_world import play_seed
 
-from mrcore.errors import WorkerLostError
+from mrcore.errors import CorruptionError, OutputExistsError, WorkerLostError
 from mrcore.storage.epochs.epoch_records import Epoch, Snapshot
 from mrcore.streaming.epochs import events
 from mrcore.streaming.epochs.ledger import Ledger
+from mrcore.streaming.failover.entries import FILES, JOURNAL, Contents, StoredFile
+from mrcore.streaming.failover.journal import StoreJournal, read_journal
 
 if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import Record
@@ -260,3 +265,199 @@ class World:
                 self.workers[worker].inbox.append(events.Assign(worker, cut))
             case _:
                 self.workers[action.worker].inbox.append(action)
+
+
+# ---- a journal in a store ---------------------------------------------------------------------------
+
+
+class Killed(BaseException):
+    """Ends the thread of a simulated process."""
+
+
+class Bucket:
+    """The objects of a state; see :class:`mrcore.streaming.failover.journal.Objects`."""
+
+    url = "model://state/"
+
+    def __init__(self, objects: dict[str, bytes]) -> None:
+        self.objects = objects
+
+    def pause(self) -> None:
+        """Comes before each request."""
+
+    def names(self, folder: str) -> list[str]:
+        """A listing is not atomic: an object that comes or goes meanwhile may be missing."""
+        self.pause()
+        before = sorted(self.objects)
+        self.pause()
+        return [name for name in before if name.startswith(folder) and name in self.objects]
+
+    def read(self, names: list[str]) -> list[bytes | None]:
+        return [self.pause() or self.objects.get(name) for name in names]
+
+    def create(self, name: str, data: bytes) -> bool:
+        self.pause()
+        return self.objects.setdefault(name, data) == data
+
+    def delete(self, names: list[str]) -> None:
+        for name in names:
+            self.pause()
+            self.objects.pop(name, None)
+
+
+class Process(Bucket):
+    """A holder. It runs the real journal in a thread, which goes from one request to the next when the world says so.
+
+    The rows of an epoch are the holder's name, so two holders never make the same. A checkpoint's file has all rows.
+    """
+
+    def __init__(self, world: StoreWorld) -> None:
+        super().__init__(world.objects)
+        self.world = world
+        self.wakes_at = 0
+        self.is_killed = False
+        self.has_ended = False
+        self._may_go = threading.Semaphore(0)
+        self._has_paused = threading.Semaphore(0)
+        self._error: BaseException | None = None
+        threading.Thread(target=self._live, daemon=True).start()
+
+    def step(self) -> None:
+        self._may_go.release()
+        self._has_paused.acquire()
+        if self._error is not None:
+            raise self._error
+
+    def pause(self) -> None:
+        self._has_paused.release()
+        self._may_go.acquire()
+        if self.is_killed:
+            raise Killed
+
+    def create(self, name: str, data: bytes) -> bool:
+        if self.world.draw.random() < 0.1:  # the client repeats a request, whose first copy is still on its way
+            self.world.delayed.append((name, data))
+            if self.world.draw.random() < 0.5:
+                self.world.happened["answer lost"] += super().create(name, data)
+        is_ours = super().create(name, data)
+        if name.startswith(JOURNAL):
+            kind = "holder" if self._lease == self.world.leases else "earlier holder"
+            self.world.happened[f"{kind} {'creates an entry' if is_ours else 'finds its number taken'}"] += 1
+        return is_ours
+
+    def _check_lease(self) -> None:
+        self.pause()
+        if self._lease != self.world.leases:
+            raise OutputExistsError("another process has taken over")
+
+    def _live(self) -> None:
+        self._may_go.acquire()
+        try:
+            self._hold()
+        except (Killed, OutputExistsError):
+            pass
+        except BaseException as error:
+            if self._lease == self.world.leases:  # else Holder.has_lost() says what has happened
+                self._error = error
+        self.has_ended = True
+        self._has_paused.release()
+
+    def _hold(self) -> None:
+        world = self.world
+        world.leases += 1  # at any moment: safety must not depend on expiry
+        self._lease = world.leases
+        journal = world.journal(self, self._lease, f"token {self._lease}", self._check_lease)
+        journal.take_over()
+        self.pause()
+        rows = rows_of(self.objects, journal.contents)
+        for epoch, row in enumerate(rows, 1):
+            world.published.setdefault(epoch, []).append(row)
+        while True:
+            rows.append(b"%d" % self._lease)
+            journal.append(Contents(records=(rows[-1],)))
+            self.pause()
+            world.published.setdefault(len(rows), []).append(rows[-1])
+            if world.draw.random() < 0.4:
+                file = StoredFile(f"runs/{len(rows)}-0.run", f"{self._lease}-{len(rows)}", 0, 0)
+                self.create(FILES + file.key, b" ".join(rows))
+                journal.replace(lambda _, file=file: Contents(files=(file,)))
+
+
+def rows_of(objects: dict[str, bytes], contents: Contents) -> list[bytes]:
+    """Returns the row of each epoch of a state."""
+    return [*[row for file in contents.files for row in objects[FILES + file.key].split()], *contents.records]
+
+
+class StoreWorld:
+    """Holders that start, die and are suspended at any request, and requests that arrive late.
+
+    Args:
+        journal: the class under test.
+
+    Attributes:
+        published: the row of each epoch, each time that a holder has published it.
+    """
+
+    def __init__(self, seed: int, journal: type[StoreJournal] = StoreJournal) -> None:
+        self.draw = Random(seed)
+        self.journal = journal
+        self.objects = dict[str, bytes]()
+        self.leases = 0
+        self.delayed = list[tuple[str, bytes]]()
+        self.published = dict[int, list[bytes]]()
+        self.happened = Counter[str]()
+        self._processes = list[Process]()
+
+    def play(self) -> None:
+        """Plays the story. At its end, a holder that is left alone must get on, and leave nothing behind."""
+        try:
+            for now in range(300):
+                self._step(now)
+                self._check()
+            self._kill_all()
+            self._processes = [last := Process(self)]
+            goal = max(self.published, default=0) + 3
+            for _ in range(STEPS_MAX):
+                if goal in self.published or last.has_ended:
+                    break
+                last.step()
+                self._check()
+            if goal not in self.published:
+                broken("goes_on", "the last holder publishes nothing")
+            if left := [name for name in self.objects if name.startswith(FILES)][3:]:
+                broken("cleans_up", f"nothing needs {left}")
+        finally:
+            self._kill_all()
+
+    def _step(self, now: int) -> None:
+        what = self.draw.random()
+        awake = [one for one in self._processes if not one.has_ended and one.wakes_at <= now]
+        if what < 0.015 or not awake:
+            self._processes.append(process := Process(self))
+            process.step()
+        elif what < 0.04:
+            self.draw.choice(awake).wakes_at = now + self.draw.randint(10, 100)
+        elif what < 0.045:
+            self._kill(self.draw.choice(awake))
+        elif what < 0.06 and self.delayed:
+            self.objects.setdefault(*self.delayed.pop(self.draw.randrange(len(self.delayed))))
+        else:
+            self.draw.choice(awake).step()
+
+    def _kill(self, process: Process) -> None:
+        process.is_killed = True
+        if not process.has_ended:
+            process.step()
+
+    def _kill_all(self) -> None:
+        for process in self._processes:
+            self._kill(process)
+
+    def _check(self) -> None:
+        try:
+            rows = rows_of(self.objects, read_journal(Bucket(self.objects))[1])
+        except (CorruptionError, KeyError) as error:
+            broken("stays_whole", f"the state cannot be read: {error}")
+        for epoch, published in self.published.items():
+            if epoch > len(rows) or any(row != rows[epoch - 1] for row in published):
+                broken("one_history", f"epoch {epoch} was published as {published}, and the journal has {rows}")

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 _LOCAL = ("FILE", "DIR", "STATE", "VIEW", "JOB.py[:NAME]")  # metavars
 _ANYWHERE = ("paths", "schema", "skipped", "files0_from", "otlp")  # whatever their metavar is
+_WITH_STATE_URL = ("run", "show", "stop", "drain")  # actions of streams
 _PIECE_BYTES = 1 << 20
 
 
@@ -26,10 +27,11 @@ def check_urls(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -
         parser: of the whole command line.
     """
     is_followed = getattr(arguments, "follow", False)
+    has_state_url = arguments.verb == "stream" and getattr(arguments, "action", None) in _WITH_STATE_URL
     for action in parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))._actions:
         name, given = "".join(action.option_strings[-1:]) or str(action.metavar), getattr(arguments, action.dest, None)
         for path in [one for one in (given if isinstance(given, list) else [given]) if isinstance(one, str)]:
-            if action.metavar in _LOCAL and action.dest not in _ANYWHERE:
+            if action.metavar in _LOCAL and action.dest not in (*_ANYWHERE, *["state"] * has_state_url):
                 refuse_url(path, name)
             elif is_followed and action.dest in ("paths", "output"):
                 refuse_url(path, f"{name} with --follow")

@@ -9,10 +9,12 @@ from __future__ import annotations
 import argparse
 import os
 
+from mrcore.cli.arguments.input_options import add_store
 from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.printing.output import check_open, write_note, write_out
 from mrcore.cli.streams.stream_run import add_run
 from mrcore.errors import MrcoreError, UsageError, shown
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -41,7 +43,10 @@ def add_parser(verbs: Commands) -> None:
         usage, example = f"{name} [options] STATE", f"mrcore stream {name} clicks.state"
         parser = add_command(actions, usage + " N" * (name == "replay"), summary, example + " 1" * (name == "replay"))
         parser.set_defaults(run=run)
-        parser.add_argument("state", metavar="STATE", help="the stream's --state directory")
+        takes_url = name in ("show", "stop", "drain")
+        parser.add_argument("state", metavar="STATE", help="the stream's --state directory" + " or URL" * takes_url)
+        if takes_url:
+            add_store(parser)
         add_verbose(parser)
     parser.add_argument("epoch", metavar="N", type=int, help="an epoch after the last checkpoint; 'inspect' lists them")
     for name in ("list", "show", "inspect"):
@@ -51,17 +56,21 @@ def add_parser(verbs: Commands) -> None:
 
 def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints the list of streams."""
+    import msgspec
+
     from mrcore.cli.printing.tables import table
     from mrcore.storage.filesystem.files import reading
     from mrcore.storage.job_history.stream_records import RUNNING, list_records
+    from mrcore.streaming.failover.cache import url_of_cache
 
     check_open()
     with reading(b"the history of streams"):
         records = list_records()
-    found = [(record, record.status) for record in records]
+    found = [
+        (msgspec.structs.replace(record, state=url_of_cache(os.fsencode(record.state)) or record.state), record.status)
+        for record in records
+    ]
     if arguments.json:
-        import msgspec
-
         from mrcore.cli.printing.json_output import write_json
 
         write_json([msgspec.to_builtins(record) | {"status": status} for record, status in found])
@@ -84,6 +93,11 @@ def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.streaming.runner.stored import StoredStream
 
     check_open()
+    if is_url(arguments.state):
+        from mrcore.cli.streams.stream_in_store import StreamInStore
+
+        StreamInStore(arguments.state).show(as_json=arguments.json)
+        return 0
     stored = StoredStream(os.fsencode(arguments.state))
     status = ask_status(stored.path) or status_of_stored(stored)
     if arguments.json:
@@ -112,11 +126,21 @@ def _end(arguments: argparse.Namespace, *, drains: bool) -> int:
     from mrcore.streaming.runner.stored import StoredStream
 
     check_open()
-    state = StoredStream(os.fsencode(arguments.state)).path
-    ended = ask_to_end(state, drains=drains)
+    if is_url(arguments.state):
+        from mrcore.cli.streams.stream_in_store import StreamInStore
+
+        in_store = StreamInStore(arguments.state)
+        in_store.check_reachable()
+        state = in_store.url.encode()
+        ended = None if in_store.cache is None else ask_to_end(in_store.cache, drains=drains)
+        is_drained = in_store.is_drained
+    else:
+        state = StoredStream(os.fsencode(arguments.state)).path
+        ended = ask_to_end(state, drains=drains)
+        is_drained = ended is None and StoredStream(state).is_drained
     if ended is not None:
         write_out(f"{shown(state)}: {_checked(ended, state, drains=drains)}")
-    elif StoredStream(state).is_drained:
+    elif is_drained:
         write_out(f"{shown(state)}: already drained: nothing to do")
     elif not drains:
         write_out(f"{shown(state)}: not running: nothing to do")

@@ -7,6 +7,7 @@ import contextlib
 import os
 import sys
 
+from mrcore.cli.arguments.input_options import add_store
 from mrcore.cli.arguments.output_options import OUTPUT_FORMATS, add_escape_formulas, add_output_compression
 from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.printing.output import write_note
@@ -31,6 +32,8 @@ run=False. It is optional if the file has one function. Arguments after -- are p
 
 Ctrl-C, SIGTERM and 'mrcore stream stop' stop the stream, and the same command resumes it. A second Ctrl-C kills it,
 which is also safe: each row is written exactly once.
+
+With --state s3://bucket/name/ and --standby, the same command on a second machine takes over when the first one ends.
 """
 
 
@@ -42,7 +45,7 @@ def add_run(actions: Commands) -> None:
     parser.add_argument("job", metavar="JOB.py[:NAME]", help="Python file, and the function in it")
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="files, directories or patterns to follow")
     common, output = parser.common, parser.group("output")
-    common.add_argument("--state", metavar="DIR", required=True, help="checkpoint directory, to resume after a restart")
+    common.add_argument("--state", metavar="DIR", required=True, help="checkpoint directory or URL, to resume from")
     common.add_argument("-o", "--output", metavar="DIR", help="output directory, unless the function returns a sink")
     common.add_argument("--drain", action="store_true", help="read existing input, close all windows, end permanently")
     common.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: 1)")
@@ -52,7 +55,8 @@ def add_run(actions: Commands) -> None:
     output.add_argument("--format", choices=OUTPUT_FORMATS, help="output format (default: csv; tsv for counts)")
     add_escape_formulas(output)
     add_output_compression(output)
-    add_stream_options(parser.group("streaming"))
+    add_stream_options(streaming := parser.group("streaming"))
+    add_store(streaming)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

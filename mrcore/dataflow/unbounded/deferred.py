@@ -48,7 +48,7 @@ class Deferred:
         """Returns what this stands for, in the stream that has a state."""
         if state is None and self._calls:
             state = self._calls[-1].keywords.get("state")  # of an end with run=False
-        made = self._read(None if state is None else os.fsencode(path_of(state)))  # type: ignore[arg-type]
+        made = self._read(None if state is None else os.fsencode(path_of(state, may_be_url=True)))  # type: ignore[arg-type]
         for call in self._calls:
             arguments = [resolved(argument, state) for argument in call.arguments]
             made = getattr(made, call.method)(*arguments, **call.keywords)

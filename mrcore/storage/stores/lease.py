@@ -4,21 +4,32 @@ The leases of a prefix are ``lease-1``, ``lease-2`` and so on, and only the high
 every :data:`RENEW_S`. Another job creates the next one if it is marked free, or has not changed for :data:`EXPIRY_S`
 on that job's own clock. Before each step of its commit, a holder checks that the highest lease has its token: the
 number alone is used again after somebody has deleted the prefix.
+
+The state of a stream has a :class:`PermanentLease`, which others wait for, and which is never deleted.
 """
 
 from __future__ import annotations
 
 import contextlib
+import enum
 import json
+import math
 import os
 import re
 import threading
 import time
 
-from mrcore.errors import InputError, MrcoreError, OutputExistsError, StoreUnavailableError, shown
+from mrcore.errors import (
+    InputError,
+    MrcoreError,
+    OutputExistsError,
+    OutputUnavailableError,
+    StoreUnavailableError,
+    shown,
+)
 from mrcore.notes import note
 from mrcore.storage.stores import access
-from mrcore.storage.stores.request_threads import start_thread
+from mrcore.storage.stores.request_threads import Request, start_thread
 from mrcore.storage.stores.settings import settings_of
 
 TYPE_CHECKING = False
@@ -30,6 +41,7 @@ if TYPE_CHECKING:
 RENEW_S, EXPIRY_S = 2.0, 10.0
 NAME = r"lease-([1-9][0-9]{0,17})"
 _LOOK_S = 0.5
+_LAST_REQUEST_S = 3.0  # for how long a process that ends waits for the store
 _BYTES_MAX = 1 << 10
 _READS_MAX = 20  # of a lease that its holder renews between the listing and the read
 
@@ -186,3 +198,175 @@ class Lease:
             "token": self._token, "owner": self._owner, "renewals": self._renewals, "is_free": is_free,
             "has_stale_holder": self._has_stale_holder,
         }).encode()  # fmt: skip
+
+
+class Turn(enum.Enum):
+    """What an attempt to take a :class:`PermanentLease` has found."""
+
+    TAKEN = enum.auto()
+    ALIVE = enum.auto()  # another process has renewed or taken the lease since the last attempt
+    SILENT = enum.auto()  # another process has it, and may be dead
+
+
+def last_lease(folder: str) -> tuple[int, dict[str, object]]:
+    """Returns the number and the content of the highest lease in a folder; 0 and nothing if there is none."""
+    leases = leases_in(folder, access.list_folder(folder, deep=False, writes=True))
+    number = max(leases, default=0)
+    return number, (_content_at(f"{folder}lease-{number}") or {} if number else {})
+
+
+def _content_at(url: str) -> dict[str, object] | None:
+    """Returns the content of a lease that its holder may be renewing; None if there is no such lease."""
+    for _ in range(_READS_MAX):
+        if (found := access.head(url, writes=True)) is None:
+            return None
+        if (content := _read(found)) is not None:
+            return content
+    raise OutputUnavailableError(f"cannot read a lease, which keeps changing: {shown(url)}: try again")
+
+
+class PermanentLease(Lease):
+    """A lease of a series in which none is ever deleted. So it is the highest as long as the next one does not exist.
+
+    Expiry only decides when another process tries. Safety comes from :meth:`is_last`, and needs no clock.
+
+    Args:
+        owner: any text, for those who wait.
+
+    Attributes:
+        is_lost: whether this process has learned that it has a successor.
+    """
+
+    def __init__(self, folder: str, owner: str) -> None:
+        super().__init__(folder, owner, self.lost)
+        self._seen: tuple[int, dict[str, object]] | None = None
+        self._seen_s = 0.0
+        self._silent_s = 0.0
+        self._renewed_s = -math.inf
+        self._failure: MrcoreError | None = None  # of the last renewal
+        self._renewed = threading.Event()  # is set after each attempt
+        self.is_lost = False
+
+    @property
+    def number(self) -> int:
+        """That of the lease that this process has taken."""
+        return self._number
+
+    @property
+    def token(self) -> str:
+        """Tells this process from all other holders."""
+        return self._token
+
+    @property
+    def seen_owner(self) -> str:
+        """The owner of the lease that the last attempt has found."""
+        return "" if self._seen is None else str(self._seen[1].get("owner", ""))
+
+    def try_to_claim(self) -> Turn:
+        """Takes the next lease if the last is free or has expired. Call :meth:`give_back` even if it fails."""
+        before = self._seen
+        self._seen = number, content = self._look()
+        now_s = _now_s()
+        if content.get("token") == self._token:  # the answer to an earlier attempt was lost
+            return self._begin(number)
+        # Time in which the store did not answer does not count: the holder could not renew then.
+        self._silent_s = self._silent_s + min(now_s - self._seen_s, RENEW_S) if self._seen == before else 0.0
+        self._seen_s = now_s
+        if number and not content.get("is_free") and self._silent_s < EXPIRY_S:
+            return Turn.SILENT if before in (None, self._seen) else Turn.ALIVE
+        self._number = number + 1  # an interrupted request may still create it
+        if access.put_new(self._url(number + 1), self._content()):
+            self._renewed_s = now_s
+            return self._begin(number + 1)
+        return Turn.SILENT  # the next attempt finds out whose it is
+
+    def _look(self) -> tuple[int, dict[str, object]]:
+        number = 0 if self._seen is None else self._seen[0]
+        is_last = number and access.head(self._url(number + 1), writes=True) is None
+        content = _content_at(self._url(number)) if is_last else None
+        return last_lease(self._folder) if content is None else (number, content)
+
+    def _begin(self, number: int) -> Turn:
+        self._number = number
+        start_thread(self._renew)
+        return Turn.TAKEN
+
+    @property
+    def is_fresh(self) -> bool:
+        """Whether the lease was renewed so recently that nobody can have found it expired."""
+        return not self.is_lost and _now_s() - self._renewed_s < (RENEW_S + EXPIRY_S) / 2
+
+    def is_last(self) -> bool:
+        """Returns whether no later lease exists, in one request.
+
+        Raises:
+            StoreUnavailableError: the lease is not fresh, or the store does not answer.
+            MrcoreError: the store has refused to renew it.
+        """
+        if not self.is_fresh and not self.is_lost:
+            self._renewed.clear()
+            self._renewed.wait(_LOOK_S)  # a process that was suspended renews it just now
+        if not self.is_fresh and not self.is_lost:
+            what = f"cannot renew the lease: {shown(self._url(self._number))}: check the store and the network"
+            raise self._failure or OutputUnavailableError(what)
+        if not self.is_lost and access.head(self._url(self._number + 1), writes=True) is not None:
+            self.is_lost = True
+        return not self.is_lost
+
+    def is_held(self) -> bool:
+        """Returns whether the highest lease has this process's token."""
+        content = _content_at(self._url(self._number))
+        is_own = content is not None and content.get("token") == self._token
+        return is_own and access.head(self._url(self._number + 1), writes=True) is None
+
+    def is_superseded(self) -> bool:
+        """Returns whether the lease is lost; False if the store does not say so at once."""
+        return self.is_lost or _briefly(self.is_held) is False
+
+    def _renew(self) -> None:
+        while not self.is_lost and not self._stop.wait(RENEW_S if self.is_fresh else RENEW_S / 8):
+            began_s = _now_s()
+            try:
+                with self._lock:
+                    if not self.is_held():
+                        self.is_lost = True
+                    elif not self._stop.is_set():
+                        access.put(self._url(self._number), self._content(), guard=self._check_repeat)
+                        self._renewed_s = began_s
+                self._failure = None
+            except MrcoreError as error:
+                self._failure = error
+            self._renewed.set()
+
+    def _check_repeat(self) -> None:
+        """Ends a renewal that has failed for a while. The next one checks the lease first."""
+        url = shown(self._url(self._number))
+        raise OutputUnavailableError(f"cannot renew the lease: {url}: check the store and the network")
+
+    def give_back(self) -> None:
+        """Marks the lease free if this process has it. If the store does not answer, the lease expires instead."""
+
+        def mark_free() -> None:
+            with self._lock:  # a renewal that came later would take the lease again
+                if self.is_held():
+                    access.put(self._url(self._number), self._content(is_free=True))
+
+        self._stop.set()
+        if self._number and not self.is_lost:
+            _briefly(mark_free)
+
+
+def _briefly(call: Callable[[], bool | None]) -> bool | None:
+    """Returns the result of a function that makes requests; None if it fails or takes long."""
+    request = Request(call)
+    try:
+        return request.result() if request.wait(_LAST_REQUEST_S) else None
+    except MrcoreError:
+        return None
+    finally:
+        request.cancel()
+
+
+def _now_s() -> float:
+    """Unlike the monotonic clock, this one goes on while the machine sleeps."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME)

@@ -45,6 +45,7 @@ class StreamSettings(NamedTuple):
     skipped: bytes | None = None
     olddir: bytes | None = None
     drop_state: tuple[str, ...] = ()
+    standby: bool = False
 
 
 class Option(NamedTuple):
@@ -114,6 +115,7 @@ OPTIONS = {
     "skip_bad": Option("skip up to N malformed or failing rows; a total or a percentage", "N", _skip_bad),
     "skipped": Option("dead-letter file (default: skipped.jsonl in --state)", "FILE", _path("skipped", "file")),
     "olddir": Option("directory into which logs are rotated", "DIR", _path("olddir", "folder")),
+    "standby": Option("wait while another process runs the stream, then take over"),
 }
 
 

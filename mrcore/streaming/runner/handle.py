@@ -6,7 +6,8 @@ import threading
 
 from mrcore.errors import MrcoreError, UsageError
 from mrcore.runtime.handle import JobHandle
-from mrcore.streaming.runner.run import StreamResult, run_stream
+from mrcore.streaming.runner.run import StreamResult
+from mrcore.streaming.runner.standby import run_in_turn
 from mrcore.streaming.runner.status import status_of_loop
 from mrcore.streaming.view.view import view_of
 from mrcore.streaming.view.view_reader import StreamView
@@ -36,13 +37,14 @@ class StreamHandle(JobHandle[StreamResult]):
         self._loop: StreamLoop | None = None
         self._wanted: bool | None = None  # whether the stream is to be drained, if it is to end before it has begun
         self._starting = threading.Lock()
+        self._stopped = threading.Event()  # ends the wait for the state
         self._views: Mapping[str, ServedSink] = {}
         self._served: dict[bytes, ServedView] = {}  # by their folders
         self._is_open = threading.Event()  # whether the views are there, or will never be
 
     def _work_on(self, control: JobControl) -> StreamResult:
         try:
-            return run_stream(self._plan, self._began)
+            return run_in_turn(self._plan, self._began, self._waits, self._stopped)
         finally:
             self._is_open.set()
 
@@ -52,6 +54,17 @@ class StreamHandle(JobHandle[StreamResult]):
             if self._wanted is not None:
                 loop.stop(drains=self._wanted)
         self._is_open.set()
+
+    def _waits(self) -> None:
+        self._is_open.clear()
+        with self._starting:
+            self._loop = None
+            self._views = {}
+
+    @property
+    def is_standby(self) -> bool:
+        """Whether the stream was started with ``standby=True``, and has neither taken over nor ended."""
+        return self._plan.settings.standby and not self._is_open.is_set()
 
     def cut(self) -> Cut:
         """Ends the current epoch and returns its source offsets, called a *cut*.
@@ -66,20 +79,23 @@ class StreamHandle(JobHandle[StreamResult]):
             UsageError: the source is ``listen()``, the stream has ended, or one of its own functions called this.
         """
         self._check_outside("cut", "call it from another thread")
-        self.begun_state()
-        assert self._loop is not None
-        return self._loop.cut().result()
+        return self._begun_loop().cut().result()
 
     def begun_state(self) -> bytes:
-        """Waits until the stream has started, and returns its state directory.
+        """Waits until the stream has started, and returns its state directory, or the cache of a state in a store.
 
         Raises:
             MrcoreError: it failed to start.
         """
+        return self._begun_loop().state.path
+
+    def _begun_loop(self) -> StreamLoop:
+        while (loop := self._loop) is None:
+            if self._is_open.wait() and self._loop is None and self._is_open.is_set():
+                self.wait()  # raises why it has not begun
+                raise UsageError("the stream has ended as a standby: ask the process that ran it")
         self._is_open.wait()
-        if self._loop is None:
-            self.wait()  # raises why it has not begun
-        return self._plan.state
+        return loop
 
     @property
     def workers(self) -> int:
@@ -112,6 +128,8 @@ class StreamHandle(JobHandle[StreamResult]):
     def stop(self) -> StreamResult:
         """Writes a checkpoint and stops the stream. A later run with the same state resumes from it.
 
+        A standby stops waiting.
+
         Raises:
             MrcoreError: the stream has failed.
             UsageError: one of the stream's own functions called this.
@@ -120,6 +138,8 @@ class StreamHandle(JobHandle[StreamResult]):
 
     def drain(self) -> StreamResult:
         """Closes all windows, emits their rows, and ends the stream permanently.
+
+        A standby does that when it has taken over.
 
         Raises:
             MrcoreError: the stream has failed.
@@ -149,6 +169,7 @@ class StreamHandle(JobHandle[StreamResult]):
         """Ends the stream like :meth:`stop` or :meth:`drain`, but does not wait."""
         if not drains:
             self._plan.outages.give_up_soon()
+            self._stopped.set()
         with self._starting:
             self._wanted = drains
             if self._loop is not None:
@@ -157,10 +178,10 @@ class StreamHandle(JobHandle[StreamResult]):
     @property
     def stream(self) -> StreamProgress:
         """The stream's current progress."""
-        if self._loop is None:
+        if (loop := self._loop) is None:
             raise MrcoreError("the stream has not started yet")
-        return self._loop.progress
+        return loop.progress
 
     def describe(self) -> StreamStatus | None:
-        """Returns the stream's progress and its backlog in bytes, or None if it has not started yet."""
-        return None if self._loop is None else status_of_loop(self._loop)
+        """Returns the stream's progress and its backlog in bytes, or None if it has not started or is a standby."""
+        return None if (loop := self._loop) is None else status_of_loop(loop)

@@ -15,6 +15,7 @@ from mrcore.notes import note
 from mrcore.storage.epochs.dead_letters import DeadLetters
 from mrcore.storage.outputs.output_guard import Kind, check_output, claim_output
 from mrcore.streaming.epochs.options import Options
+from mrcore.streaming.failover.entries import SKIPPED
 from mrcore.streaming.planner.stream_code import StreamCode
 from mrcore.streaming.planner.stream_options import StreamSettings, spelled
 from mrcore.streaming.program import Keyed
@@ -38,10 +39,10 @@ from mrcore.streaming.state.table_files import TABLES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from mrcore.connectors.outages import Outages
-    from mrcore.storage.epochs.epoch_records import Record
+    from mrcore.storage.epochs.epoch_records import Output, Record
     from mrcore.streaming.planner.kept_schema import KeptSchema
     from mrcore.streaming.program import Program
     from mrcore.streaming.sinks.epoch_sinks import StreamEnd
@@ -57,7 +58,7 @@ class StreamPlan(NamedTuple):
         code: what the stream does.
         steps: of the dataset, as text.
         outages: repeats its calls to servers.
-        state: absolute path.
+        state: an absolute path, or the URL of a state in a store. While that is held, it is the path of its cache.
         ends: where its rows go.
         memory: bytes that all its processes may hold.
         sync: see :class:`mrcore.dataflow.streams.StreamOptions`.
@@ -66,6 +67,9 @@ class StreamPlan(NamedTuple):
         is_command: whether messages name flags instead of arguments.
         schemas: of the files of each source that has rows, by its number.
         tables: of its joins.
+        begun: what the state said when this was planned.
+        replan: returns the plan for a state that says something else.
+        url, open_state: those of a state in a store, while it is held.
     """
 
     code: StreamCode
@@ -81,6 +85,10 @@ class StreamPlan(NamedTuple):
     is_command: bool = False
     schemas: Mapping[int, KeptSchema | None] = {}
     tables: tuple[TableSource, ...] = ()
+    begun: Identity | None = None
+    replan: Callable[[Identity | None], StreamPlan] | None = None
+    url: str = ""
+    open_state: Callable[[Identity], StateFolder] | None = None
 
 
 class StreamResult(NamedTuple):
@@ -113,7 +121,7 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
         MrcoreError: as of the parts of the stream.
     """
     check_place(plan.state)
-    wanted = _identity_of(plan)
+    wanted = identity_of(plan)
     check_apart(plan, wanted)
     places = _places_of(plan)
     for path, kind in places:
@@ -127,13 +135,14 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
         first = FirstStart(wanted.id, plan.state, [path for path, kind in places if kind == "output"])
         identity = fit_state(plan, wanted, _recover)
         first.is_kept = identity.id != wanted.id
-        with StateFolder(plan.state, identity, plan.sync) as state, first, _opened(plan, state) as (loop, output):
+        with _open_state(plan, identity) as state, first, _opened(plan, state) as (loop, output):
             for path, _ in places:
                 claim_output(path)
             if letters is not None:
                 claim_output(letters)
             if state.program.functions:
                 store_functions(plan.state, state.program.functions, plan.code.functions)
+            state.commit()
             first.is_kept = True
             is_drained = _run(loop, control, output, began)
     counters = loop.counters
@@ -141,6 +150,10 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
         counters["workers_lost"] = loop.losses
     outputs = tuple([path for end in plan.ends for path in end.paths])
     return StreamResult(outputs, counters, loop.epochs, loop.rows_out, is_drained)
+
+
+def _open_state(plan: StreamPlan, identity: Identity) -> StateFolder:
+    return StateFolder(plan.state, identity, plan.sync) if plan.open_state is None else plan.open_state(identity)
 
 
 def _places_of(plan: StreamPlan) -> list[tuple[bytes, Kind]]:
@@ -151,7 +164,7 @@ def _places_of(plan: StreamPlan) -> list[tuple[bytes, Kind]]:
     return places
 
 
-def _identity_of(plan: StreamPlan) -> Identity:
+def identity_of(plan: StreamPlan) -> Identity:
     """Returns what a new state would say of a stream."""
     sources = tuple([
         SourceIdentity(number, inputs_of(source.leaf.paths), plan.schemas.get(number))
@@ -176,8 +189,9 @@ def _opened(
     with contextlib.ExitStack() as opened:
         supply, is_checked = None, plan.options.checks_replay
         open_source = source_opener(plan, state)
-        output = EpochSinks(plan.ends, state, plan.memory // 4, plan.sync, plan.outages, is_checked=is_checked)
+        output = _HeldSinks(plan.ends, state, plan.memory // 4, plan.sync, plan.outages, is_checked=is_checked)
         opened.callback(output.leave)
+        output.check_held = state.check_recent
         if plan.workers > 1:
             supply = start_supply()  # it loads while the state is read
             opened.callback(supply.close)
@@ -197,13 +211,24 @@ def _opened(
         opened.callback(letters.clear)
         start = functools.partial(start_workers, supply, plan, state, output, meter, letters)
         has_keyed = any(isinstance(operator, Keyed) for operator in state.program.operators)
-        reports = reporter(totals, is_command=plan.is_command, letters=letters.path, has_keyed=has_keyed)
+        shown_letters = os.fsencode(plan.url + SKIPPED) if plan.url else letters.path
+        reports = reporter(totals, is_command=plan.is_command, letters=shown_letters, has_keyed=has_keyed)
         loop = StreamLoop(
             plan.options, plan.workers, open_source, start, state, output, meter, reports, letters, tables,
             plan.outages,
         )  # fmt: skip
         opened.callback(lambda: loop.source.close())  # the last one
         yield loop, output
+
+
+class _HeldSinks(EpochSinks):
+    """Publishes nothing for a process that has lost the state. An epoch of a replay has no entry that would tell."""
+
+    check_held: Callable[[], None]
+
+    def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
+        self.check_held()
+        super().publish(epoch, outputs, watermark)
 
 
 class _NoReports(Reports):
@@ -215,7 +240,8 @@ class _NoReports(Reports):
 
 def _recover(plan: StreamPlan, identity: Identity, records: list[Record], program: Program) -> None:
     """Makes the epochs behind the last snapshot again, and ends them with a snapshot, before any new row is read."""
-    with StateFolder(plan.state, identity, plan.sync) as state:
+    with _open_state(plan, identity) as state:
+        state.commit()
         state.records, state.program = records, program
         with _opened(plan, state, _NoReports) as (loop, _):
             loop.stop_behind_journal()
@@ -230,5 +256,6 @@ def _run(loop: StreamLoop, control: StreamControl, output: EpochSinks, began: Be
         is_drained = loop.run()
         if is_drained:
             output.finish()
+            loop.state.finish()
             loop.source.forget()
     return is_drained

@@ -11,6 +11,8 @@
     STATE/runs/*.run       sorted runs; the journal's snapshot names those that count
     STATE/live-N           of end N, if it is a view; see mrcore/streaming/sinks/live_part.py
     STATE/socket           while the stream runs; see mrcore/streaming/runner/control.py
+
+For a state in an object store, the folder is a cache: see mrcore/streaming/failover/store_folder.py.
 """
 
 from __future__ import annotations
@@ -37,6 +39,7 @@ from mrcore.storage.journals.journal import open_journal
 from mrcore.streaming.planner.kept_schema import KeptSchema
 from mrcore.streaming.program import Program
 from mrcore.streaming.runner.stream_inputs import Input, inputs_of
+from mrcore.urls import checked_url, is_url
 from mrcore.windowing.times import CLOSE_DELAY, TIME_MIN
 
 TYPE_CHECKING = False
@@ -52,7 +55,15 @@ VERSION, READABLE = 6, (1, 2, 3, 4, 5, 6)
 that goes on gets this version, so earlier releases refuse it."""
 SYNC_S = 1.0
 _CLOSE_DELAY_SINCE = 5  # the version
-_PROGRAM, _CHANGE, RUNS, _FIRST_LOOK = b"program.json", b"upgrade", b"runs", b"first-look"
+PROGRAM, _CHANGE, RUNS, _FIRST_LOOK = b"program.json", b"upgrade", b"runs", b"first-look"
+
+
+class StateTakenError(OutputExistsError):
+    """Another process of this machine has the state open."""
+
+
+class StateChangedError(UsageError):
+    """Another process has changed the state since this one looked at it."""
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
@@ -131,11 +142,24 @@ class _Change(msgspec.Struct, frozen=True):
     records: list[bytes]
 
 
+def state_url(given: str | bytes) -> str:
+    """Returns the URL of a state in a store, with a slash at its end, or raises UsageError."""
+    return checked_url(given, "state").removesuffix("/") + "/"
+
+
 def read_begun(state: bytes) -> Identity | None:
-    """Returns what the state of a stream says of it; None if it has not begun, or :class:`StateFolder` refuses it."""
+    """Returns what the state of a stream says of it; None if it has not begun, or :class:`StateFolder` refuses it.
+
+    Args:
+        state: a path or a URL. Another process may hold the state, and change it afterwards.
+    """
     try:
+        if is_url(state):
+            from mrcore.streaming.failover.looking import read_contents
+
+            return decode_identity(state, read_contents(state_url(state)).identity)
         change = _read_change(state)
-        text = read_own_file(os.path.join(state, _PROGRAM)) if change is None else change.identity
+        text = read_own_file(os.path.join(state, PROGRAM)) if change is None else change.identity
         return decode_identity(state, text)
     except MrcoreError:
         return None
@@ -157,13 +181,17 @@ def decode_identity(path: bytes, text: bytes | None) -> Identity:
         raise CorruptionError(f"invalid stream program: {shown(path)}: {error}") from error
 
 
-def decode_records(state: bytes, encoded: Sequence[bytes], program: Program) -> list[Record]:
-    """Returns the records of the journal of a state, or raises CorruptionError."""
+def decode_records(state: bytes, encoded: Sequence[bytes], program: Program | None) -> list[Record]:
+    """Returns the records of the journal of a state, or raises CorruptionError.
+
+    Args:
+        program: for which records of earlier versions are converted; None: there are none.
+    """
     try:
         records = [decode(record) for record in encoded]
     except msgspec.MsgspecError as error:
         raise CorruptionError(f"cannot parse a stream record: {shown(state)}: {error}") from error
-    if records and isinstance(records[0], Snapshot) and not all(run.operator for run in records[0].runs):
+    if program and records and isinstance(records[0], Snapshot) and not all(run.operator for run in records[0].runs):
         from mrcore.streaming.conversion import converted_record
 
         records[0] = converted_record(records[0], program, os.path.join(state, RUNS))
@@ -221,7 +249,12 @@ class StateFolder:
                 os.close(fd)
             os.makedirs(self.runs, 0o700, exist_ok=True)
         self.spooled: Spooled | None = None
-        self._journal, found = open_journal(RealDisk(path), secrets.randbits(64))
+        try:
+            self._journal, found = open_journal(RealDisk(path), secrets.randbits(64))
+        except OutputExistsError as error:
+            if isinstance(error.__context__, BlockingIOError):
+                raise StateTakenError(*error.args) from None
+            raise
         try:
             encoded = [*([] if found.snapshot is None else [found.snapshot]), *found.records]
             if (change := _read_change(path)) is not None:
@@ -264,6 +297,15 @@ class StateFolder:
         A sink calls it before it opens or reopens a connection that would fence the other process. Any thread may.
         """
 
+    def check_recent(self) -> None:
+        """Does what :meth:`check_held` does, but asks a store only if the lease may have expired."""
+
+    def commit(self) -> None:
+        """Says that the stream is about to run. A local state has all of its start already."""
+
+    def finish(self) -> None:
+        """Says that the stream was drained, and that its sinks have all rows."""
+
     def keep_first_look(self, source: int) -> bytes:
         """Returns which logs of a source were there when the stream began, and stores that if it begins now."""
         path = os.path.join(self.path, _FIRST_LOOK + (b"-%d" % source if source else b""))
@@ -277,8 +319,11 @@ class StateFolder:
         """Appends an epoch, so that the end of this process does not take it; with ``sync="epoch"``, nothing does."""
         if self.spooled is not None and self._sync == "epoch":
             self.spooled.sync()
-        self._journal.append([encode(record)], sync=self._sync == "epoch")
+        self._write_epoch(record)
         self._is_synced = self._sync != "interval"
+
+    def _write_epoch(self, record: Epoch) -> None:
+        self._journal.append([encode(record)], sync=self._sync == "epoch")
 
     def do_beside(self, work: Callable[[], None]) -> None:
         """Does something beside the stream, before the journal begins anew. If it fails, so does the stream."""
@@ -352,12 +397,7 @@ class StateFolder:
     def _compact(self, snapshot: Snapshot, position: Position, sync_output: Callable[[], None]) -> bool:
         if self.spooled is not None:
             self.spooled.sync()
-        if self._sync != "none":
-            sync_output()
-            for name in dict.fromkeys([*[run.file for run in snapshot.runs], *snapshot.kept]):
-                with writing(self.runs):
-                    sync_file(os.path.join(self.runs, name.encode()))
-        self._journal.compact(encode(snapshot), position)
+        self._write_snapshot(snapshot, position, sync_output)
         self.settled = snapshot.epoch
         self.settled_snapshot = snapshot
         self.checkpoint = Checkpoint(snapshot.epoch, time.time(), time.monotonic() - self._marked_s)
@@ -365,6 +405,14 @@ class StateFolder:
         if self.spooled is not None:
             self.spooled.release(snapshot)
         return True
+
+    def _write_snapshot(self, snapshot: Snapshot, position: Position, sync_output: Callable[[], None]) -> None:
+        if self._sync != "none":
+            sync_output()
+            for name in dict.fromkeys([*[run.file for run in snapshot.runs], *snapshot.kept]):
+                with writing(self.runs):
+                    sync_file(os.path.join(self.runs, name.encode()))
+        self._journal.compact(encode(snapshot), position)
 
     def _sweep(self, snapshot: Snapshot, epoch: int) -> None:
         """Removes the runs up to an epoch that a snapshot does not name."""
@@ -375,7 +423,7 @@ class StateFolder:
 
     def replace(self, identity: Identity, records: Sequence[Record]) -> None:
         """Replaces program and journal atomically. Nothing but leaving the context may follow."""
-        text, path = msgspec.json.encode(identity), os.path.join(self.path, _PROGRAM)
+        text, path = msgspec.json.encode(identity), os.path.join(self.path, PROGRAM)
         if list(records) == self.records:
             replace_file(path, text)
             return
@@ -390,20 +438,21 @@ class StateFolder:
         self._journal.compact(change.records[0])
         for number, record in enumerate(change.records[1:], 2):
             self._journal.append([record], sync=number == len(change.records))
-        replace_file(os.path.join(self.path, _PROGRAM), change.identity)
+        replace_file(os.path.join(self.path, PROGRAM), change.identity)
         with writing(self.path):
             os.unlink(os.path.join(self.path, _CHANGE))
             sync_file(self.path)
 
     def _check(self, identity: Identity, *, has_records: bool) -> None:
         """Checks that the state is that of this stream, or notes whose it will be."""
-        path = os.path.join(self.path, _PROGRAM)
+        path = os.path.join(self.path, PROGRAM)
         text = read_own_file(path)
         if text is None and not has_records:
             replace_file(path, msgspec.json.encode(identity))
             return
         if msgspec.json.encode(decode_identity(path, text)) != msgspec.json.encode(identity):
-            raise UsageError(f"another process has just changed the state: {shown(self.path)}: start the stream again")
+            what = f"another process has just changed the state: {shown(self.path)}"
+            raise StateChangedError(f"{what}: start the stream again")
 
     def __enter__(self) -> StateFolder:
         return self

@@ -18,7 +18,7 @@ from mrcore.storage.journals.disk import LOCK, RealFile
 from mrcore.storage.journals.journal_generation import NAME, NEW
 from mrcore.storage.journals.journal_replay import Replay
 from mrcore.streaming.runner.loop import StreamProgress
-from mrcore.streaming.runner.state_folder import decode_identity, decode_records
+from mrcore.streaming.runner.state_folder import StateTakenError, decode_identity, decode_records
 from mrcore.streaming.state.table_files import TABLES
 from mrcore.windowing.times import TIME_MIN
 
@@ -146,7 +146,7 @@ def check_place(path: bytes) -> None:
     if not os.path.isdir(path):
         return
     if is_stream_running(path):
-        raise OutputExistsError(f"the stream is already running: {shown(path)}: 'mrcore stream stop' stops it")
+        raise StateTakenError(f"the stream is already running: {shown(path)}: 'mrcore stream stop' stops it")
     with reading(path):
         names = list_names(os.fsdecode(path))
     if PROGRAM not in names and (others := sorted(set(names) - set(_OURS))):

@@ -1,0 +1,153 @@
+"""What the journal of a state in a store holds, and the checks of what is read from it.
+
+::
+
+    PREFIX/stream.json             the format and its version; it is never changed
+    PREFIX/leases/lease-N          see mrcore/storage/stores/lease.py; never deleted
+    PREFIX/journal/000000000042    an entry: the XXH3-64 of the rest in 8 bytes, and an Entry in MessagePack
+    PREFIX/files/L-N               the N-th file that the holder of lease L has uploaded; never changed
+    PREFIX/skipped/EPOCH.jsonl     the dead letters of an epoch; the user may delete them
+    PREFIX/resume-N, destination-N the user's answer to an error of sink N; the next start takes and deletes it
+
+Checksums detect damage, not forgery. A state has pickles, so whoever can write the prefix can run code in the stream.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Annotated
+
+import msgspec
+from xxhash import xxh3_64_digest
+
+from mrcore.errors import CorruptionError, shown
+
+FORMAT, VERSION = "mrcore-stream-store", 1
+MARKER, LEASES, JOURNAL, FILES, SKIPPED = "stream.json", "leases/", "journal/", "files/", "skipped/"
+ENTRY_BYTES_MAX = 256 << 20
+NOTE_BYTES_MAX = 64 << 10
+NOTE_NAME = r"(?:done|destination)-[0-9]{1,9}"
+"""Of the small files in which sinks note how far they are."""
+ANSWER_NAME = r"(?:resume|destination)-[0-9]{1,9}"
+"""Of the small files that an error of a sink asks the user to write."""
+FILE_KEY = r"([1-9][0-9]{0,17})-[1-9][0-9]{0,17}"
+RESTORE = "restore the prefix from a backup, or start over with a new state and output"
+_FILE_NAME = r"functions|skipped\.jsonl|tables/[0-9]{1,18}\.table|runs/[0-9]{1,18}-[A-Za-z0-9_.-]{1,200}"
+_CHECK_BYTES = 8
+
+
+class Marker(msgspec.Struct, frozen=True):
+    """The content of ``stream.json``.
+
+    Attributes:
+        nonce: differs in each attempt to create it, which shows whether the store honours the condition.
+    """
+
+    format: str
+    version: int
+    nonce: str = ""
+
+
+class StoredFile(msgspec.Struct, frozen=True):
+    """A file of the state.
+
+    Attributes:
+        name: its path in the state's folder.
+        key: the name of its object in ``files/``.
+        check: its XXH3-64.
+        modified_ns: the time of its last change, from which the refresh of a table counts.
+    """
+
+    name: Annotated[str, msgspec.Meta(pattern=rf"\A(?:{_FILE_NAME})\Z")]
+    key: Annotated[str, msgspec.Meta(pattern=rf"\A{FILE_KEY}\Z")]
+    size: Annotated[int, msgspec.Meta(ge=0)]
+    check: int
+    modified_ns: Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)] = 0
+
+
+class Letters(msgspec.Struct, frozen=True):
+    """The dead letters of an epoch."""
+
+    epoch: Annotated[int, msgspec.Meta(ge=0)]
+    file: StoredFile
+
+
+class Contents(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A whole state, or what an entry adds to it.
+
+    Attributes:
+        identity: ``program.json``; empty: the stream has not begun.
+        records: see :mod:`mrcore.storage.epochs.epoch_records`.
+        files: those that the records need.
+        notes: small files by name. Each entry has all of them.
+        letters: of the last entry. They may not be in ``skipped/`` yet.
+        is_finished: the stream was drained, and its sinks have all rows.
+        checkpoint_at: when its snapshot was stored, in seconds since 1970.
+    """
+
+    identity: bytes = b""
+    records: tuple[bytes, ...] = ()
+    files: tuple[StoredFile, ...] = ()
+    notes: dict[
+        Annotated[str, msgspec.Meta(pattern=rf"\A{NOTE_NAME}\Z")],
+        Annotated[bytes, msgspec.Meta(max_length=NOTE_BYTES_MAX)],
+    ] = {}
+    letters: Letters | None = None
+    is_finished: bool = False
+    checkpoint_at: Annotated[float, msgspec.Meta(ge=0, le=1e11)] = 0.0
+
+    def plus(self, added: Contents) -> Contents:
+        """Returns the state after a further entry."""
+        return Contents(
+            self.identity, self.records + added.records, self.files + added.files, added.notes, added.letters,
+            added.is_finished, self.checkpoint_at,
+        )  # fmt: skip
+
+
+class Entry(msgspec.Struct, frozen=True):
+    """An object of the journal.
+
+    Attributes:
+        base: the number of the last entry up to this one that has a whole state. No earlier entry is needed.
+        token: of the lease of its writer.
+    """
+
+    number: int
+    base: Annotated[int, msgspec.Meta(ge=1)]
+    token: str
+    contents: Contents
+
+
+def entry_name(number: int) -> str:
+    """Returns the name of an entry below the prefix."""
+    return f"{JOURNAL}{number:012d}"
+
+
+def entry_number(name: str) -> int:
+    """Undoes :func:`entry_name`; 0: it is no entry."""
+    return int(name[len(JOURNAL) :]) if re.fullmatch(rf"{JOURNAL}[0-9]{{12}}", name) else 0
+
+
+def encode_entry(entry: Entry) -> bytes:
+    """Returns the bytes of an entry's object."""
+    data = msgspec.msgpack.encode(entry)
+    return xxh3_64_digest(data) + data
+
+
+def decode_entry(url: str, number: int, data: bytes) -> Entry:
+    """Returns the entry of a number in the state at a URL, or raises CorruptionError."""
+    name = entry_name(number)
+    if xxh3_64_digest(data[_CHECK_BYTES:]) != data[:_CHECK_BYTES]:
+        raise damaged(url + name, "its bytes fail their checksum")
+    try:
+        entry = msgspec.msgpack.decode(data[_CHECK_BYTES:], type=Entry)
+    except msgspec.MsgspecError as error:
+        raise damaged(url + name, str(error)) from None
+    if entry.number != number or entry.base > number:
+        raise damaged(url + name, f"it is entry {entry.number} with base {entry.base}, expected entry {number}")
+    return entry
+
+
+def damaged(url: str, what: str) -> CorruptionError:
+    """Returns the error for an object that is not as it was written."""
+    return CorruptionError(f"the stream's state is damaged: {shown(url)}: {what}: {RESTORE}")

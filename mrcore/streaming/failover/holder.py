@@ -1,0 +1,246 @@
+"""One process's turn with a state in a store: its lease, its journal, and the local folder that caches the state."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import math
+import os
+import re
+import socket
+import time
+
+import msgspec
+
+from mrcore.connectors.outages import FIRST_CONTACT_S
+from mrcore.errors import MrcoreError, OutputExistsError, Unavailable, shown
+from mrcore.notes import note
+from mrcore.storage.filesystem.files import writing
+from mrcore.storage.filesystem.removal import remove_tree
+from mrcore.storage.filesystem.small_files import replace_file
+from mrcore.storage.intermediate.workdir import choose_tmp, temporary
+from mrcore.storage.job_history.stream_records import forget_record
+from mrcore.storage.stores import access
+from mrcore.storage.stores.lease import PermanentLease, Turn
+from mrcore.streaming.failover.cache import mark_cache
+from mrcore.streaming.failover.entries import ANSWER_NAME, LEASES, NOTE_BYTES_MAX, SKIPPED, Letters, StoredFile
+from mrcore.streaming.failover.journal import StoreJournal
+from mrcore.streaming.failover.objects import NAME, StateObjects
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import threading
+    from collections.abc import Iterator, Sequence
+
+    from mrcore.connectors.outages import Outages
+
+LOOK_S = 0.25
+"""How often a process that waits looks at the lease."""
+_NOTE_AFTER_S = 4.0  # by when a living holder has renewed its lease
+
+
+class Owner(msgspec.Struct, frozen=True):
+    """Who has a lease.
+
+    Attributes:
+        cache: the path of its local folder.
+    """
+
+    host: str = "?"
+    pid: int = 0
+    cache: str = ""
+
+    def __str__(self) -> str:
+        return f"process {self.pid} on {shown(self.host)}"
+
+
+def owner_of(text: str) -> Owner:
+    """Returns what a lease says of its owner."""
+    try:
+        return msgspec.json.decode(text, type=Owner)
+    except (msgspec.MsgspecError, UnicodeError):
+        return Owner()
+
+
+class WaitEndedError(MrcoreError):
+    """The stream was stopped while it waited for its state."""
+
+
+class Holder:
+    """A context manager, at whose end the lease is free and the cache is gone.
+
+    Args:
+        stopped: is set when the stream is to stop.
+
+    Attributes:
+        cache: the local folder. The next job or stream removes that of a killed process.
+        journal: is there after :meth:`take_over`.
+    """
+
+    journal: StoreJournal
+
+    def __init__(self, url: str, outages: Outages, stopped: threading.Event) -> None:
+        access.refresh()
+        self.url = url
+        self._outages = outages
+        self._stopped = stopped
+        self._objects = StateObjects(url, outages)
+        self._objects.interrupt = self._interrupt
+        self._work = temporary(os.path.realpath(choose_tmp(None, small=False, option="TMPDIR")[0]))
+        self.cache = self._work.file("state")
+        owner = Owner(socket.gethostname(), os.getpid(), self.cache.decode(errors="replace"))
+        self._lease = PermanentLease(url + LEASES, msgspec.json.encode(owner).decode())
+        self._has_lease = False
+        self._has_failed = False
+        self._answers: list[str] = []
+        self._upload_numbers = itertools.count(1)
+        self._stored: dict[str, tuple[tuple[int, ...], StoredFile]] = {}  # by name, with the status of the local file
+
+    def __enter__(self) -> Holder:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        with self._work:
+            self._lease.give_back()
+            with contextlib.suppress(OSError):
+                forget_record(self.cache)
+
+    # ---- the lease ----------------------------------------------------------------------------------
+
+    def wait_for_lease(self, *, is_standby: bool) -> None:
+        """Takes the lease when it is free or has expired.
+
+        Raises:
+            OutputExistsError: its holder is alive, and this is no standby.
+            WaitEndedError: the stream is to stop.
+        """
+        self._objects.ask(self._objects.prepare, math.inf if is_standby else FIRST_CONTACT_S)
+        began_s = time.monotonic()
+        is_told = False
+        while (turn := self._objects.ask(self._lease.try_to_claim)) is not Turn.TAKEN:
+            owner = owner_of(self._lease.seen_owner)
+            if turn is Turn.ALIVE and not is_standby:
+                raise OutputExistsError(
+                    f"the stream is already running: {shown(self.url)}: {owner} holds its state: stop it, or wait "
+                    "for it with standby=True"
+                )
+            if not is_told and (is_standby or time.monotonic() - began_s > _NOTE_AFTER_S):
+                is_told = True
+                what = "standing by for" if is_standby else "waiting for the lease to expire, which belongs to"
+                note(f"{shown(self.url)}: {what} {owner}")
+            self._stopped.wait(LOOK_S)
+            self._interrupt()
+        self._has_lease = True
+        if is_told and is_standby:
+            note(f"{shown(self.url)}: taking over from {owner}")
+
+    def check(self) -> None:
+        """Raises OutputExistsError if another process has taken over. Waits while the lease cannot be renewed."""
+        if not self._objects.ask(self._lease.is_last):
+            raise self.lost()
+
+    def check_recent(self) -> None:
+        """Does what :meth:`check` does, unless the lease was renewed too recently to have expired."""
+        if not self._lease.is_fresh:
+            self.check()
+
+    def has_lost(self) -> bool:
+        """Returns whether another process has taken over, as far as the store says so at once."""
+        return self._has_lease and self._lease.is_superseded()
+
+    def lost(self) -> OutputExistsError:
+        """Returns the error for a lease that is no longer held."""
+        return OutputExistsError(
+            f"another process has taken over the stream, or its state was deleted: {shown(self.url)}: to wait for "
+            "another turn, start it with standby=True"
+        )
+
+    @contextlib.contextmanager
+    def giving_up(self) -> Iterator[None]:
+        """Lets no thread wait for an outage during a block, because the stream has failed."""
+        self._has_failed = True
+        try:
+            yield
+        finally:
+            self._has_failed = False
+
+    def _interrupt(self) -> None:
+        """Ends the wait for a request. A store repeats one for a minute, so only the lease tells of an outage soon."""
+        if not self._has_lease:
+            if self._stopped.is_set():
+                raise WaitEndedError(f"stopped while waiting for the state: {shown(self.url)}")
+        elif self._lease.is_lost:
+            raise self.lost()
+        elif not self._lease.is_fresh:
+            what = f"cannot renew the lease: {shown(self.url)}: check the store and the network"
+            if self._has_failed:
+                raise MrcoreError(what)
+            if self._outages.has_given_up:
+                raise Unavailable(what)
+            self._outages.note_down(NAME, Unavailable(what))
+
+    # ---- the state ----------------------------------------------------------------------------------
+
+    def take_over(self) -> None:
+        """Empties the cache, reads the journal, and completes what the last holder has left undone."""
+        with writing(self.cache):
+            if os.path.exists(self.cache):
+                remove_tree(self.cache)
+            os.mkdir(self.cache, 0o700)
+        mark_cache(self.cache, self.url)
+        self.journal = StoreJournal(self._objects, self._lease.number, self._lease.token, self.check)
+        self.journal.take_over()
+        if (letters := self.journal.contents.letters) is not None:
+            self._objects.download(self.cache, [letters.file])
+            self.publish_letters(letters)
+
+    def download(self) -> None:
+        """Writes the files of the state into the cache."""
+        contents = self.journal.contents
+        self._objects.download(self.cache, contents.files)
+        self._stored = {file.name: (self._status_of(file.name), file) for file in contents.files}
+        for name, text in contents.notes.items():
+            replace_file(os.path.join(self.cache, name.encode()), text, sync=False)
+        self._answers = [name for name in self._objects.names("") if re.fullmatch(ANSWER_NAME, name)]
+        for name, answer in zip(self._answers, self._objects.read(self._answers), strict=True):
+            replace_file(os.path.join(self.cache, name.encode()), (answer or b"")[:NOTE_BYTES_MAX], sync=False)
+
+    def delete_answers(self) -> None:
+        """Deletes what the user has written for this start, so that it does not count for a later one."""
+        if self._answers:
+            self.check()
+            self._objects.delete(self._answers)
+            self._answers = []
+
+    def upload(self, names: Sequence[str]) -> tuple[StoredFile, ...]:
+        """Returns the objects of some files of the cache, and uploads those that the state does not have yet."""
+        present = {file.key for file in self.journal.contents.files}
+        statuses = {name: self._status_of(name) for name in names}
+        new = [
+            name for name, status in statuses.items()
+            if (known := self._stored.get(name)) is None or known[0] != status or known[1].key not in present
+        ]  # fmt: skip
+        if new:
+            self.check_recent()
+        keys = [(name, f"{self._lease.number}-{next(self._upload_numbers)}") for name in new]
+        for file in self._objects.upload(self.cache, keys):
+            self._stored[file.name] = statuses[file.name], file
+        return tuple([self._stored[name][1] for name in statuses])
+
+    def forget(self, names: Sequence[str]) -> None:
+        """Forgets files that the state no longer has."""
+        for name in names:
+            self._stored.pop(name, None)
+
+    def _status_of(self, name: str) -> tuple[int, ...]:
+        path = os.path.join(self.cache, name.encode())
+        with writing(path):
+            status = os.stat(path)
+        return status.st_ino, status.st_size, status.st_mtime_ns
+
+    def publish_letters(self, letters: Letters) -> None:
+        """Moves the dead letters of an epoch that the journal has from the cache to where users read them."""
+        path = os.path.join(self.cache, letters.file.name.encode())
+        self._objects.put(f"{SKIPPED}{letters.epoch:012d}.jsonl", path)
+        with writing(path):
+            os.unlink(path)

@@ -1,0 +1,228 @@
+"""The requests for a state in a store: each is repeated for as long as the store is unavailable."""
+
+from __future__ import annotations
+
+import math
+import os
+import threading
+from typing import TypeVar
+
+import msgspec
+from xxhash import xxh3_64
+
+from mrcore.errors import InputError, OutputExistsError, StoreUnavailableError, Unavailable, UsageError, shown
+from mrcore.storage.filesystem.files import reading, writing
+from mrcore.storage.stores import access
+from mrcore.storage.stores.request_threads import in_parallel, is_cancelled
+from mrcore.streaming.failover.entries import (
+    ENTRY_BYTES_MAX,
+    FILES,
+    FORMAT,
+    MARKER,
+    VERSION,
+    Marker,
+    StoredFile,
+    damaged,
+)
+from mrcore.urls import stop_checks
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.connectors.outages import Outages
+
+T = TypeVar("T")
+S = TypeVar("S")
+
+NAME = "the store of the state"
+PIECE_BYTES = 4 << 20
+TRANSFERS = 4
+"""How many files are on their way at once, each with a few pieces in memory."""
+_READS = 16
+_MARKER_BYTES_MAX = 1 << 10
+
+
+class StateObjects:
+    """See :class:`mrcore.streaming.failover.journal.Objects`.
+
+    Args:
+        url: of the state, with a slash at its end.
+
+    Attributes:
+        interrupt: is called now and then during a request, and raises an error if the wait is to end.
+    """
+
+    def __init__(self, url: str, outages: Outages) -> None:
+        self.url = url
+        self.interrupt: Callable[[], None] = lambda: None
+        self._outages = outages
+
+    def ask(self, call: Callable[[], T], patience_s: float = math.inf) -> T:
+        """Returns the result of a function that makes requests, and may be repeated."""
+
+        def attempt() -> T:
+            try:
+                return call()
+            except StoreUnavailableError as error:
+                raise Unavailable(str(error)) from None
+
+        thread = threading.get_ident()
+        outer = stop_checks.get(thread)
+        stop_checks[thread] = self.interrupt
+        try:
+            return self._outages.retry(NAME, attempt, patience_s)
+        finally:
+            if outer is None:
+                del stop_checks[thread]
+            else:
+                stop_checks[thread] = outer
+
+    def _each(self, work: Callable[[S], T], items: Sequence[S], at_once: int) -> list[T]:
+        """Returns the result for each item. After an outage, only the unfinished ones are repeated."""
+        results: dict[int, T] = {}
+
+        def work_through(first: int) -> None:
+            for index in range(first, len(items), at_once):
+                if index not in results and not is_cancelled():
+                    results[index] = work(items[index])
+
+        if items:
+            self.ask(lambda: list(in_parallel(work_through, range(min(at_once, len(items))))))
+        return [results[index] for index in range(len(items))]
+
+    # ---- the prefix ---------------------------------------------------------------------------------
+
+    def has_state(self) -> bool:
+        """Returns whether a stream has begun to use the prefix.
+
+        Raises:
+            UsageError: its format is unknown.
+        """
+        url = self.url + MARKER
+        if (found := access.head(url)) is None:
+            return False
+        try:
+            marker = msgspec.json.decode(access.read_small(found, _MARKER_BYTES_MAX), type=Marker)
+        except msgspec.MsgspecError:
+            marker = Marker("", 0)
+        if marker.format != FORMAT:
+            raise UsageError(f"not the state of a stream: {shown(url)}: choose a new prefix")
+        if marker.version != VERSION:
+            raise UsageError(
+                f"unknown version of a state: {shown(url)}: it has version {marker.version}, and this release reads "
+                f"version {VERSION}: use the release of mrcore that wrote it"
+            )
+        return True
+
+    def prepare(self) -> None:
+        """Marks the prefix as a state, and checks that the store can hold one.
+
+        Raises:
+            OutputExistsError: the prefix has other objects, or the store ignores conditional writes.
+            UsageError: the store is read-only, or the format is unknown.
+        """
+
+        def create() -> bool:
+            return access.put_new(self.url + MARKER, msgspec.json.encode(Marker(FORMAT, VERSION, os.urandom(8).hex())))
+
+        access.check_writable(self.url)
+        others = access.list_folder(self.url, deep=False, most=1, writes=True)
+        is_new = not self.has_state()  # after the listing, which may show what another stream has just made
+        if is_new and others:
+            there = shown(others[0].url[len(self.url) :])
+            raise OutputExistsError(f"not a stream state: {shown(self.url)}: it contains {there}: choose a new prefix")
+        if is_new:
+            create()
+        if create():
+            access.delete([self.url + MARKER] if is_new else [])
+            raise OutputExistsError(
+                f"the store ignores conditional writes, so two processes could run the stream: {shown(self.url)}: "
+                "use another store, or a local state"
+            )
+
+    # ---- entries ------------------------------------------------------------------------------------
+
+    def names(self, folder: str) -> list[str]:
+        """Returns the names of the objects in a folder."""
+        found = self.ask(lambda: access.list_folder(self.url + folder, deep=False))
+        return [one.url[len(self.url) :] for one in found]
+
+    def read(self, names: Sequence[str]) -> list[bytes | None]:
+        """Returns the bytes of entries; None for each one that does not exist."""
+        return self._each(self._read, names, _READS)
+
+    def _read(self, name: str) -> bytes | None:
+        url = self.url + name
+        if (found := access.head(url)) is None:
+            return None
+        if found.size > ENTRY_BYTES_MAX:
+            raise damaged(url, f"it has {found.size:,} bytes, and an entry has at most {ENTRY_BYTES_MAX:,}")
+        try:
+            return access.read_small(found, found.size)
+        except InputError as error:
+            if isinstance(error, StoreUnavailableError) or access.head(url) == found:
+                raise
+            return None
+
+    def create(self, name: str, data: bytes) -> bool:
+        """Creates an entry unless it exists; returns whether it has these bytes now."""
+        if len(data) > ENTRY_BYTES_MAX:
+            what = f"{len(data):,} bytes, the limit is {ENTRY_BYTES_MAX:,}"
+            raise OutputExistsError(f"journal entry too large: {shown(self.url + name)}: {what}: lower snapshot=")
+        return self.ask(lambda: access.put_new(self.url + name, data))
+
+    def delete(self, names: Sequence[str]) -> None:
+        """Deletes the objects that exist."""
+        self.ask(lambda: access.delete([self.url + name for name in names]))
+
+    # ---- files --------------------------------------------------------------------------------------
+
+    def upload(self, folder: bytes, keys: Sequence[tuple[str, str]]) -> list[StoredFile]:
+        """Uploads files of a folder, given pairs of a name and a new key."""
+
+        def upload_one(pair: tuple[str, str]) -> StoredFile:
+            name, key = pair
+            path = os.path.join(folder, name.encode())
+            check = xxh3_64()
+            with reading(path), open(path, "rb") as file:
+                while piece := file.read(PIECE_BYTES):
+                    check.update(piece)
+                status = os.fstat(file.fileno())
+                access.put(self.url + FILES + key, file)
+            return StoredFile(name, key, status.st_size, check.intdigest(), status.st_mtime_ns)
+
+        return self._each(upload_one, keys, TRANSFERS)
+
+    def put(self, name: str, path: bytes) -> None:
+        """Creates or replaces an object with the bytes of a file."""
+        with reading(path), open(path, "rb") as file:
+            self.ask(lambda: access.put(self.url + name, file))
+
+    def download(self, folder: bytes, files: Sequence[StoredFile]) -> None:
+        """Writes files into a folder.
+
+        Raises:
+            CorruptionError: one is missing or damaged.
+        """
+        self._each(lambda file: self._download(os.path.join(folder, file.name.encode()), file), files, TRANSFERS)
+
+    def _download(self, path: bytes, stored: StoredFile) -> None:
+        url = self.url + FILES + stored.key
+        if (found := access.head(url)) is None:
+            raise damaged(url, f"it is missing, and holds {stored.name}")
+        if found.size != stored.size:
+            raise damaged(url, f"it has {found.size:,} bytes, expected {stored.size:,}")
+        check = xxh3_64()
+        with writing(path):
+            os.makedirs(os.path.dirname(path), 0o700, exist_ok=True)
+            with open(path, "wb") as file:
+                for start in range(0, stored.size, PIECE_BYTES):
+                    if is_cancelled():
+                        return
+                    piece = access.read_range(found, start, min(stored.size, start + PIECE_BYTES))
+                    check.update(piece)
+                    file.write(piece)
+            os.utime(path, ns=(stored.modified_ns, stored.modified_ns))
+        if check.intdigest() != stored.check:
+            raise damaged(url, "its bytes fail their checksum")

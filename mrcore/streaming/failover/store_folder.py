@@ -1,0 +1,171 @@
+"""The open state of a stream whose folder is only a cache: it counts when the store has it."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import time
+
+from msgspec.structs import replace
+
+from mrcore.storage.epochs import dead_letters
+from mrcore.storage.epochs.epoch_records import Snapshot, decode, encode
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.filesystem.small_files import read_own_file, replace_file
+from mrcore.storage.journals.disk import RealDisk
+from mrcore.storage.journals.journal import open_journal
+from mrcore.streaming.failover.entries import JOURNAL, NOTE_BYTES_MAX, NOTE_NAME, Contents, Letters, damaged
+from mrcore.streaming.runner.state_folder import PROGRAM, RUNS, StateFolder, decode_identity, decode_records
+from mrcore.streaming.runner.stored_functions import FILE as FUNCTIONS
+from mrcore.streaming.state.table_files import TABLES, table_path
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from types import TracebackType
+
+    from mrcore.storage.epochs.epoch_records import Epoch, Record
+    from mrcore.storage.journals.journal_file import Position
+    from mrcore.streaming.failover.holder import Holder
+    from mrcore.streaming.runner.state_folder import Identity
+
+NOTES_S = 2.0
+"""After how long the notes of sinks get an entry of their own, if no epoch takes them along."""
+
+
+def checked_state(url: str, contents: Contents) -> tuple[Identity, list[Record]]:
+    """Returns what a state in a store says, which has begun.
+
+    Raises:
+        CorruptionError: it names a file that it does not have, which might be any path.
+    """
+    identity = decode_identity(url.encode(), contents.identity)
+    if not re.fullmatch("[0-9a-f]{16}", identity.id):
+        raise damaged(url + JOURNAL, f"the stream's ID is {identity.id[:40]!r}, expected 16 hexadecimal digits")
+    records = decode_records(url.encode(), contents.records, None)
+    present = {file.name for file in contents.files}
+    if missing := [name for name in _files_of(records) if name not in present]:
+        raise damaged(url + JOURNAL, f"it needs the file {missing[0][:200]!r}, and names no object for it")
+    return identity, records
+
+
+def fill_cache(holder: Holder) -> None:
+    """Makes the cache a state folder with what the store has."""
+    contents = holder.journal.contents
+    if not contents.identity:
+        return
+    _, records = checked_state(holder.url, contents)
+    holder.download()
+    replace_file(os.path.join(holder.cache, PROGRAM), contents.identity, sync=False)
+    epochs = contents.records
+    with open_journal(RealDisk(holder.cache), 0)[0] as journal:
+        if records and isinstance(records[0], Snapshot):
+            journal.compact(epochs[0])
+            epochs = epochs[1:]
+        for epoch in epochs:
+            journal.append([epoch], sync=False)
+
+
+def _files_of(records: Sequence[Record]) -> list[str]:
+    """Returns the paths in the state of the files that records need."""
+    names = [table_path(TABLES, version).decode() for record in records for version in record.tables]
+    for snapshot in [record for record in records if isinstance(record, Snapshot)]:
+        names += [f"{RUNS.decode()}/{name}" for name in (*[run.file for run in snapshot.runs], *snapshot.kept)]
+    return list(dict.fromkeys(names))
+
+
+class StoreFolder(StateFolder):
+    """See :class:`mrcore.streaming.runner.state_folder.StateFolder`.
+
+    A first start and an upgrade change only the cache. :meth:`commit` then gives the store all of that in one entry.
+    """
+
+    def __init__(self, holder: Holder, identity: Identity) -> None:
+        super().__init__(holder.cache, identity, "epoch")
+        self._holder = holder
+        self._opened_with = list(self.records)  # a recovery replaces the attribute
+        self._noted_s = time.monotonic()
+
+    def commit(self) -> None:
+        """Stores the program and the journal with which the folder was opened."""
+        has_functions = os.path.exists(os.path.join(self.path, FUNCTIONS))
+        before = self._holder.journal.contents
+        whole = Contents(
+            read_own_file(os.path.join(self.path, PROGRAM)) or b"", tuple(map(encode, self._opened_with)),
+            self._holder.upload([*_files_of(self._opened_with), *[FUNCTIONS.decode()] * has_functions]),
+            self._notes(), is_finished=before.is_finished, checkpoint_at=before.checkpoint_at,
+        )  # fmt: skip
+        if whole != before:
+            self._holder.journal.replace(lambda _: whole)
+        self._holder.delete_answers()
+
+    def check_held(self) -> None:
+        """Raises OutputExistsError if another process has taken over."""
+        self._holder.check()
+
+    def check_recent(self) -> None:
+        """Does the same, but trusts a lease that cannot have expired."""
+        self._holder.check_recent()
+
+    def finish(self) -> None:
+        """Tells standbys that nothing is left to do."""
+        self._holder.journal.append(Contents(notes=self._notes(), is_finished=True))
+
+    def look_after(self, sync_output: Callable[[], None]) -> bool:
+        """See the base class. It waits while the lease cannot be renewed."""
+        self.check_recent()
+        if time.monotonic() - self._noted_s >= NOTES_S:
+            self._store_notes()
+        return super().look_after(sync_output)
+
+    def _notes(self) -> dict[str, bytes]:
+        with reading(self.path):
+            names = sorted([name for name in os.listdir(os.fsdecode(self.path)) if re.fullmatch(NOTE_NAME, name)])
+        notes = {name: read_own_file(os.path.join(self.path, name.encode())) for name in names}
+        assert all(len(text or b"") <= NOTE_BYTES_MAX for text in notes.values()), "sinks keep() what is larger"
+        return {name: text for name, text in notes.items() if text is not None}
+
+    def _store_notes(self) -> None:
+        self._noted_s = time.monotonic()
+        stored = self._holder.journal.contents
+        if (notes := self._notes()) != stored.notes:
+            self._holder.journal.append(Contents(notes=notes, is_finished=stored.is_finished))
+
+    def _write_epoch(self, record: Epoch) -> None:
+        holder = self._holder
+        holder.check_recent()
+        present = {file.name for file in holder.journal.contents.files}
+        tables = holder.upload([name for name in _files_of([record]) if name not in present])
+        added = Contents(records=(encode(record),), files=tables, notes=self._notes())
+        if os.path.exists(os.path.join(self.path, dead_letters.NAME)):
+            letters = Letters(record.epoch, holder.upload([dead_letters.NAME.decode()])[0])
+            holder.journal.append(replace(added, letters=letters), lambda: holder.publish_letters(letters))
+        else:
+            holder.journal.append(added)
+        self._noted_s = time.monotonic()
+        self._journal.append(added.records, sync=False)
+
+    def _write_snapshot(self, snapshot: Snapshot, position: Position, sync_output: Callable[[], None]) -> None:
+        holder = self._holder
+        sync_output()
+        holder.check_recent()
+        runs = holder.upload(_files_of([replace(snapshot, tables=())]))
+
+        def with_snapshot(before: Contents) -> Contents:
+            later = [record for record in map(decode, before.records) if record.epoch > snapshot.epoch]
+            records = [snapshot, *later]
+            files = {file.name: file for file in (*before.files, *runs)}
+            kept = [files.pop(name) for name in (*_files_of(records), FUNCTIONS.decode()) if name in files]
+            holder.forget(list(files))
+            return replace(
+                before, records=tuple(map(encode, records)), files=tuple(kept), notes=self._notes(), letters=None,
+                checkpoint_at=time.time(),
+            )  # fmt: skip
+
+        holder.journal.replace(with_snapshot)
+        self._journal.compact(encode(snapshot), position)
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+        with contextlib.nullcontext() if kind is None else self._holder.giving_up():
+            super().__exit__(kind, error, tb)

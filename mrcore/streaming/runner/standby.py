@@ -1,0 +1,143 @@
+"""Runs a stream when its state is free: at once, or with ``standby=True`` whenever its holder has ended."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import re
+
+from mrcore.errors import MrcoreError, OutputExistsError, UsageError, shown
+from mrcore.notes import note, rewritten_notes
+from mrcore.plan.reader_flags import as_arguments
+from mrcore.storage.job_history.stream_records import find_record, is_stream_running
+from mrcore.streaming.failover.entries import ANSWER_NAME
+from mrcore.streaming.planner.stream_options import spelled
+from mrcore.streaming.runner.run import StreamResult, identity_of, run_stream
+from mrcore.streaming.runner.state_folder import StateChangedError, StateTakenError, read_begun
+from mrcore.streaming.runner.stored import StoredStream
+from mrcore.streaming.runner.upgrade_checks import check_start
+from mrcore.urls import is_url
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import threading
+    from collections.abc import Callable, Iterator
+
+    from mrcore.streaming.failover.holder import Holder
+    from mrcore.streaming.runner.run import Began, StreamPlan
+
+LOOK_S = 0.05
+"""How often a standby looks at the lock of a local state."""
+
+
+def run_in_turn(plan: StreamPlan, began: Began, waits: Callable[[], None], stopped: threading.Event) -> StreamResult:
+    """Does what :func:`mrcore.streaming.runner.run.run_stream` does, with a state of either kind.
+
+    Args:
+        began: is told of each turn.
+        waits: is told when the stream has lost its state, and is a standby again.
+        stopped: is set when the stream is to stop.
+    """
+    if not is_url(plan.state) and not plan.settings.standby:
+        return run_stream(plan, began)
+    with spelled(is_command=plan.is_command):
+        if plan.settings.standby and plan.begun is not None:
+            with rewritten_notes(lambda text: ""):  # a standby that cannot take over should say so before it must
+                check_start(plan, plan.begun, identity_of(plan))
+        return _run_in_store(plan, began, waits, stopped) if is_url(plan.state) else _run_local(plan, began, stopped)
+
+
+def _run_local(plan: StreamPlan, began: Began, stopped: threading.Event) -> StreamResult:
+    has_begun = False
+    is_told = False
+
+    def begin(*arguments: object) -> None:
+        nonlocal has_begun
+        has_begun = True
+        began(*arguments)  # type: ignore[arg-type]
+
+    while True:
+        while is_stream_running(plan.state):
+            if not is_told:
+                is_told = True
+                note(f"{shown(plan.state)}: standing by for the process that runs the stream")
+            if stopped.wait(LOOK_S):
+                return _without_run(plan)
+        if (record := find_record(plan.state)) is not None and record.outcome == "drained":
+            with contextlib.suppress(MrcoreError):  # the record may be that of a state that was deleted
+                if (stored := StoredStream(plan.state)).is_drained:
+                    return _without_run(plan, stored.progress.counters, is_drained=True)
+        try:
+            return run_stream(_planned_for(plan, plan.state), begin)
+        except (OutputExistsError, StateChangedError) as error:
+            is_race = isinstance(error, StateTakenError | StateChangedError) or is_stream_running(plan.state)
+            if has_begun or not is_race:
+                raise
+        if stopped.wait(LOOK_S):
+            return _without_run(plan)
+
+
+def _run_in_store(plan: StreamPlan, began: Began, waits: Callable[[], None], stopped: threading.Event) -> StreamResult:
+    from mrcore.streaming.failover.holder import Holder, WaitEndedError
+
+    url = os.fsdecode(plan.state)
+    while True:
+        with Holder(url, plan.outages, stopped) as holder:
+            try:
+                holder.wait_for_lease(is_standby=plan.settings.standby)
+                return _take_turn(plan, holder, began)
+            except WaitEndedError:
+                return _without_run(plan)
+            except Exception:
+                if not holder.has_lost():  # else the error may be that of a sink which has met the successor
+                    raise
+                if not plan.settings.standby:
+                    raise holder.lost() from None
+        waits()
+        note(f"{shown(url)}: another process has taken over the stream, so this one stands by")
+        if stopped.is_set() or plan.outages.has_given_up:
+            return _without_run(plan)
+
+
+def _take_turn(plan: StreamPlan, holder: Holder, began: Began) -> StreamResult:
+    from mrcore.streaming.failover.journal import JournalChangedError
+    from mrcore.streaming.failover.store_folder import StoreFolder, checked_state, fill_cache
+
+    while True:
+        holder.take_over()
+        if plan.settings.standby and holder.journal.contents.is_finished:
+            records = checked_state(holder.url, holder.journal.contents)[1]
+            return _without_run(plan, dict(records[-1].counters), is_drained=True)
+        fill_cache(holder)
+        cached = _planned_for(plan, holder.cache)._replace(
+            state=holder.cache, url=holder.url, open_state=functools.partial(StoreFolder, holder)
+        )
+        with contextlib.suppress(JournalChangedError), _naming_url(holder):
+            return run_stream(cached, began)
+
+
+def _planned_for(plan: StreamPlan, folder: bytes) -> StreamPlan:
+    """Returns the plan for a state as it is now: its holder may have begun or upgraded it since the plan was made."""
+    begun = read_begun(folder)
+    return plan if plan.replan is None or begun == plan.begun else plan.replan(begun)
+
+
+@contextlib.contextmanager
+def _naming_url(holder: Holder) -> Iterator[None]:
+    """Makes the notes and refusals of a block name the state as the user does, instead of its cache."""
+
+    def with_url(text: str) -> str:
+        return re.sub(rf"{re.escape(shown(holder.cache))}(/(?={ANSWER_NAME})|(?!/))", lambda _: shown(holder.url), text)
+
+    try:
+        with rewritten_notes(lambda text: with_url(as_arguments(text))):
+            yield
+    except UsageError as error:
+        if error.args and isinstance(error.args[0], str):
+            error.args = (with_url(error.args[0]), *error.args[1:])
+        raise
+
+
+def _without_run(plan: StreamPlan, counters: dict[str, int] | None = None, *, is_drained: bool = False) -> StreamResult:
+    return StreamResult(tuple([path for end in plan.ends for path in end.paths]), counters or {}, 0, 0, is_drained)
