@@ -11,14 +11,13 @@ import msgspec
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import UsageError
 from mrcore.formats.csv.csv_header import head_of
-from mrcore.formats.row_form import Csv, JsonLines
+from mrcore.formats.row_form import Column, Csv, JsonLines
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
     from mrcore.engine.scan.text_rows import RowReader
-    from mrcore.formats.row_form import Column
     from mrcore.kernels.values.columns import Columns
 
 PIECE_BYTES = 256 << 10
@@ -156,7 +155,9 @@ class EpochRows:
 
         names = None if file.has_header else tuple([column.name for column in self.columns])
         form = Csv(names=names) if self._form == "csv" else JsonLines()
-        reader = RowReader(RowSource((), form, self.columns, certain=True), MEMORY)
+        # The columns also say how the input had them, which does not hold for the staged files.
+        columns = tuple([Column(column.name, column.type, path=(column.name,)) for column in self.columns])
+        reader = RowReader(RowSource((), form, columns, certain=True), MEMORY)
         size = os.path.getsize(file.path)
         for batch in reader.batches(Span(file.path, 0, size, size, raw=True)):
             yield reader, batch

@@ -24,7 +24,10 @@ STEPS = frozenset({
     "rename", "select", "sum", "union", "unique", "unnest", "where", "window", "with_columns", "with_time", "words",
 })  # fmt: skip
 """The methods that streams have between their reader and their end."""
-ENDS = frozenset({"submit", "write_csv", "write_files", "write_ipc", "write_jsonl", "write_parquet", "write_tsv"})
+ENDS = frozenset({
+    "submit", "write_csv", "write_files", "write_ipc", "write_jsonl", "write_kafka", "write_parquet", "write_postgres",
+    "write_tsv",
+})  # fmt: skip
 
 
 class _Call(NamedTuple):
