@@ -38,6 +38,8 @@ _DEFINED_IN = {
     **dict.fromkeys(("ObjectInfo", "Store", "StoreSettings"), "mrcore.storage.stores.base"),
     **dict.fromkeys(("configure_store", "register_store"), "mrcore.storage.stores.settings"),
     "listen": "mrcore.dataflow.readers.listening",
+    **dict.fromkeys(("read_kafka", "read_source"), "mrcore.dataflow.readers.messages"),
+    **dict.fromkeys(("Messages", "SourcePartition", "SourceReader", "StreamSource"), "mrcore.connectors.sources"),
     **dict.fromkeys(("ForEachEpoch", "View", "open_view"), "mrcore.dataflow.unbounded.stream_ends"),
     **dict.fromkeys(("SinkContext", "SinkCursor", "StreamSink"), "mrcore.connectors.sinks"),
     "EpochRows": "mrcore.connectors.epoch_rows",
@@ -145,6 +147,10 @@ if TYPE_CHECKING:
     from mrcore.connectors.sinks import SinkContext as SinkContext
     from mrcore.connectors.sinks import SinkCursor as SinkCursor
     from mrcore.connectors.sinks import StreamSink as StreamSink
+    from mrcore.connectors.sources import Messages as Messages
+    from mrcore.connectors.sources import SourcePartition as SourcePartition
+    from mrcore.connectors.sources import SourceReader as SourceReader
+    from mrcore.connectors.sources import StreamSource as StreamSource
     from mrcore.dataflow.dataset import Dataset as Dataset
     from mrcore.dataflow.dataset import concat as concat
     from mrcore.dataflow.executors import Cluster as Cluster
@@ -180,6 +186,8 @@ if TYPE_CHECKING:
     from mrcore.dataflow.readers.frames import from_pandas as from_pandas
     from mrcore.dataflow.readers.frames import from_polars as from_polars
     from mrcore.dataflow.readers.listening import listen as listen
+    from mrcore.dataflow.readers.messages import read_kafka as read_kafka
+    from mrcore.dataflow.readers.messages import read_source as read_source
     from mrcore.dataflow.readers.sources import from_items as from_items
     from mrcore.dataflow.readers.sources import read_csv as read_csv
     from mrcore.dataflow.readers.sources import read_files as read_files

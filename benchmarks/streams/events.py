@@ -7,11 +7,12 @@ import functools
 import os
 import subprocess
 import tempfile
+import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-import mrcore.streaming.worker.worker
+import mrcore.streaming.inputs.files
 from mrcore.engine.spec import RowSource
 from mrcore.kernels.values.columns import Columns
 
@@ -91,7 +92,7 @@ class Events:
 
     def replace_files(self) -> Callable[[], None]:
         """Has streams that begin from now on read these events. Returns what takes that back."""
-        module: Any = mrcore.streaming.worker.worker
+        module: Any = mrcore.streaming.inputs.files
         before, module.reading_of = module.reading_of, lambda rows, memory: Generated(self, rows).open
 
         def take_back() -> None:
@@ -112,7 +113,7 @@ class Generated:
 
 
 class GeneratedFile:
-    """The only partition; see :class:`mrcore.streaming.worker.followed_file.FollowedFile`.
+    """The only partition; see :class:`mrcore.connectors.partitions.PartitionReader`.
 
     Args:
         names: of the columns that the program needs. The others are made, too, but nobody looks at them.
@@ -120,7 +121,7 @@ class GeneratedFile:
 
     lines = None
     unreadable = 0
-    has_moved = is_costly_to_leave = False
+    has_moved = is_costly_to_leave = is_pending = needs_cut = has_own_clock = False
     is_at_end = False  # as far as the stream knows, there is always more
 
     def __init__(self, events: Events, names: list[str]) -> None:
@@ -137,14 +138,19 @@ class GeneratedFile:
         """How many events were read."""
         return self.records
 
-    def take_position(self) -> None:
-        """Returns None: there is no file."""
+    def cut(self, *, is_first: bool) -> bytes:
+        """Returns no position: there is no file."""
+        return b""
+
+    def clock_s(self) -> float:
+        """Returns the time."""
+        return time.monotonic()
 
     def take_size(self) -> int:
         """Returns 0: no bytes are read."""
         return 0
 
-    def read(self, now_s: float, until: object = None) -> Iterator[Columns]:
+    def read(self, now_s: float) -> Iterator[Columns]:
         """Yields the next events in batches."""
         self.is_finished = self.records == self._events.count
         for _ in range(BATCHES):

@@ -15,6 +15,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from mrcore.errors import MrcoreError
+
 T = TypeVar("T")
 
 FIRST_PAUSE_S = 0.05
@@ -42,6 +44,7 @@ class Outages:
     def __init__(self, patience_s: float = math.inf) -> None:
         self._patience_s = patience_s
         self._give_up_s = math.inf
+        self._lock = threading.Lock()
         self._noted_s: dict[str, float] = {}
         self._began_s: dict[str, float] = {}
         self.current: dict[str, str] = {}
@@ -82,11 +85,13 @@ class Outages:
             time.sleep(pause_s)
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
 
-    def note_down(self, name: str, error: Unavailable) -> None:
+    def note_down(self, name: str, error: MrcoreError) -> None:
         """Notes a failed attempt, and tells the user now and then."""
         now_s = time.monotonic()
-        self.current = self.current | {name: str(error)}
-        if now_s - self._began_s.setdefault(name, now_s) < NOTE_AFTER_S:
+        with self._lock:
+            self.current = self.current | {name: str(error)}
+            began_s = self._began_s.setdefault(name, now_s)
+        if now_s - began_s < NOTE_AFTER_S:
             return
         if now_s - self._noted_s.get(name, -math.inf) >= NOTE_EVERY_S:
             self._noted_s[name] = now_s
@@ -94,9 +99,10 @@ class Outages:
 
     def note_up(self, name: str) -> None:
         """Notes a successful attempt."""
-        if name not in self.current:
-            return
-        self.current = {other: text for other, text in self.current.items() if other != name}
-        began_s = self._began_s.pop(name)
+        with self._lock:
+            if name not in self.current:
+                return
+            self.current = {other: text for other, text in self.current.items() if other != name}
+            began_s = self._began_s.pop(name)
         if self._noted_s.pop(name, None) is not None:
             note(f"{name} is back after {time.monotonic() - began_s:,.0f} s")

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 REPORT_BYTES = 256 << 10  # of the rows that a job lists; a task's result may have four times as many
 TEXT_BYTES = 1000  # of a row's text
+OFFSET = "offset"  # the unit of a message
 ROW_BYTES = 32  # of a row beside its texts
 
 
@@ -29,7 +30,8 @@ class SkippedRow(msgspec.Struct, frozen=True, array_like=True):
         at: offset of its first byte in the text of the file.
         byte: offset of the fault; -1: it is that in a text that the user does not have.
         before: how many rows, or lines of JSON, begin before it, first in its span and later in its file; -1: unknown.
-        unit: ``row`` or ``line``, as ``before`` counts.
+        unit: ``row`` or ``line``, as ``before`` counts. Of a message it is ``offset``; then ``path`` is the URL of
+            its partition, and ``at`` its offset.
         text: its first bytes.
     """
 
@@ -50,6 +52,10 @@ class SkippedRow(msgspec.Struct, frozen=True, array_like=True):
     def as_dict(self) -> dict[str, Any]:
         """Returns the row as users see it; ``docs/reference/formats/output.md`` describes the keys."""
         made: dict[str, Any] = {"file": _text(shown_name(self.path))} if self.path else {}
+        if self.unit == OFFSET:
+            source, _, partition = _text(self.path).rpartition("/")
+            is_number = partition.isascii() and partition.isdigit()
+            made = {"source": source, "partition": int(partition) if is_number else partition, "offset": self.at}
         if self.before >= 0:
             made[self.unit] = self.before + 1
         if self.byte >= 0:

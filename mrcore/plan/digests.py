@@ -68,6 +68,8 @@ def _part(value: Any) -> bytes:
             pass
     if isinstance(value, tuple):
         partition_filter = getattr(value, "partition_filter", None)  # of paths, as the decoding is
+        if (messages := getattr(value, "messages", None)) is not None:
+            return digest_of([*value, messages])
         items = digest_of(value) if partition_filter is None else digest_of([*value, partition_filter])
         return xxh3_128_digest((kind.__name__ + getattr(value, "decoding", "")).encode() + items)
     if kind is UserObject:

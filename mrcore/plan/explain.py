@@ -15,7 +15,7 @@ from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Lit, columns_in, show
 from mrcore.engine.operators.text import Tokenize
 from mrcore.engine.operators.user_functions import name_of
-from mrcore.formats.discovery.paths import options_of
+from mrcore.formats.discovery.paths import messages_of, options_of
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import Csv, file_format
 from mrcore.plan import nodes
@@ -116,6 +116,9 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return f"read_text({show_paths(node.paths)}, encoding={encoding!r}, errors={errors!r})"
     if isinstance(node, nodes.Scan):
         return f"read_text({show_paths(node.paths)}{'' if node.encoding is None else f', encoding={node.encoding!r}'})"
+    if isinstance(node, nodes.Table) and (messages := messages_of(node.paths)) is not None:
+        given = f", types={dict(node.given)}" if isinstance(node, nodes.FollowedTable) and node.given else ""
+        return f"{messages.source.reader_name}({show_paths(node.paths)}, format={messages.format.name!r}{given})"
     if isinstance(node, nodes.Table) and (call := options_of(node.paths).origin or options_of(node.paths).reader_call):
         return call
     if isinstance(node, nodes.Table):

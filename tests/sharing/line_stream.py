@@ -162,5 +162,5 @@ class LineStream:
 
 
 def _place_of(file: FollowedText) -> Position | None:
-    position = file.take_position()
-    return position and msgspec.structs.replace(position, began=file.beginning)
+    position = file.cut(is_first=True)
+    return msgspec.msgpack.decode(position, type=Position) if position else None

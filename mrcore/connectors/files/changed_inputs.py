@@ -20,6 +20,7 @@ from mrcore.connectors.files.followed import _decode, _State
 from mrcore.connectors.files.identity import Position, end_of, name_of, status_of
 from mrcore.connectors.files.listing import list_files
 from mrcore.connectors.files.renamed_logs import log_of
+from mrcore.connectors.messages.positions import offset_position
 from mrcore.errors import InputError
 from mrcore.formats.discovery.paths import copied_paths
 from mrcore.formats.discovery.skipping import Skipping
@@ -164,8 +165,10 @@ def _moved(path: bytes, old: bytes, new: bytes) -> bytes:
 
 
 def position_of(cut: PartitionCut) -> Position | None:
-    """Returns how far a partition was read; None if it has no file yet."""
-    found: Position | None = msgspec.msgpack.decode(cut.position, type=Position | None) if cut.position else None
+    """Returns how far a partition was read; None if it has no file yet, or is one of messages."""
+    if not cut.position or offset_position(cut.position) is not None:
+        return None
+    found: Position | None = msgspec.msgpack.decode(cut.position, type=Position | None)
     return found
 
 

@@ -20,7 +20,7 @@ from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
 
 class Cut(msgspec.Struct, frozen=True, array_like=True):
@@ -196,3 +196,11 @@ def _find(position: Position) -> tuple[bytes, FileState]:
         )
     path, status = found
     return path, FileState(status.device, status.inode, position.offset, GROWS)
+
+
+def joined_cuts(epoch: int, cuts: Sequence[tuple[Sequence[bytes], Cut]]) -> Cut:
+    """Returns the cut of a stream, given the paths and the cut of each of its sources."""
+    files = tuple([position for _, cut in cuts for position in cut.files])
+    sources = [(tuple(paths), len(cut.files)) for paths, cut in cuts]
+    dated = tuple([rows for _, cut in cuts for rows in cut.future])
+    return Cut(epoch, files, future=dated, sources=tuple(sources) if len(sources) > 1 else ())

@@ -53,10 +53,10 @@ def without_lost(records: Sequence[Record], lost: dict[int, PartitionCut]) -> li
 
 def _beginning_at(cut: PartitionCut) -> PartitionCut:
     """Returns the first cut of a partition that begins where another cut is."""
-    position = position_of(cut)
-    assert position is not None
-    position = replace(position, began=None, passed=position.passed and ())
-    encoded = msgspec.msgpack.encode(replace(position, began=position))
+    encoded = cut.position
+    if (position := position_of(cut)) is not None:  # else it is an offset, at which reading begins anyway
+        position = replace(position, began=None, passed=position.passed and ())
+        encoded = msgspec.msgpack.encode(replace(position, began=position))
     return replace(cut, position=encoded, rows=0, lines=cut.lines and 0, future=(), skips=None)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+from typing import Any
 
 import msgspec
 
@@ -11,17 +12,19 @@ from mrcore.connectors.files.identity import Position
 from mrcore.connectors.listen.server import Server
 from mrcore.connectors.listen.spool import Spool
 from mrcore.connectors.listen.spooled import SpooledLines
+from mrcore.connectors.partitions import PartitionEnumerator
+from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
     from mrcore.connectors.listen.listener import Listener
-    from mrcore.storage.epochs.epoch_records import Snapshot
+    from mrcore.storage.epochs.epoch_records import PartitionCut, Snapshot
 
 
-class ListeningSource:
-    """One partition; see :class:`mrcore.connectors.base.Source`.
+class ListeningEnumerator(PartitionEnumerator):
+    """One partition; see :class:`mrcore.connectors.partitions.PartitionEnumerator`.
 
     Args:
         is_durable: see :class:`mrcore.connectors.listen.server.Server`.
@@ -42,13 +45,9 @@ class ListeningSource:
         self._lines, self._is_found, self._is_last = SpooledLines(self._spool, ended), False, False
         self._woken, self._wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
 
-    def start(self, has_ended: Callable[[], None]) -> None:
-        """Begins to take lines.
-
-        Args:
-            has_ended: is called when nothing more can come.
-        """
-        self._server.start(lambda: self._lines.unread, self._has_come, has_ended)
+    def start(self, drain: Callable[[], None]) -> None:
+        """Begins to take lines."""
+        self._server.start(lambda: self._lines.unread, self._has_come, drain)
 
     def counters(self) -> dict[str, int]:
         """Returns what was left out."""
@@ -69,13 +68,13 @@ class ListeningSource:
         self._server.check()
         return False
 
-    def look(self, now_s: float) -> list[SpooledLines]:
+    def look(self, now_s: float) -> list[str]:
         """Returns the partition: once, and again if an earlier run was killed behind its end."""
         is_new = not self._is_found or (self._lines.ended is not None and not self._is_last)
         self._is_found = True
-        return [self._lines] if is_new else []
+        return [self._lines.name] if is_new else []
 
-    def find_again(self, name: str) -> SpooledLines:
+    def hand_over(self, name: str, send: Callable[[Any], None], *, is_remote: bool) -> SpooledLines:
         """Returns the partition."""
         self._is_found = True
         return self._lines
@@ -86,6 +85,9 @@ class ListeningSource:
         self._server.check()
         self._lines.finish()
         self._is_last = True
+
+    def check_cuts(self) -> None:
+        raise UsageError("cut() is not supported for listen(): read the files that its keep= option retains")
 
     def state(self) -> bytes:
         """Returns where the partition has ended, if it has. Else its position says all."""
@@ -101,7 +103,7 @@ class ListeningSource:
             if cut.position:
                 self._spool.release(msgspec.msgpack.decode(cut.position, type=Position).file.inode)
 
-    def forget(self) -> None:
+    def forget(self, cuts: Sequence[PartitionCut]) -> None:
         """Removes everything, because the stream was drained of it: another one would count it again."""
         self._spool.clear()
 

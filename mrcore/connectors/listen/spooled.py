@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class SpooledLines:
-    """The partition; see :class:`mrcore.connectors.base.Growing`.
+    """The partition; see :class:`mrcore.connectors.files.growing.Growing`.
 
     A position names a part by its number, so that a spool may be copied to another disk.
 

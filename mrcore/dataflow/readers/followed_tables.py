@@ -15,7 +15,7 @@ from typing import Any
 
 from mrcore.dataflow.dataset import Dataset
 from mrcore.dataflow.unbounded.deferred import Deferred
-from mrcore.errors import InputError, UsageError
+from mrcore.errors import InputError, Unavailable, UsageError
 from mrcore.formats.discovery.inputs import walk_folder
 from mrcore.formats.discovery.paths import followed_paths
 from mrcore.formats.discovery.skipping import Skipping
@@ -70,10 +70,10 @@ class InferredTable:
         raw: bool = False,
     ) -> None:  # fmt: skip
         self._paths, self._form, self._stated, self._arguments, self._raw = paths, form, stated, arguments, raw
-        self._inferred: Table | InputError | UsageError
+        self._inferred: Table | InputError | UsageError | Unavailable
         try:
             self._inferred = infer()
-        except (InputError, UsageError) as error:
+        except (InputError, UsageError, Unavailable) as error:
             self._inferred = error
         self._kept: KeptSchema | None = None
 
@@ -87,6 +87,12 @@ class InferredTable:
         if not differing and (has_columns or not isinstance(found, Table) or not self._is_empty()):
             return self._read(None)
         self._kept = differing[-1] if differing and not has_columns else None
+        return self.deferred()
+
+    def deferred(self) -> Dataset[Any]:
+        """Returns what stands in for the dataset until the state is known, which another machine may have written."""
+        if (state := _STATE.get()) is not None:
+            return self._read(state)
         deferred: Any = Deferred(self._read)
         return deferred  # type: ignore[no-any-return]
 

@@ -94,6 +94,11 @@ class JsonRows:
         self._path = path
         return self._reader, len(BOM) if read_at(fd, len(BOM), 0) == BOM else 0
 
+    def open_text(self, name: bytes) -> JsonReader:
+        """Returns the kernel for lines that are in no file."""
+        self._path = name
+        return self._reader
+
     def mended(self, fault: str, line: bytes | bytearray) -> bytes:
         """Returns what a faulty line stands for, if the user has said so; else an empty text."""
         if not self._form.keeps_last or fault == "structure":

@@ -7,7 +7,7 @@ stands for all files, unchecked.
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Any, Literal
 
 from mrcore.errors import UsageError
 from mrcore.notes import note
@@ -112,6 +112,24 @@ class Operands(AllFiles):
 
     def __new__(cls, paths: Iterable[str | bytes] = ()) -> Self:
         return super().__new__(cls, _data_among(paths))
+
+
+class MessagePaths(Paths):
+    """The URLs that name the inputs of a source of messages, such as ``kafka://clicks``. No store has them.
+
+    Attributes:
+        messages: its :class:`mrcore.connectors.messages.message_input.MessageInput`. The digest of a plan covers it.
+    """
+
+    messages: Any
+
+    def __new__(cls, paths: Iterable[str | bytes] = ()) -> Self:
+        return tuple.__new__(cls, paths)
+
+
+def messages_of(paths: Iterable[str | bytes]) -> Any:
+    """Returns ``messages`` of :class:`MessagePaths`; None for the paths of files."""
+    return paths.messages if isinstance(paths, MessagePaths) else None
 
 
 def _data_among(paths: Iterable[str | bytes]) -> list[str | bytes]:

@@ -45,13 +45,14 @@ class Reported(NamedTuple):
         due: the least watermark at which windows of this worker close; ``TIME_MAX``: it has no open windows.
         silence_us: for how long it has found nothing to read, in whatever partitions it has. 0: there may be something.
         has_rows: whether it has read rows since the last cut.
-        is_at_end: whether it has just read all that was there, so that no input waits.
+        is_at_end: whether it has just read all that was there or has arrived, so that no input waits.
         filtered_us: for how long it has kept up with its partitions, and no row of them could move event time.
         error: it reads no more because of a bad row; see :mod:`mrcore.streaming.worker.bad_rows`.
         unclean: its operator has failed amid a batch, so its state is of no use: the partition, and its records behind
             that batch. None: the worker has stopped before the bad row.
         operators: what they have done, if an epoch has ended since the last report. Its rows do not wait for this.
         is_full: the rows of this epoch fill the sort buffer of a keyed operator.
+        needs_cut: a partition waits until the journal has its position.
     """
 
     worker: int
@@ -65,6 +66,7 @@ class Reported(NamedTuple):
     unclean: tuple[str, int] | None = None
     operators: tuple[OperatorCounts, ...] = ()
     is_full: bool = False
+    needs_cut: bool = False
 
 
 class CutDone(NamedTuple):

@@ -283,6 +283,7 @@ class Ledger:
         ends = is_last or self._pauses or self._wants_cut or (self._drains and self.epoch == self._stop_epoch)
         is_forced = ends or self._moves_keys or (self._stop is not None and self._partitions.has_found)
         is_forced |= options.cuts_when_full and self._is_full
+        is_forced |= any(one.needs_cut for one in self._reports.values())
         is_due = is_early or self._partitions.has_found or self._is_snapshot_due(now_us) or self._can_close(now_us)
         is_due |= self._tables != self._newest_tables
         if not is_forced and (not is_due or self._rest_us(now_us)):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 from msgspec.structs import replace
 
+from mrcore.formats.discovery.paths import messages_of
 from mrcore.formats.row_form import Column, Csv, RowForm
 from mrcore.plan.nodes import FollowedTable, walk
 
@@ -32,7 +33,7 @@ class KeptSchema(msgspec.Struct, frozen=True):
 def schema_of(ends: Sequence[Node], paths: tuple[str | bytes, ...]) -> KeptSchema | None:
     """Returns the schema with which some ends follow these paths; None if they have no files of rows there."""
     for table in [node for end in ends for node in walk(end) if isinstance(node, FollowedTable)]:
-        if table.paths == paths and table.listener is None:
+        if table.paths == paths and table.listener is None and messages_of(table.paths) is messages_of(paths):
             return KeptSchema(table.form, table.columns, table.inner, table.arguments)
     return None
 

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from mrcore.engine.spec import RowSource
 from mrcore.errors import UsageError
+from mrcore.formats.discovery.paths import messages_of
 from mrcore.plan.explain import show_chain
 from mrcore.plan.nodes import Apply, Clocked, Scan, Table, walk
 from mrcore.streaming.planner.stream_reading import check_source, listener_of, skips_of
@@ -88,7 +89,14 @@ class PlannedSources:
 
 
 def _files(leaf: Table | Scan) -> tuple[object, ...]:
-    return leaf.paths, getattr(leaf.paths, "decoding", ""), leaf.form, leaf.raw, listener_of(leaf)
+    return (
+        leaf.paths,
+        getattr(leaf.paths, "decoding", ""),
+        leaf.form,
+        leaf.raw,
+        listener_of(leaf),
+        messages_of(leaf.paths),
+    )
 
 
 def _times(clocked: Clocked) -> tuple[object, ...]:

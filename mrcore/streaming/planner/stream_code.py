@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.errors import UsageError
+from mrcore.formats.discovery.paths import messages_of
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Csv, JsonLines
 from mrcore.plan import nodes
@@ -39,6 +40,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.connectors.listen.listener import Listener
+    from mrcore.connectors.messages.message_input import MessageInput
     from mrcore.engine.row_spec import Clock
     from mrcore.streaming.planner.graph_builder import Flow
     from mrcore.streaming.planner.planned_sources import NumberOf
@@ -66,6 +68,21 @@ class SourceCode(NamedTuple):
     def listener(self) -> Listener | None:
         """Where the rows come from, if others send them."""
         return listener_of(self.leaf)
+
+    @property
+    def messages(self) -> MessageInput | None:
+        """The source and the format, if the rows are messages."""
+        return messages_of(self.leaf.paths)
+
+    @property
+    def follows_files(self) -> bool:
+        """Whether it reads files that other programs write."""
+        return self.listener is None and self.messages is None
+
+    @property
+    def is_local(self) -> bool:
+        """Whether only this machine can read it."""
+        return self.messages is None or self.messages.source.is_local
 
 
 class StreamCode(NamedTuple):
@@ -205,7 +222,11 @@ def _with_columns(end: Write, rows: Node, base: Node) -> Write:
     if any(not column.name for column in columns):
         raise UsageError("the stream has a column without a name: name it, as with rename({'': 'id'}), or drop('')")
     if not base.inputs and not (can_be_left(columns) and _has_known_keys(rows)):
-        raise UsageError("the stream has columns that are unknown or hold objects: choose columns with select()")
+        known = ", ".join([repr(column.name) for column in columns[:20]]) if can_be_left(columns) else ""
+        raise UsageError(
+            "the stream has columns that are unknown or hold objects: choose columns with select()"
+            + f", as in select({known}), or state schema=. Later rows may have keys that were not sampled" * bool(known)
+        )
     is_changed = any(isinstance(step, nodes.Apply) for step in steps_above(rows)[0])
     return end if is_changed else replace(end, columns=columns)
 

@@ -50,7 +50,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.connectors.base import Growing
     from mrcore.connectors.outages import Outages
     from mrcore.errors import MrcoreError
     from mrcore.storage.epochs.dead_letters import DeadLetters
@@ -114,8 +113,7 @@ class StreamLoop:
         options, workers: as of :class:`mrcore.streaming.epochs.ledger.Ledger`.
         open_source: returns what the stream reads, from what it knew at the last snapshot. Each death of a worker takes
             a new one.
-        start_workers: starts workers for a source. The function returns the lineage of a partition, by its name. They
-            may get a failure to find again.
+        start_workers: starts workers for a source. They may get a failure to find again.
         meter: counts where the time goes.
         reports: tells the operator about the input.
         letters: takes the rows that workers skip.
@@ -125,7 +123,7 @@ class StreamLoop:
 
     def __init__(
         self, options: Options, workers: int, open_source: Callable[[Snapshot], StreamSources],
-        start_workers: Callable[[StreamSources, Callable[[str], Growing], Retry | None], Workers], state: StateFolder,
+        start_workers: Callable[[StreamSources, Retry | None], Workers], state: StateFolder,
         output: EpochSinks, meter: Meter, reports: Reports, letters: DeadLetters, tables: StreamTables,
         outages: Outages,
     ) -> None:  # fmt: skip
@@ -135,8 +133,8 @@ class StreamLoop:
         self.state, self._output, self._letters = state, output, letters
         self._error: MrcoreError | None = None  # of a bad row: it ends the stream when the rows before it are published
         self._retry: Retry | None = None
-        self._lineages: dict[str, Growing] = {}
         self._tables = tables
+        self._may_hold = options.idle_us is None  # an empty partition holds the watermark
         self._has_several_sources = bool(options.sources)
         self.source_progress: Sequence[SourceProgress] = ()  # for other threads, as are the silent ones among them
         self.silent_sources: Sequence[SourceProgress] = ()
@@ -203,7 +201,7 @@ class StreamLoop:
     def run(self) -> bool:
         """Runs the stream to its end. Returns whether it was drained."""
         try:
-            self._workers = self._start_workers(self.source, self._lineage, None)
+            self._workers = self._start_workers(self.source, None)
             try:
                 self._do(self.ledger.begin(_now_us()))  # which reads again what an earlier run has read
                 while not self.ledger.has_ended:
@@ -223,7 +221,10 @@ class StreamLoop:
         return self._is_drained
 
     def _go_on(self) -> None:
-        if not self.ledger.is_replaying:
+        if self.ledger.is_replaying:
+            self.source.check_replay()
+        else:
+            self.source.check()
             self._look()
             if self.ledger.has_ended:
                 return
@@ -292,6 +293,8 @@ class StreamLoop:
             self.silent_sources = silent_among(self.source_progress, min(self._rests_us))
             for source in self.silent_sources:
                 self._reports.tell_silent(source, self.state.identity.paths[source.number][0], now_s)
+            if self._may_hold:
+                self._reports.tell_empty(self.ledger.cuts.values(), self.source.lag, now_s)
             if self._tables.look():
                 self._do(self._handle(Refreshed(self._tables.versions)))
         while self._wanted:
@@ -323,13 +326,9 @@ class StreamLoop:
 
     def _look_for_files(self) -> None:
         self._turn(SOURCE)
-        self._lineages.update(self.source.look(time.time()))
+        found = self.source.look(time.time())
         self._turn(JOURNAL)
-        self._do(self._handle(Found(tuple(self._lineages))))
-
-    def _lineage(self, name: str) -> Growing:
-        """Returns the lineage of a partition that is to be read."""
-        return self._lineages.pop(name, None) or self.source.find_again(name)
+        self._do(self._handle(Found(tuple(found))))
 
     def _do(self, actions: list[Action]) -> None:
         """Does what the ledger wants, and what it wants when it hears the answers."""
@@ -370,6 +369,7 @@ class StreamLoop:
                 self.state.compact(self._snapshot, self._sync)
             case End(is_drained):
                 self._is_drained = is_drained
+                self.source.last_cuts = tuple(self.ledger.cuts.values())
             case Restart():
                 self._begin_anew()
             case _:
@@ -403,11 +403,11 @@ class StreamLoop:
         self.source.close()
         self._output.clear()
         self.state.go_back()
-        self._lineages, self._looked_s, self._error = {}, -math.inf, None
+        self._looked_s, self._error = -math.inf, None
         self.source, self._lost_before = self._open_source(self._snapshot), self.ledger.counters.get(_LOST, 0)
         if self._drains:
             self.source.finish()
-        self._workers = self._start_workers(self.source, self._lineage, self._retry)
+        self._workers = self._start_workers(self.source, self._retry)
 
 
 def _too_late() -> UsageError:

@@ -4,24 +4,27 @@ from __future__ import annotations
 
 import os
 import select
+from typing import Any
 
+from mrcore.streaming.epochs.events import Assign
 from mrcore.streaming.worker.exchange import Exchange, Laid, merges_of, open_files
-from mrcore.streaming.worker.worker import StreamWorker
+from mrcore.streaming.worker.worker import POLL_S, StreamWorker
+from mrcore.streaming.worker.worker_sources import WorkerSources
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
-    from mrcore.connectors.base import Growing
     from mrcore.streaming.epochs.events import Event
     from mrcore.streaming.operators.graph import Functions
     from mrcore.streaming.program import Program
+    from mrcore.streaming.runner.stream_sources import StreamSources
     from mrcore.streaming.worker.stopwatch import Stopwatch
     from mrcore.streaming.worker.worker import Action, Settings
 
-WAIT_S, POLL_S = 0.1, 0.002
-"""How long to wait when there is nothing to read: if the system tells when a file grows, and if it does not. Behind the
-last row that was there, the short time: nobody has looked yet whether the file goes on under another name."""
+WAIT_S = 0.1
+"""How long to wait when there is nothing to read, if the system tells when a file grows. Behind the last row that was
+there, the wait is short: nobody has looked yet whether the file goes on under another name."""
 
 
 class OwnWorker:
@@ -29,22 +32,35 @@ class OwnWorker:
 
     Args:
         functions: that its operators call, which are not data.
-        lineage_of: returns the lineage of a partition, by its name.
+        sources: hand their partitions over.
         watch: of this thread.
     """
 
     def __init__(
-        self, program: Program, functions: Functions, settings: Settings,
-        lineage_of: Callable[[str], Growing], watch: Stopwatch | None = None,
+        self, program: Program, functions: Functions, settings: Settings, sources: StreamSources,
+        watch: Stopwatch | None = None,
     ) -> None:  # fmt: skip
         self._files = open_files(settings.state, 1)
         exchange = Exchange(self._files, 0, settings.state)
-        self._worker = StreamWorker(program, functions, settings, exchange, lineage_of, watch)
+        self._sources = sources
+        self._opened = WorkerSources(
+            program, sources.sources, settings.memory, self._tell, sources.check_replay, is_remote=False
+        )
+        self._worker = StreamWorker(program, functions, settings, exchange, self._opened.open, watch)
         self._rest_s, self._has_performed = 0.0, False
+
+    def _tell(self, source: int, note: Any, asks: bool) -> bool:
+        return self._sources.take(source, 0, note)
+
+    def _send(self, source: int, message: Any) -> None:
+        self._opened.openers[source].hear(message)
 
     def perform(self, action: Action) -> Event | None:
         """Does what the ledger wants, and returns the answer, if it waits for one."""
         self._rest_s, self._has_performed = 0.0, True
+        if isinstance(action, Assign):
+            name = action.cut.name
+            self._opened.handles[name] = self._sources.hand_over(name, self._send, is_remote=False)
         answer = self._worker.handle(action)
         while isinstance(answer, Laid):  # several workers made this epoch first, so its rows are in several files
             answer = self._worker.handle(*merges_of([answer], 1))
@@ -66,10 +82,11 @@ class OwnWorker:
             self._rest_s, self._has_performed = POLL_S, False
         else:
             self._worker.prepare()
-        select.select(watched, [], [], min(patience_s, self._rest_s if len(watched) > 1 else POLL_S))
+        select.select(watched, [], [], min(patience_s, self._rest_s if len(watched) > 1 else self._worker.poll_s))
 
     def close(self) -> None:
         """Ends the worker."""
         self._worker.close()
+        self._opened.close()
         while self._files:
             os.close(self._files.pop())

@@ -6,16 +6,19 @@ import collections
 import os
 import tempfile
 
-from mrcore.connectors.files.followed import Followed
+from mrcore.connectors.outages import Outages
 from mrcore.errors import UsageError, shown
 from mrcore.storage.epochs.epoch_records import Snapshot
 from mrcore.streaming.epochs.events import Assign, Close, Cut, Publish, Restore, UseTables
 from mrcore.streaming.epochs.ledger import Ledger
 from mrcore.streaming.epochs.options import Options
+from mrcore.streaming.inputs.files import FileSource
 from mrcore.streaming.runner.own_worker import OwnWorker
 from mrcore.streaming.runner.stream_sources import StreamSources
 from mrcore.streaming.state.table_files import TABLES
 from mrcore.streaming.worker.worker import Settings
+from mrcore.streaming.worker.worker_sources import ReadSource
+from mrcore.urls import is_url
 from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
@@ -52,18 +55,19 @@ def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -
     records: list[Record] = [] if stream.snapshot is None else [stream.snapshot]
     records += [one for one in stream.epochs if one.epoch <= epoch]
     paths = stream.identity.paths
-    is_raw = {source.number: source.raw for source in program.sources}
-
-    def open_source(number: int, found: bytes) -> Followed:
-        return Followed(tuple(paths[number]), is_raw=is_raw[number], state=found)
-
-    followed = StreamSources(open_source, paths, stream.snapshot or Snapshot(0, (), 0, TIME_MIN, ()))
+    if url := next((path for own in paths.values() for path in own if is_url(path)), None):
+        raise UsageError(
+            f"the state does not say how to reach {shown(url)}: {shown(stream.path)}: only a stream of files can be "
+            "replayed; after a crash, every stream verifies its last epoch itself"
+        )
+    sources = {one.number: ReadSource(FileSource(tuple(paths[one.number]), is_raw=one.raw)) for one in program.sources}
+    followed = StreamSources(sources, paths, stream.snapshot or Snapshot(0, (), 0, TIME_MIN, ()), Outages())
     try:
         staged = tuple([os.path.join(folder, b"%d" % number) for number in range(len(program.ends))])
         tables = os.path.join(stream.path, TABLES)
         with tempfile.TemporaryDirectory(dir=os.fsdecode(folder)) as own:
             settings = Settings(0, os.fsencode(own), staged, memory, begun=stream.runs, tables=tables)
-            worker = OwnWorker(program, {}, settings, followed.find_again)
+            worker = OwnWorker(program, {}, settings, followed)
             try:
                 return _replay(Ledger(Options(), records, tables=records[-1].tables), worker)
             finally:

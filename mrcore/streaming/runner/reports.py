@@ -13,13 +13,16 @@ from mrcore.engine.rows.untimed import LATE, LATE_FOR_OPERATORS, UNTIMED
 from mrcore.errors import shown
 from mrcore.findings import Kind
 from mrcore.notes import note
+from mrcore.storage.epochs.epoch_records import split_partition_name
 from mrcore.streaming.planner.stream_options import as_flags
+from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
     from mrcore.findings import Finding
+    from mrcore.storage.epochs.epoch_records import PartitionCut
     from mrcore.streaming.epochs.source_marks import SourceProgress
 
 INTERVAL_S = 60.0
@@ -73,6 +76,7 @@ class Reports:
         self._told, self._is_command = dict(totals), is_command
         self._letters = f"see {shown(letters)}"
         self._told_s: dict[str, float] = {}
+        self._empty_s = 0.0  # since when a partition has been empty beside others
         self._found: dict[Kind, None] = {}
 
     def tell_findings(self, findings: Iterable[Finding]) -> None:
@@ -100,6 +104,24 @@ class Reports:
                 f"{shown(path)} has been silent for {source.silence_us // 1_000_000:,} s, and holds back the "
                 "watermark: rows of the other inputs wait in the state. With with_time(..., idle='1m') on it, the "
                 "stream goes on without it, and its later rows may be late"
+            )
+
+    def tell_empty(
+        self, cuts: Collection[PartitionCut], lag: Callable[[PartitionCut], int | None], now_s: float
+    ) -> None:
+        """Prints that partitions without any message hold back the watermark, if they have done so for a while."""
+        empty = [cut for cut in cuts if cut.state == "waiting" and lag(cut) == 0]
+        if not empty or all(cut.times[0] == TIME_MIN for cut in cuts):
+            self._empty_s = 0.0
+            return
+        self._empty_s = self._empty_s or now_s
+        if now_s - self._empty_s >= SILENCE_US / 1e6 and now_s - self._told_s.get("empty", -math.inf) >= INTERVAL_S:
+            self._told_s["empty"] = now_s
+            others = f", as do {len(empty) - 1:,} more" if len(empty) > 1 else ""
+            self._note(
+                f"{shown(split_partition_name(empty[0].name)[1])} has had no messages, and holds back the watermark"
+                f"{others}: no window closes. With with_time(..., idle='1m'), the stream goes on without silent "
+                "partitions"
             )
 
     def tell_totals(self, totals: Mapping[str, int]) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from typing import Any
 
 from mrcore.streaming.runner.own_worker import OwnWorker
 from mrcore.streaming.runner.stream_sources import StreamSources
@@ -14,7 +13,6 @@ from mrcore.streaming.worker.worker import Settings, SourceSettings
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
 
     from mrcore.executors.local.dedicated_workers import DedicatedWorkers
     from mrcore.storage.epochs.dead_letters import DeadLetters
@@ -28,7 +26,7 @@ if TYPE_CHECKING:
 
 def start_workers(
     supply: DedicatedWorkers | None, plan: StreamPlan, state: StateFolder, output: EpochSinks, meter: Meter,
-    letters: DeadLetters, source: StreamSources, lineage_of: Callable[[str], Any], retry: Retry | None,
+    letters: DeadLetters, source: StreamSources, retry: Retry | None,
 ) -> Workers:  # fmt: skip
     """Starts the workers of a source."""
     memory, count = plan.memory // plan.workers, plan.workers
@@ -41,6 +39,6 @@ def start_workers(
         Settings(number, state.runs, output.staged, memory, count, sources=sources, skipping=skipping, tables=tables)
         for number in range(count)
     ]
-    if supply is not None and source.listening is None:
-        return WorkerProcesses(supply, state.program, settings, source.followed, lineage_of, meter.hear, code.functions)
-    return OwnWorker(state.program, plan.code.functions, settings[0], lineage_of, meter.watch)
+    if supply is not None:
+        return WorkerProcesses(supply, state.program, settings, source, meter.hear, code.functions)
+    return OwnWorker(state.program, plan.code.functions, settings[0], source, meter.watch)

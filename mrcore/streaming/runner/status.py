@@ -9,6 +9,7 @@ import time
 import msgspec
 
 from mrcore.connectors.files.identity import Position, status_of
+from mrcore.connectors.messages.positions import offset_position
 from mrcore.errors import InputError, plain_text
 from mrcore.storage.epochs.epoch_records import split_partition_name
 from mrcore.storage.job_history.stream_records import RUNNING, read_status
@@ -17,11 +18,13 @@ from mrcore.streaming.runner.meter import OperatorLoad, ProcessLoad, Sample, ope
 from mrcore.streaming.runner.operator_status import OperatorStatus, graph_of_loop, graph_of_stored, show_time
 from mrcore.streaming.runner.state_folder import Checkpoint
 from mrcore.streaming.runner.stored import StoredStream, sizes_in
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import PartitionCut
     from mrcore.streaming.runner.loop import StreamLoop, StreamProgress
+    from mrcore.streaming.runner.stream_sources import StreamSources
 
 PARTITIONS_MAX = 100
 """How many partitions a status has."""
@@ -36,9 +39,11 @@ class PartitionStatus(msgspec.Struct, frozen=True):
         rows: how many rows or lines were read.
         watermark: as text; see :func:`mrcore.streaming.runner.operator_status.show_time`.
         path: of the file at work, which has another name than the partition if it was rotated.
-        offset: bytes of that file that were read.
+        offset: bytes of that file that were read; or the offset of the next message.
         lag_bytes: bytes of it that were not read yet; None: it has gone from its path, or is no followed file.
         source: the name of the operator that reads it.
+        lag_messages: of a partition of messages, how many offsets lie behind ``offset``; None: it is a file, or the
+            stream does not run.
     """
 
     name: str
@@ -49,6 +54,7 @@ class PartitionStatus(msgspec.Struct, frozen=True):
     offset: int
     lag_bytes: int | None
     source: str = source_name(0)
+    lag_messages: int | None = None
 
 
 class StreamStatus(msgspec.Struct, frozen=True):
@@ -72,6 +78,8 @@ class StreamStatus(msgspec.Struct, frozen=True):
         operators: the load of each stage in that time.
         series: a sample for about each second of the last two minutes.
         graph: the operators of its program, each behind its inputs.
+        lag_messages: of all partitions of messages; None: there are none, or the stream does not run.
+        outages: the errors of the servers for which it waits.
     """
 
     state: str
@@ -96,23 +104,27 @@ class StreamStatus(msgspec.Struct, frozen=True):
     processes: tuple[ProcessLoad, ...] = ()
     series: tuple[Sample, ...] = ()
     graph: tuple[OperatorStatus, ...] = ()
+    lag_messages: int | None = None
+    outages: tuple[str, ...] = ()
 
 
-def status_of_stream(state: str, progress: StreamProgress) -> StreamStatus:
-    """Returns the status of a stream. Cost: a look at each of its files."""
+def status_of_stream(state: str, progress: StreamProgress, sources: StreamSources | None = None) -> StreamStatus:
+    """Returns the status of a stream, with its sources if it runs. Cost: a look at each of its files."""
     cuts = sorted(progress.partitions, key=lambda cut: (cut.state == "finished", cut.watermark, cut.number))
-    partitions = [_status_of_partition(cut) for cut in cuts]
+    partitions = [_status_of_partition(cut, sources and sources.lag(cut)) for cut in cuts]
+    message_lags = [one.lag_messages for one in partitions if one.lag_messages is not None]
     lags = [one.lag_bytes for one in partitions]
     return StreamStatus(
         state, progress.epoch, show_time(progress.watermark), progress.counters,
         None if None in lags else sum([lag or 0 for lag in lags]), tuple(partitions[:PARTITIONS_MAX]), len(partitions),
+        lag_messages=sum(message_lags) if message_lags else None,
     )  # fmt: skip
 
 
 def status_of_loop(loop: StreamLoop) -> StreamStatus:
     """Returns the status of a stream that runs in this process."""
     progress = loop.progress
-    status = status_of_stream(RUNNING, progress)
+    status = status_of_stream(RUNNING, progress, loop.source)
     meter = loop.meter
     sizes: dict[bytes, int] = {}
     old, now = meter.oldest, meter.totals(loop.rows_out)
@@ -125,6 +137,7 @@ def status_of_loop(loop: StreamLoop) -> StreamStatus:
         at=time.time(), lag_bytes=lag, state_bytes=sum(sizes.values()), checkpoint=loop.state.checkpoint,
         rows_per_s=rows, bytes_per_s=read, rows_out_per_s=out, operators=operators_of(processes), processes=processes,
         series=meter.series, graph=graph_of_loop(loop, progress, now, sizes),
+        outages=tuple(loop.outages.current.values()),
     )  # fmt: skip
 
 
@@ -150,21 +163,24 @@ def place_of(cut: PartitionCut) -> tuple[bytes, int]:
     """Returns the path of the file at which a partition is, and the offset there."""
     position = _position_of(cut)
     if position is None:
-        return os.fsencode(split_partition_name(cut.name)[1]), 0
+        in_log = offset_position(cut.position)
+        return os.fsencode(split_partition_name(cut.name)[1]), 0 if in_log is None else in_log.offset
     return position.path, position.offset
 
 
-def _status_of_partition(cut: PartitionCut) -> PartitionStatus:
+def _status_of_partition(cut: PartitionCut, lag_messages: int | None) -> PartitionStatus:
     path, offset = place_of(cut)
     source, name = split_partition_name(cut.name)
     return PartitionStatus(
         plain_text(name), cut.state, cut.rows_read, show_time(cut.watermark),
         path.decode(errors="backslashreplace"), offset,
-        0 if cut.state == "finished" else _lag_of(path, _position_of(cut)), source_name(source),
+        0 if cut.state == "finished" else _lag_of(path, _position_of(cut)), source_name(source), lag_messages,
     )  # fmt: skip
 
 
 def _lag_of(path: bytes, position: Position | None) -> int | None:
+    if is_url(path):
+        return None
     try:
         file = status_of(path)
     except InputError:

@@ -10,6 +10,7 @@ import msgspec
 from mrcore.connectors.files.changed_inputs import includes
 from mrcore.errors import plain_text
 from mrcore.storage.inputs.mapped import STDIN
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Input(msgspec.Struct, frozen=True, array_like=True):
-    """A file, folder or pattern.
+    """A file, folder or pattern, or the URL of messages.
 
     Attributes:
         path: absolute. It keeps its links, because rotation may point them elsewhere.
@@ -48,13 +49,17 @@ def absolute(path: bytes) -> bytes:
 
 def inputs_of(paths: Iterable[str | bytes]) -> tuple[Input, ...]:
     """Returns the inputs that the paths of a reader name."""
-    found = [path if path == STDIN else absolute(path) for path in map(os.fsencode, paths)]
-    return tuple([Input(path, path if path == STDIN or b"\0" in path else os.path.realpath(path)) for path in found])
+    found = [path if path == STDIN or is_url(path) else absolute(path) for path in map(os.fsencode, paths)]
+    return tuple([Input(path, _resolved(path)) for path in found])
+
+
+def _resolved(path: bytes) -> bytes:
+    return path if path == STDIN or b"\0" in path or is_url(path) else os.path.realpath(path)
 
 
 def is_same_input(old: Input, new: Input) -> bool:
     """Whether two inputs lead to the same place now, or did when the old one was last used."""
-    return _is_spelled_alike(old, new) or new.resolved in (old.resolved, os.path.realpath(old.path))
+    return _is_spelled_alike(old, new) or new.resolved in (old.resolved, _resolved(old.path))
 
 
 def _is_spelled_alike(old: Input, new: Input) -> bool:
@@ -81,5 +86,7 @@ def match_inputs(before: Sequence[Input], now: Sequence[Input]) -> Match:
 
 
 def _folder_resolved(path: bytes) -> bytes:
+    if is_url(path):
+        return path
     folder, name = os.path.split(path)
     return os.path.realpath(path) if os.path.isdir(path) else os.path.join(os.path.realpath(folder), name)

@@ -3,129 +3,152 @@
 from __future__ import annotations
 
 import collections
+from typing import Any
 
-from mrcore.connectors.files.cut import Cut, cut_of
-from mrcore.connectors.files.followed import Followed
-from mrcore.connectors.listen.source import ListeningSource
-from mrcore.errors import UsageError
+from msgspec.structs import replace
+
+from mrcore.connectors.files.cut import joined_cuts
+from mrcore.connectors.partitions import EnumeratorPlace
+from mrcore.errors import Unavailable, UsageError
 from mrcore.storage.epochs.epoch_records import of_source, partition_name, split_partition_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
-    from mrcore.connectors.base import Growing, Source
+    from mrcore.connectors.files.cut import Cut
+    from mrcore.connectors.outages import Outages
+    from mrcore.connectors.partitions import PartitionEnumerator
     from mrcore.storage.epochs.epoch_records import FutureRows, PartitionCut, Snapshot
+    from mrcore.streaming.worker.worker_sources import ReadSource
 
 
 class StreamSources:
-    """The open sources; most methods are those of :class:`mrcore.connectors.base.Source`.
+    """The open sources; most methods are those of :class:`mrcore.connectors.partitions.PartitionEnumerator`.
 
     Args:
-        open_source: returns a source, given its number and what the snapshot knew of it.
-        paths: of each source, by its number.
+        sources: by their numbers.
+        paths: the inputs of each.
+        snapshot: has what they knew.
+        outages, on_gap, is_first_start: as of :class:`mrcore.connectors.partitions.EnumeratorPlace`.
 
     Attributes:
-        followed: the sources that are files, by their numbers.
-        listening: the one to which others send, if there is one.
+        last_cuts: where the stream has ended.
     """
 
     def __init__(
-        self, open_source: Callable[[int, bytes], Source], paths: Mapping[int, Sequence[bytes]], snapshot: Snapshot
-    ) -> None:
+        self, sources: Mapping[int, ReadSource], paths: Mapping[int, Sequence[bytes]], snapshot: Snapshot,
+        outages: Outages, on_gap: str = "fail", *, is_first_start: bool = False,
+    ) -> None:  # fmt: skip
+        self.sources = sources
+        self.last_cuts: Sequence[PartitionCut] = ()
         self._paths = paths
-        self._sources: dict[int, Source] = {}
+        self._outages = outages
+        self._enumerators: dict[int, PartitionEnumerator] = {}
         try:
-            for number in paths:
-                self._sources[number] = open_source(number, snapshot.found_of(number))
+            for number, (source, _) in sources.items():
+                place = EnumeratorPlace(snapshot.found_of(number), outages, on_gap, is_first_start)
+                self._enumerators[number] = source.open_enumerator(place)
         except BaseException:
             self.close()
             raise
-        self.followed = {number: source for number, source in self._sources.items() if isinstance(source, Followed)}
-        self.listening = next((one for one in self._sources.values() if isinstance(one, ListeningSource)), None)
 
     def start(self, drain: Callable[[], None]) -> None:
-        if self.listening is not None:
-            self.listening.start(drain)
-
-    def forget(self) -> None:
-        if self.listening is not None:
-            self.listening.forget()
+        for enumerator in self._enumerators.values():
+            enumerator.start(drain)
 
     def descriptors(self) -> list[int]:
         """Returns those that can be read when there may be something new; none: ask often."""
-        descriptors = [source.fileno() for source in self._sources.values()]
+        descriptors = [enumerator.fileno() for enumerator in self._enumerators.values()]
         return [] if min(descriptors) < 0 else descriptors
 
     def clear(self) -> bool:
-        return any([source.clear() for source in self._sources.values()])  # noqa: C419 - all must be cleared
+        return any([one.clear() for one in self._enumerators.values()])  # noqa: C419 - all must be cleared
 
-    def look(self, now_s: float) -> dict[str, Growing]:
-        return {
-            partition_name(number, lineage.name): lineage
-            for number, source in self._sources.items()
-            for lineage in source.look(now_s)
-        }
+    def check(self) -> None:
+        for enumerator in self._enumerators.values():
+            enumerator.check()
 
-    def find_again(self, name: str) -> Growing:
+    def check_replay(self) -> None:
+        """Does the same for a replay, which nothing else could stop while it waits for a server."""
+        self.check()
+        if self._outages.has_given_up and (errors := self._outages.current):
+            raise Unavailable(next(iter(errors.values())))
+
+    def look(self, now_s: float) -> list[str]:
+        return [partition_name(number, name) for number, one in self._enumerators.items() for name in one.look(now_s)]
+
+    def hand_over(self, name: str, send: Callable[[int, Any], None], *, is_remote: bool) -> Any:
+        """Returns the handle of a partition. ``send`` gets the number of the source before each message."""
         number, own_name = split_partition_name(name)
-        return self._sources[number].find_again(own_name)
+        return self._enumerators[number].hand_over(own_name, lambda message: send(number, message), is_remote=is_remote)
+
+    def take(self, number: int, worker: int, note: Any) -> bool:
+        return self._enumerators[number].take(worker, note)
 
     def wants_snapshot(self) -> bool:
-        """See :meth:`mrcore.connectors.files.followed.Followed.wants_snapshot`."""
-        return any([source.wants_snapshot() for source in self.followed.values()])  # noqa: C419 - each resets its wish
+        return any([one.wants_snapshot() for one in self._enumerators.values()])  # noqa: C419 - each resets its wish
 
     def finish(self) -> None:
-        for source in self._sources.values():
-            source.finish()
+        for enumerator in self._enumerators.values():
+            enumerator.finish()
+
+    def forget(self) -> None:
+        for number, enumerator in self._enumerators.items():
+            enumerator.forget(_by_source(self.last_cuts)[number])
 
     def counters(self) -> dict[str, int]:
         totals: dict[str, int] = {}
-        for source in self._sources.values():
-            for name, count in source.counters().items():
+        for enumerator in self._enumerators.values():
+            for name, count in enumerator.counters().items():
                 totals[name] = totals.get(name, 0) + count
         return totals
 
+    def lag(self, cut: PartitionCut) -> int | None:
+        number, name = split_partition_name(cut.name)
+        return self._enumerators[number].lag(replace(cut, name=name))
+
     def state(self) -> dict[int, bytes]:
-        return {number: source.state() for number, source in self._sources.items()}
+        return {number: enumerator.state() for number, enumerator in self._enumerators.items()}
 
     def close(self) -> None:
-        for source in self._sources.values():
-            source.close()
+        for enumerator in self._enumerators.values():
+            enumerator.close()
 
     # ---- mrcore.streaming.runner.state_folder.Spooled
 
     def sync(self) -> None:
-        if self.listening is not None:
-            self.listening.sync()
+        for enumerator in self._enumerators.values():
+            enumerator.sync()
 
     def release(self, snapshot: Snapshot) -> None:
-        for number, source in self._sources.items():
-            if isinstance(source, ListeningSource):
-                source.release(of_source(snapshot, number))
+        for number, enumerator in self._enumerators.items():
+            enumerator.release(of_source(snapshot, number))
 
     # ---- cuts
 
     def check_cuts(self) -> None:
-        """Checks that a batch job can read what these sources have read."""
-        if self.listening is not None:
-            raise UsageError("cut() is not supported for listen(): read the files that its keep= option retains")
+        for enumerator in self._enumerators.values():
+            enumerator.check_cuts()
         if len({tuple(paths) for paths in self._paths.values()}) < len(self._paths):
             raise UsageError(
                 "cut() of a stream that reads the same files twice: give them one reader and one with_time()"
             )
 
     def cut(self, epoch: int, partitions: Iterable[PartitionCut], future: Sequence[FutureRows]) -> Cut:
-        """Returns how far each file was read."""
-        positions = collections.defaultdict[int, list[tuple[str, bytes]]](list)
-        for cut in partitions:
-            number, name = split_partition_name(cut.name)
-            if cut.state != "finished":
-                positions[number].append((name, cut.position))
-        cuts = {
-            number: cut_of(epoch, one.complete(), positions[number], future) for number, one in self.followed.items()
-        }
-        files = tuple([position for cut in cuts.values() for position in cut.files])
-        sources = [(tuple(self._paths[number]), len(cut.files)) for number, cut in cuts.items()]
-        dated = tuple([rows for cut in cuts.values() for rows in cut.future])
-        return Cut(epoch, files, future=dated, sources=tuple(sources) if len(sources) > 1 else ())
+        """Returns how far each source was read."""
+        unfinished = _by_source([cut for cut in partitions if cut.state != "finished"])
+        cuts = [
+            (self._paths[number], one.cut(epoch, [(cut.name, cut.position) for cut in unfinished[number]], future))
+            for number, one in self._enumerators.items()
+        ]
+        return joined_cuts(epoch, cuts)
+
+
+def _by_source(cuts: Iterable[PartitionCut]) -> collections.defaultdict[int, list[PartitionCut]]:
+    """Returns the cuts of each source, with the names that it has for their partitions."""
+    found = collections.defaultdict[int, list["PartitionCut"]](list)
+    for cut in cuts:
+        number, name = split_partition_name(cut.name)
+        found[number].append(replace(cut, name=name))
+    return found

@@ -12,15 +12,17 @@ each of these steps is atomic, and leaves a state with which the stream can go o
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 
 from msgspec.structs import replace
 
 from mrcore.connectors.files.changed_inputs import with_inputs
 from mrcore.connectors.files.lost_epochs import lost_partitions, without_lost
+from mrcore.connectors.messages import positions
 from mrcore.errors import CorruptionError, UsageError, UserCodeError, plain_text, shown
 from mrcore.notes import note
-from mrcore.storage.epochs.epoch_records import Epoch, Snapshot, of_source, with_source
+from mrcore.storage.epochs.epoch_records import Epoch, Snapshot, of_source, partition_name, with_source
 from mrcore.streaming.planner.stream_options import as_flags
 from mrcore.streaming.program import Keyed, functions_name
 from mrcore.streaming.runner.state_folder import RUNS, SourceIdentity, StateFolder, read_begun
@@ -29,13 +31,14 @@ from mrcore.streaming.runner.upgrade_checks import check_start, columns_of_ends,
 from mrcore.streaming.sinks.output_folder import FolderEnd
 from mrcore.streaming.step_text import calls_of, difference
 from mrcore.streaming.worker.partition_time import StreamClock
+from mrcore.urls import is_url
 from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
 
-    from mrcore.storage.epochs.epoch_records import Record
+    from mrcore.storage.epochs.epoch_records import PartitionCut, Record
     from mrcore.streaming.program import Program
     from mrcore.streaming.runner.run import StreamPlan
     from mrcore.streaming.runner.state_folder import Identity
@@ -73,8 +76,7 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
     epochs = [record for record in records if isinstance(record, Epoch)]
     if epochs and epochs[-1].is_last:
         return current  # it was drained
-    olddirs = () if plan.settings.olddir is None else (plan.settings.olddir,)
-    if lost := lost_partitions(records, olddirs) if skips_gaps else {}:
+    if lost := _lost_partitions(plan, records) if skips_gaps else {}:
         _recover(_unchecked(plan), current, final, without_lost(records, lost), recover)
         name = shown(next(iter(lost.values())).name)
         _note(plan, f"{name} is missing: open windows and totals lack its rows between last checkpoint and crash")
@@ -100,6 +102,21 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
     return final
 
 
+def _lost_partitions(plan: StreamPlan, records: Sequence[Record]) -> dict[int, PartitionCut]:
+    """Returns the last cut of each partition whose epochs cannot be read again, by its number."""
+    lost = lost_partitions(records, () if plan.settings.olddir is None else (plan.settings.olddir,))
+    for number, code in plan.code.sources.items():
+        if code.messages is None or not any(isinstance(record, Epoch) for record in records):
+            continue
+        from mrcore.connectors.messages.enumerator import list_partitions
+
+        source = code.messages.source
+        with contextlib.closing(source):
+            listed = plan.outages.retry(", ".join(source.inputs), functools.partial(list_partitions, source))
+        lost |= positions.lost_partitions(records, {partition_name(number, url): one for url, one in listed.items()})
+    return lost
+
+
 def _with_inputs(identity: Identity, inputs: Mapping[int, Sequence[Input]]) -> Identity:
     sources = tuple([replace(one, places=tuple(inputs.get(one.number, one.places))) for one in identity.sources])
     texts = tuple([plain_text(os.fsdecode(place.path)) for source in sources for place in source.places])
@@ -114,7 +131,9 @@ def _records_for(records: list[Record], before: Identity, now: Mapping[int, Mapp
         if not isinstance(records[0], Snapshot):
             records = [Snapshot(0, (), 0, TIME_MIN, ()), *records]
         own = [of_source(record, source) for record in records]
-        if now[source]:
+        if is_url(paths[0]):
+            own = positions.with_inputs(own, [os.fsdecode(url) for url in now[source].values()])
+        elif now[source]:
             own = with_inputs(own, paths, now[source])
         else:
             own = [replace(record, partitions=(), found=b"") for record in own]

@@ -15,6 +15,7 @@ from mrcore.streaming.runner.stream_inputs import Match, match_inputs
 from mrcore.streaming.sinks.served_end import ServedEnd
 from mrcore.streaming.state_descriptions import describe_states, differences, retyped_columns
 from mrcore.streaming.step_text import calls_of, difference, stateful_calls
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -80,6 +81,10 @@ def _match(plan: StreamPlan, found: Identity, wanted: Identity, number: int) -> 
             raise _refusal(plan, f"its inputs: {', '.join(found.inputs)} -> {', '.join(wanted.inputs)}")
         return Match(before, ())  # its spool keeps the first spelling, which names its partition
     match = match_inputs(before, now)
+    if is_url(before[0].path) or (now and is_url(now[0].path)):
+        if now and is_url(before[0].path) != is_url(now[0].path):
+            raise _refusal(plan, f"its inputs: {', '.join(found.inputs)} -> {', '.join(wanted.inputs)}")
+        return match
     left = [one.path for at, one in enumerate(match.inputs) if at not in match.removed]
     for path in [match.inputs[at].path for at in match.removed]:
         if (file := shared_file(path, left)) is not None:

@@ -8,25 +8,21 @@ from __future__ import annotations
 
 import collections
 import contextlib
-import functools
 import select
 import socket
 import time
 import traceback
 from typing import Any
 
-from mrcore.connectors.files.delegation import FilesProxy, IsFree
-from mrcore.connectors.files.wake_up import WakeUp
 from mrcore.errors import MrcoreError, class_name
 from mrcore.net.unix_socket import receive_with_descriptors
-from mrcore.storage.epochs.epoch_records import split_partition_name
 from mrcore.streaming.epochs.events import Cut, Read
 from mrcore.streaming.runner.worker_messages import (
     Answer,
     Begin,
     Failed,
-    Finish,
     Given,
+    Sent,
     Told,
     decode_message,
     encode_message,
@@ -34,16 +30,15 @@ from mrcore.streaming.runner.worker_messages import (
 from mrcore.streaming.worker.exchange import Exchange
 from mrcore.streaming.worker.stopwatch import BLOCKED, IDLE, SOURCE, Spent, Stopwatch
 from mrcore.streaming.worker.worker import StreamWorker
+from mrcore.streaming.worker.worker_sources import WorkerSources
 from mrcore.wire.frames import FrameDecoder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.connectors.files.delegation import Note
-    from mrcore.connectors.files.lineage import Lineage
-    from mrcore.streaming.operators.graph import Functions
+    from collections.abc import Sequence
 
-WAIT_MS, POLL_MS = 100, 2
-"""How long to wait when there is nothing to read: if the system tells when a file grows, and if it does not."""
+WAIT_MS = 100
+"""How long to wait when there is nothing to read, if the system tells when a file grows."""
 STALE_S = 0.2
 """If the last look at the files is older, somebody has stopped this process, and there may be rows."""
 TELL_S = 0.25
@@ -85,17 +80,21 @@ class Link:
             self._receive()
         answer = next(one for one in self._inbox if isinstance(one, Answer))
         self._inbox.remove(answer)
-        return answer.is_free
+        return answer.value
 
-    def has_come(self, wait_ms: int, watched: int) -> bool:
+    def has_come(self, wait_ms: int, watched: Sequence[int]) -> bool:
         """Whether there is a message. It waits for one, or until a descriptor can be read."""
         if self._inbox:
             return True
         poll = select.poll()
-        for fd in (self._peer.fileno(), watched):
-            if fd >= 0:
-                poll.register(fd, select.POLLIN)
+        for fd in (self._peer.fileno(), *watched):
+            poll.register(fd, select.POLLIN)
         return any(fd == self._peer.fileno() for fd, _ in poll.poll(wait_ms))
+
+    def check_coordinator(self) -> None:
+        """Raises :class:`Gone` if the coordinator has ended."""
+        if select.select([self._peer], [], [], 0)[0]:
+            self._receive()
 
     def _receive(self) -> None:
         data, fds = receive_with_descriptors(self._peer, 1 << 18, WORKERS_MAX)
@@ -109,18 +108,17 @@ class Process:
     """Serves the coordinator."""
 
     def __init__(self, link: Link) -> None:
-        self._link, self._wake_up = link, WakeUp()
+        self._link = link
         begin: Begin = link.take()
         settings = begin.settings
-        self._files = {
-            source.number: FilesProxy(functools.partial(self._tell, source.number), self._wake_up)
-            for source in begin.program.sources
-        }
-        self._given: dict[str, Lineage] = {}
+        sources = _loaded(begin.sources, begin.places) if isinstance(begin.sources, bytes) else begin.sources
+        self._sources = WorkerSources(
+            begin.program, sources, settings.memory, self._tell, link.check_coordinator, is_remote=True
+        )
         exchange = Exchange(link.fds, settings.number, settings.state)
         self._watch, self._told, self._told_s = Stopwatch(), Spent(), 0.0
-        functions = _functions_of(begin)
-        self._worker = StreamWorker(begin.program, functions, settings, exchange, self._given.pop, self._watch)
+        functions = _loaded(begin.functions, begin.places) if begin.functions else {}
+        self._worker = StreamWorker(begin.program, functions, settings, exchange, self._sources.open, self._watch)
         self._may_read, self._read_s = False, 0.0
 
     def serve(self) -> None:
@@ -137,7 +135,7 @@ class Process:
         self._watch.turn(BLOCKED if not self._may_read else IDLE if wait_ms else SOURCE)
         if time.monotonic() - self._told_s >= TELL_S:
             self._tell_spent()
-        return not self._may_read or self._link.has_come(wait_ms, self._wake_up.fd if wait_ms else -1)
+        return not self._may_read or self._link.has_come(wait_ms, self._sources.descriptors() if wait_ms else ())
 
     def _tell_spent(self) -> None:
         before, self._told, self._told_s = self._told, self._watch.read(), time.monotonic()
@@ -145,27 +143,27 @@ class Process:
 
     def _read(self) -> int:
         """Reads a piece, writes one of a snapshot, and says so. Returns for how many milliseconds to wait then."""
-        self._wake_up.take()
+        self._sources.clear()
         report = self._worker.read()
         self._read_s = time.monotonic()
         if report.silence_us:
-            self._tell_reached()
+            self._sources.rest()
         self._link.send(report)
         if (sealed := self._worker.write_on()) is not None:
             self._link.send(sealed)
         if self._worker.is_writing:
             return 0
-        if not report.silence_us:
-            return POLL_MS if report.is_at_end else 0
-        return POLL_MS if self._wake_up.fd < 0 else WAIT_MS
+        if not report.silence_us and not report.is_at_end:
+            return 0
+        return WAIT_MS if report.silence_us and self._sources.descriptors() else round(1000 * self._worker.poll_s)
 
     def _handle(self, message: Any) -> None:
         match message:
-            case Given(assign, lineage):
-                self._given[assign.cut.name] = self._files[split_partition_name(assign.cut.name)[0]].receive(lineage)
+            case Given(assign, handle):
+                self._sources.handles[assign.cut.name] = handle
                 self._worker.handle(assign)
-            case Finish(source, origin):
-                self._files[source].finish(origin)
+            case Sent(source, sent):
+                self._sources.openers[source].hear(sent)
             case Read():
                 self._may_read = True
             case Cut(_, _, until):
@@ -173,7 +171,7 @@ class Process:
                     self._read()  # else partitions would count as idle that are not
                 self._may_read = False
                 self._tell_spent()  # this epoch may be the last one
-                self._tell_reached()  # else copies of files that were read would count as new
+                self._sources.rest()
                 self._answer(message)
             case _:
                 self._answer(message)
@@ -183,27 +181,20 @@ class Process:
         if answer is not None:
             self._link.send(answer)
 
-    def _tell_reached(self) -> None:
-        for files in self._files.values():
-            files.tell_reached()
-
-    def _tell(self, source: int, note: Note) -> bool:
-        if isinstance(note, IsFree):
-            return self._link.ask(Told(source, note))
-        self._link.send(Told(source, note))
+    def _tell(self, source: int, note: Any, asks: bool) -> bool:
+        if asks:
+            return self._link.ask(Told(source, note, True))
+        self._link.send(Told(source, note, False))
         return True
 
 
-def _functions_of(begin: Begin) -> Functions:
-    """Loads the functions of the user, if there are any."""
-    if not begin.functions:
-        return {}
+def _loaded(dumped: bytes, places: tuple[bytes, ...]) -> Any:
+    """Loads objects of the user."""
     from mrcore.engine.udf.module_files import find_modules
     from mrcore.engine.udf.pickling import load_program
 
-    find_modules(begin.places)
-    functions: Functions = load_program(begin.functions)
-    return functions
+    find_modules(places)
+    return load_program(dumped)
 
 
 def serve(control: socket.socket) -> None:

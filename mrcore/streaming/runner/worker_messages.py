@@ -13,10 +13,10 @@ from mrcore.wire.frames import encode_frame
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.connectors.files.delegation import Note
     from mrcore.streaming.epochs.events import Assign
     from mrcore.streaming.program import Program
     from mrcore.streaming.worker.worker import Settings
+    from mrcore.streaming.worker.worker_sources import ReadSource
 
 # ---- to a worker ------------------------------------------------------------------------------------
 
@@ -26,46 +26,47 @@ class Begin(NamedTuple):
     :class:`mrcore.streaming.worker.exchange.Exchange`.
 
     Attributes:
+        sources: by their numbers. If they may have code of the user, they are dumped as the functions are.
         functions: as :func:`mrcore.engine.udf.pickling.dump_program` returns them; empty: the program has none.
         places: where their modules are; see :func:`mrcore.engine.python.program.find_modules`.
     """
 
     program: Program
     settings: Settings
+    sources: dict[int, ReadSource] | bytes
     functions: bytes = b""
     places: tuple[bytes, ...] = ()
 
 
 class Given(NamedTuple):
-    """A partition, with its lineage as :meth:`mrcore.connectors.files.delegation.LineageDelegator.delegate` has made
-    it.
-    """
+    """A partition, with its handle; see :mod:`mrcore.connectors.partitions`."""
 
     assign: Assign
-    lineage: bytes
+    handle: Any
 
 
-class Finish(NamedTuple):
-    """Have the lineage of a source's path end where its files end now."""
+class Sent(NamedTuple):
+    """A message of the enumerator of a source."""
 
     source: int
-    origin: bytes
+    message: Any
 
 
 class Answer(NamedTuple):
-    """The answer to a :class:`mrcore.connectors.files.delegation.IsFree`."""
+    """The answer to a :class:`Told` that asks."""
 
-    is_free: bool
+    value: bool
 
 
 # ---- from a worker ----------------------------------------------------------------------------------
 
 
 class Told(NamedTuple):
-    """What a worker says about the files of a source."""
+    """What a worker says to the enumerator of a source, and whether it waits for an answer."""
 
     source: int
-    note: Note
+    note: Any
+    asks: bool
 
 
 class Failed(NamedTuple):

@@ -11,17 +11,15 @@ import os
 import select
 import socket
 
-from mrcore.connectors.files.delegation import IsFree, LineageDelegator
 from mrcore.executors.local.dedicated_workers import DedicatedWorkers
 from mrcore.net.unix import LocalConnection
-from mrcore.storage.epochs.epoch_records import split_partition_name
 from mrcore.streaming.epochs.events import Assign, Lost
 from mrcore.streaming.runner.worker_messages import (
     Answer,
     Begin,
     Failed,
-    Finish,
     Given,
+    Sent,
     Told,
     decode_message,
     encode_message,
@@ -32,16 +30,16 @@ from mrcore.wire.frames import FrameDecoder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Sequence
     from typing import Any
 
-    from mrcore.connectors.files.followed import Followed
-    from mrcore.connectors.files.lineage import Lineage
     from mrcore.executors.worker_process import WorkerProcess
     from mrcore.streaming.epochs.events import Event
     from mrcore.streaming.operators.graph import Functions
     from mrcore.streaming.program import Program
+    from mrcore.streaming.runner.stream_sources import StreamSources
     from mrcore.streaming.worker.worker import Action, Settings
+    from mrcore.streaming.worker.worker_sources import ReadSource
 
 MODULE = "mrcore.streaming.runner.worker_main"
 
@@ -86,23 +84,21 @@ class WorkerProcesses:
     Args:
         supply: of the processes; see :func:`start_supply`.
         settings: of each worker.
-        followed: the sources by their numbers, whose partitions this delegates to the workers.
-        lineage_of: returns the lineage of a partition, by its name.
+        sources: hand their partitions over.
         hear_spent: takes the number of a worker, and where its time has gone.
         functions: that the operators call.
     """
 
     def __init__(
-        self, supply: DedicatedWorkers, program: Program, settings: Sequence[Settings],
-        followed: Mapping[int, Followed], lineage_of: Callable[[str], Lineage],
+        self, supply: DedicatedWorkers, program: Program, settings: Sequence[Settings], sources: StreamSources,
         hear_spent: Callable[[int, Spent], None], functions: Functions,
     ) -> None:  # fmt: skip
-        self._lineage_of, self._hear_spent = lineage_of, hear_spent
-        self._delegators = {number: LineageDelegator(source.files) for number, source in followed.items()}
+        self._sources = sources
+        self._hear_spent = hear_spent
         self._poll, self._ready = select.poll(), dict[int, int]()
         self._workers = list[_Worker]()
         self._laid = dict[int, Laid]()
-        sent = _dumped(functions) if functions else (b"", ())
+        sent = _to_send(dict(sources.sources), functions)
         files = open_files(settings[0].state, len(settings))
         try:
             for one in settings:
@@ -125,10 +121,10 @@ class WorkerProcesses:
         """Has a worker do what the ledger wants. Its answer is heard later."""
         worker = self._workers[action.worker]
         if isinstance(action, Assign):
-            lineage = self._lineage_of(action.cut.name)
-            source, _ = split_partition_name(action.cut.name)
-            delegated = self._delegators[source].delegate(lineage, lambda origin: worker.send(Finish(source, origin)))
-            worker.send(Given(action, delegated))
+            handle = self._sources.hand_over(
+                action.cut.name, lambda source, message: worker.send(Sent(source, message)), is_remote=True
+            )
+            worker.send(Given(action, handle))
         else:
             worker.send(action)
 
@@ -171,8 +167,8 @@ class WorkerProcesses:
             return []
         if not isinstance(message, Told):
             return [message]
-        answer = self._delegators[message.source].take(number, message.note)
-        if isinstance(message.note, IsFree):
+        answer = self._sources.take(message.source, number, message.note)
+        if message.asks:
             self._workers[number].send(Answer(answer))
         return []
 
@@ -193,13 +189,19 @@ class WorkerProcesses:
         self._workers = []
 
 
-def _dumped(functions: Functions) -> tuple[bytes, tuple[bytes, ...]]:
-    """Returns what workers need to load functions of the user.
+def _to_send(
+    sources: dict[int, ReadSource], functions: Functions
+) -> tuple[dict[int, ReadSource] | bytes, bytes, tuple[bytes, ...]]:
+    """Returns the last fields of :class:`mrcore.streaming.runner.worker_messages.Begin`.
 
     Raises:
         SerializationError: something cannot be pickled; the error names it.
     """
+    has_messages = any(source.message_format is not None for source in sources.values())
+    if not has_messages and not functions:
+        return sources, b"", ()
     from mrcore.engine.udf.module_files import places_of_modules
     from mrcore.engine.udf.pickling import dump_program
 
-    return dump_program(functions), places_of_modules()
+    dumped_sources = dump_program(sources) if has_messages else sources
+    return dumped_sources, dump_program(functions) if functions else b"", places_of_modules()

@@ -22,7 +22,7 @@ import msgspec
 
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.python.user_code import shown_value
-from mrcore.engine.skipped_rows import SkippedRow
+from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.errors import MrcoreError, UserCodeError, plain_text, shown
 from mrcore.skip_limit import ROWS_MIN, SKIPS_MAX, SkipLimit
 from mrcore.storage.epochs.dead_letters import LetterSpool
@@ -31,8 +31,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from mrcore.connectors.partitions import PartitionReader
     from mrcore.storage.epochs.epoch_records import Skips
-    from mrcore.streaming.worker.followed_file import FollowedFile
 
 BLOCK_ROWS = 50_000
 """A rate counts the bad rows of the present block of so many rows, and of the block before it."""
@@ -106,7 +106,7 @@ class BadRows:
         self._is_careful = bool(skipping.limit or skipping.takes_unreadable or skipping.retry)
         self._tokens: list[Token[BadRows]] = []
         self._of_results = History(None)
-        self.file: FollowedFile[Any]
+        self.file: PartitionReader[Any]
         self.history = History(None)
         self.is_replaying = self.is_forked = False
         self.first = self.count = self.results = 0
@@ -170,6 +170,8 @@ class BadRows:
         row, number = self.file.locate(index)
         if why := self._refusal(self.history, number):
             place = f"{shown(row.path)}, " + (f"byte {row.byte:,}" if row.byte >= 0 else f"row {row.before + 1:,}")
+            if row.unit == OFFSET:
+                place = f"{shown(row.path)}, offset {row.at}"
             self.error = _with(error, why if f"{place}:" in str(error) else f"The row is in {place}. {why}")
             self.file.go_back(index)
             return False

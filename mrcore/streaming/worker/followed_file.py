@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import math
 import os
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple, TypeVar
 
 import msgspec
 
 from mrcore.connectors.files.identity import Position
 from mrcore.connectors.files.lineage import End, Lineage
+from mrcore.connectors.partitions import Halted, PartitionReader
 from mrcore.errors import InputError, shown
 from mrcore.streaming.worker import bad_rows
 
@@ -20,16 +21,11 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
-    from mrcore.connectors.base import Growing
-    from mrcore.engine.skipped_rows import SkippedRow
+    from mrcore.connectors.files.growing import Growing
     from mrcore.errors import MrcoreError
 
 B = TypeVar("B")
 _TOO_LONG = "a row that is too long for the memory of the stream, or a quote that is never closed"
-
-
-class Halted(Exception):
-    """A read has stopped before a row that may not be skipped; see :mod:`mrcore.streaming.worker.bad_rows`."""
 
 
 class Opened(NamedTuple):
@@ -47,44 +43,27 @@ class Opened(NamedTuple):
     padding: int = 0
 
 
-class FollowedFile(Generic[B]):
-    """A partition that is read in batches.
+class FollowedFile(PartitionReader[B]):
+    """A partition of files.
 
     Args:
         position: where to begin; None: at the beginning.
         records: number of records before the position.
 
     Attributes:
-        records: number of records so far.
-        lines: number of lines so far, if records are bytes of text; else None.
-        unreadable, jumps: as of :class:`mrcore.storage.epochs.epoch_records.Skips`.
-        is_finished: whether nothing will come any more.
-        is_at_end: whether the last read is known to have taken all that was there.
         complete: returns a batch with what the file itself does not have; None: it has all.
     """
 
     def __init__(self, lineage: Growing, position: Position | None, records: int = 0) -> None:
-        self._lineage, self.records = lineage, records
+        super().__init__(records)
+        self._lineage = lineage
         self._offset = lineage.open(position)
         self._tail = b""  # what stands behind the last record, when the last read found no record
-        self.is_finished = self.is_at_end = False
         self.complete: Callable[[B], B] | None = None
-        self._taken = 0
-        self.lines: int | None = None
-        self.unreadable, self.jumps = 0, list[tuple[bytes, int]]()
+        self._until: Position | None = None  # where a replay stops
         self._jumps_ahead: list[tuple[Position, int]] = []  # of the epoch that is read again; the next one is the last
         self._long: tuple[MrcoreError, int] | None = None  # the tail is too long: its error, and how far it has no end
         self._before_tail: tuple[Position | None, int] | None = None  # while it is taken: position and rows before it
-
-    def take_size(self) -> int:
-        """Returns how many bytes were read since the last call; of a compressed file, those that it unpacks to."""
-        taken, self._taken = self._taken, 0
-        return taken
-
-    @property
-    def rows(self) -> int:
-        """How many rows or lines were read so far."""
-        return self.records if self.lines is None else self.lines
 
     @property
     def is_costly_to_leave(self) -> bool:
@@ -114,26 +93,25 @@ class FollowedFile(Generic[B]):
         """Whether :attr:`position` is right after a read has stopped before a row. Amid a tail, nobody knows it."""
         return self._before_tail is None or self._before_tail[1] == self.records + self.unreadable
 
-    def locate(self, index: int) -> tuple[SkippedRow, int]:
-        """Returns the letter for a row of the last batch, and how many rows the partition has before it.
+    @property
+    def file_key(self) -> tuple[int, int]:
+        place = self.position
+        return (0, 0) if place is None else (place.file.inode, place.file.born_ns)
 
-        Args:
-            index: of the row; in text, of the first byte of the line. It must not be less than in the call before.
-        """
-        raise NotImplementedError
+    def cut(self, *, is_first: bool) -> bytes:
+        place = self.take_position()
+        if place is not None and is_first:
+            place = msgspec.structs.replace(place, began=self._lineage.beginning)
+        return b"" if place is None else msgspec.msgpack.encode(place)
 
-    def go_back(self, index: int) -> None:
-        """Counts the rows of the last batch from an index on as unread. Nothing may be read afterwards."""
-        raise NotImplementedError
-
-    def replay(self, jumps: Iterable[tuple[bytes, int]]) -> None:
-        """Has the next reads skip the lines that were skipped when the same epoch was read first."""
+    def begin_replay(self, position: bytes, jumps: Iterable[tuple[bytes, int]]) -> None:
+        """Also has the next reads skip the lines that were skipped when the same epoch was read first."""
+        self._until = msgspec.msgpack.decode(position, type=Position) if position else None
         self._jumps_ahead = [(msgspec.msgpack.decode(place, type=Position), end) for place, end in jumps][::-1]
 
-    @property
-    def beginning(self) -> Position | None:
-        """Where the partition has begun; None: at its very beginning."""
-        return self._lineage.beginning
+    def end_replay(self, *, is_finished: bool) -> None:
+        self.catch_up(self._until, is_finished=is_finished)
+        self._until = None
 
     def read(self, now_s: float, until: Position | None = None) -> Iterator[B]:
         """Yields the batches of one read, each valid until the next one. If there is none, it is at its end for now.
@@ -142,6 +120,7 @@ class FollowedFile(Generic[B]):
             now_s: seconds since 1970.
             until: a position behind which nothing is read. It must not be before the present one.
         """
+        until = until or self._until
         if until is not None and until.passed is not None and isinstance(self._lineage, Lineage):
             yield from self._read_again(self._lineage, (*until.passed, until))
             return

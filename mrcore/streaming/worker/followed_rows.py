@@ -28,7 +28,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.connectors.base import Growing
+    from mrcore.connectors.files.growing import Growing
     from mrcore.connectors.files.identity import Position
     from mrcore.kernels.values.columns import Columns, TextReader
 

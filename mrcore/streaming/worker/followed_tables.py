@@ -25,7 +25,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.connectors.base import Growing
+    from mrcore.connectors.files.growing import Growing
     from mrcore.connectors.files.identity import Position
     from mrcore.engine.scan.parquet_rows import ParquetReader, Segment
     from mrcore.engine.spec import RowSource

@@ -13,7 +13,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.connectors.base import Growing
+    from mrcore.connectors.files.growing import Growing
     from mrcore.connectors.files.identity import Position
     from mrcore.engine.skipped_rows import SkippedRow
     from mrcore.streaming.worker.followed_file import Opened

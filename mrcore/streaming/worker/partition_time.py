@@ -19,11 +19,11 @@ from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.connectors.partitions import PartitionReader
     from mrcore.engine.row_spec import RowStep
     from mrcore.formats.row_form import Column
     from mrcore.storage.epochs.epoch_records import PartitionCut, Times
     from mrcore.streaming.operators.source_entry import SourceEntry
-    from mrcore.streaming.worker.followed_file import FollowedFile
 
 FILTERED_IDLE_S = 1.0
 """A partition is idle if for so long it has only got rows that say nothing about its time."""
@@ -71,7 +71,7 @@ class PartitionTime:
         times, watermark, filtered: as of :class:`mrcore.storage.epochs.epoch_records.PartitionCut`.
     """
 
-    def __init__(self, shared_time: SharedTime, cut: PartitionCut, file: FollowedFile[Any]) -> None:
+    def __init__(self, shared_time: SharedTime, cut: PartitionCut, file: PartitionReader[Any]) -> None:
         self._shared_time, self._file = shared_time, file
         self.times: Times = cut.times
         self.watermark, self.filtered = cut.watermark, cut.filtered
@@ -121,7 +121,7 @@ class PartitionTime:
         """Takes the clock back behind a read that has found rows.
 
         Args:
-            now_s: of the monotonic clock.
+            now_s: of the partition's clock.
 
         Returns:
             How many rows were future-dated, and whether the partition is idle although it grows.
@@ -129,8 +129,7 @@ class PartitionTime:
         greatest, ahead, floor, _, rows, future_rows, future_least = entry.times
         self.times, self.watermark = (greatest, ahead, floor), entry.watermark
         if future_rows:
-            place = self._file.position
-            file = (0, 0) if place is None else (place.file.inode, place.file.born_ns)
+            file = self._file.file_key
             count, least = self._future.get(file, (0, TIME_MAX))
             self._future[file] = count + future_rows, min(least, future_least)
         if not self._shared_time.has_time or not self._file.is_at_end or (rows > future_rows and not self._is_untimed):

@@ -14,7 +14,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.connectors.base import Growing
+    from mrcore.connectors.files.growing import Growing
     from mrcore.connectors.files.identity import Position
     from mrcore.engine.spec import RowSource
     from mrcore.streaming.worker.followed_file import FollowedFile

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from mrcore.connectors.files.identity import Position
+from mrcore.connectors.partitions import Halted
 from mrcore.errors import MrcoreError
 from mrcore.findings import Findings
 from mrcore.kernels.base.memory import TASK_MEMORY
@@ -40,10 +40,8 @@ from mrcore.streaming.epochs.events import (
 from mrcore.streaming.program import Keyed
 from mrcore.streaming.worker.bad_rows import BadRows, History, Skipping, expression_error, is_of_row
 from mrcore.streaming.worker.exchange import Laid, Merge
-from mrcore.streaming.worker.followed_file import Halted
 from mrcore.streaming.worker.part_graphs import PartGraphs
 from mrcore.streaming.worker.partition_time import PartitionTime, SharedTime, StreamClock
-from mrcore.streaming.worker.reading import reading_of
 from mrcore.streaming.worker.stopwatch import EXCHANGE, OPERATOR, SINK, SNAPSHOT, SOURCE, Stopwatch
 from mrcore.windowing.times import TIME_MIN
 
@@ -51,20 +49,20 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from mrcore.connectors.base import Growing
+    from mrcore.connectors.partitions import PartitionReader
     from mrcore.findings import Finding
     from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.streaming.operators.graph import Functions
     from mrcore.streaming.operators.source_entry import SourceEntry
     from mrcore.streaming.program import Program
     from mrcore.streaming.worker.exchange import Exchange
-    from mrcore.streaming.worker.followed_file import FollowedFile
 
     Action = Assign | Close | Cut | Merge | Read | Restore | Seal | UseTables
     Answer = CutDone | Laid | Staged | Sealed
 
 SLICES_S = 0.0005
 """How long slices of a snapshot are written before rows are read again: the last slice may take a millisecond more."""
+POLL_S, POLL_MAX_S = 0.002, 0.02
 COUNT_S = 1.0
 """An epoch of that age ends if it has late, untimed, future-dated or skipped rows, so that these get reported."""
 
@@ -123,7 +121,7 @@ class _Partition:
         silence_us: how long after that another read still found nothing.
     """
 
-    def __init__(self, cut: PartitionCut, file: FollowedFile[Any], shared_time: SharedTime) -> None:
+    def __init__(self, cut: PartitionCut, file: PartitionReader[Any], shared_time: SharedTime) -> None:
         self.cut, self.file, self.shared_time = cut, file, shared_time
         self.source, self.own_name = split_partition_name(cut.name)
         self.time, self.state = PartitionTime(shared_time, cut, file), cut.state
@@ -142,16 +140,20 @@ class _Partition:
         elif self.time.is_idle_at_rest(self.silence_us):
             self.state = "idle"
 
+    @property
+    def quiet_us(self) -> int:
+        """For how long it has been read to its end, and no row could move its watermark."""
+        if self.file.is_pending and not self.file.is_at_end:
+            return 0
+        return max(self.silence_us, self.time.dropping_us(self.file.clock_s()))
+
     def take_cut(self) -> PartitionCut | None:
         """Returns how far it has been read; None: as far as at the last cut."""
         future, skips = self.time.take_future(), self._take_skips()
         is_as_before = self.state == self.cut.state and not self.file.has_moved
         if not self.is_new and not self.is_ahead_of(self.cut) and is_as_before:
             return None
-        place = self.file.take_position()
-        if place is not None and self.is_new:
-            place = msgspec.structs.replace(place, began=self.file.beginning)
-        position = b"" if place is None else msgspec.msgpack.encode(place)
+        position = self.file.cut(is_first=self.is_new)
         self.is_new, self.cut = False, PartitionCut(
             self.cut.name, self.cut.number, position, self.time.times, self.file.records, self.state,
             self.time.watermark, lines=self.file.lines, filtered=self.time.filtered, future=future, skips=skips,
@@ -201,22 +203,21 @@ class StreamWorker:
     Args:
         program: says what it reads and writes.
         functions: that its operators call, which are not data.
-        lineage_of: returns the lineage of a partition, by its name.
+        open_partition: returns the reader of a partition.
         watch: of this thread. The worker turns it, and its caller turns it back.
     """
 
     def __init__(
         self, program: Program, functions: Functions, settings: Settings, exchange: Exchange,
-        lineage_of: Callable[[str], Growing], watch: Stopwatch | None = None,
+        open_partition: Callable[[Assign], PartitionReader[Any]], watch: Stopwatch | None = None,
     ) -> None:  # fmt: skip
         self._watch = watch or Stopwatch()
         TASK_MEMORY.set(settings.memory)
         self._program = program
         self._settings = settings
         self._exchange = exchange
-        self._lineage_of = lineage_of
+        self._open_partition = open_partition
         self._graphs = PartGraphs(program, functions, settings)
-        self._open_partition = {source.number: reading_of(source.rows, settings.memory) for source in program.sources}
         self._shared_times: dict[int, SharedTime] = {}
         for source in program.sources:
             idle_us, clock = settings.sources.get(source.number, SourceSettings())
@@ -265,20 +266,32 @@ class StreamWorker:
         has_found = bool(found or self._bad.error)  # the input has not ended
         now_s = time.monotonic()
         self._empty_s = 0.0 if has_found else self._empty_s or now_s
-        silence = self._silence_us = 0 if has_found else 1 + int(1e6 * (now_s - self._empty_s))
+        is_pending = not has_found and any(one.file.is_pending for one in waiting)
+        silence = self._silence_us = 0 if has_found or is_pending else self._silence_among(waiting, now_s)
         progress = tuple([
             Progress(name, one.time.watermark, one.state, one.time.filtered) for name, one in self._changed.items()
         ])  # fmt: skip
         self._changed = {}
         self._has_rows |= has_found
         if self._may_idle:
-            quiet = [max(one.silence_us, one.time.dropping_us(now_s)) for one in waiting]
-            self._filtered_us = min(quiet, default=0)
+            self._filtered_us = min([one.quiet_us for one in waiting], default=0)
         due = TIME_MIN if self._has_counted(now_s) else self._graphs.due
         return Reported(
-            self._settings.number, progress, due, silence, self._has_rows, is_at_end, self._filtered_us,
+            self._settings.number, progress, due, silence, self._has_rows, is_at_end or is_pending, self._filtered_us,
             self._bad.error, self._unclean, counts, self._has_keyed and self._graphs.is_full,
+            any(one.file.needs_cut for one in waiting),
         )  # fmt: skip
+
+    def _silence_among(self, partitions: Sequence[_Partition], now_s: float) -> int:
+        """Returns for how long nothing was found. The clock of a partition leaves out the outages of its server."""
+        silence_us = 1 + int(1e6 * (now_s - self._empty_s))
+        return min([silence_us, *[max(1, one.silence_us) for one in partitions if one.file.has_own_clock]])
+
+    @property
+    def poll_s(self) -> float:
+        """How long to wait before the next read, if nothing tells when there are rows. It grows with the silence."""
+        quiet_s = time.monotonic() - self._empty_s if self._empty_s else 0.0
+        return min(max(POLL_S, quiet_s / 50), POLL_MAX_S)
 
     def _has_counted(self, now_s: float) -> bool:
         """Whether the epoch is to end because of its counters; see :data:`COUNT_S`."""
@@ -307,13 +320,9 @@ class StreamWorker:
         """Does what the ledger wants, and returns the answer, if it waits for one."""
         self._watch.turn(EXCHANGE if isinstance(action, Merge) else OPERATOR)
         match action:
-            case Assign(_, cut, reached):
-                position = msgspec.msgpack.decode(cut.position, type=Position) if cut.position else None
-                if reached:  # somebody may have renamed the file since
-                    position = msgspec.msgpack.decode(reached, type=Position).began
+            case Assign(_, cut):
                 source, _ = split_partition_name(cut.name)
-                file = self._open_partition[source](self._lineage_of(cut.name), position, cut.rows)
-                self._partitions[cut.name] = _Partition(cut, file, self._shared_times[source])
+                self._partitions[cut.name] = _Partition(cut, self._open_partition(action), self._shared_times[source])
                 self._empty_s, self._silence_us, self._filtered_us = 0.0, 0, 0
             case Restore():
                 self._set_floor(action.watermark)
@@ -370,7 +379,7 @@ class StreamWorker:
 
     # ---- reading ----------------------------------------------------------------------------------
 
-    def _read(self, partition: _Partition, now_s: float, until: Position | None = None) -> bool:
+    def _read(self, partition: _Partition, now_s: float) -> bool:
         """Reads a piece of a partition. Returns whether there were rows."""
         entry, file, watch = self._graphs.entries[partition.source], partition.file, self._watch
         watch.turn(SOURCE)
@@ -382,7 +391,7 @@ class StreamWorker:
         with self._findings, bad:
             self._findings.file = partition.own_name
             try:
-                self._take(partition, entry, file.read(now_s, until))
+                self._take(partition, entry, file.read(now_s))
             except Halted:
                 assert bad.error is not None
             self._findings.file = ""
@@ -394,13 +403,15 @@ class StreamWorker:
         if file.records + file.unreadable == before:
             if bad.error:
                 return False
-            was = partition.state
             self._has_rows |= file.has_moved  # so that a snapshot follows: the old file may be deleted
-            partition.note_empty(time.monotonic())
+            if file.is_pending:
+                return False
+            was = partition.state
+            partition.note_empty(file.clock_s())
             if self._believe_last(partition) or partition.state != was:
                 self._changed[partition.cut.name] = partition
             return False
-        future_rows, is_idle = partition.time.end_read(entry, time.monotonic(), was_idle=partition.state == "idle")
+        future_rows, is_idle = partition.time.end_read(entry, file.clock_s(), was_idle=partition.state == "idle")
         if future_rows:
             self._counters["rows_future"] += future_rows
         partition.empty_s, partition.silence_us, partition.state = 0.0, 0, "idle" if is_idle else "active"
@@ -470,21 +481,20 @@ class StreamWorker:
 
     def _read_again(self, partition: _Partition, cut: PartitionCut) -> None:
         """Reads a partition up to where it was cut before."""
-        until = msgspec.msgpack.decode(cut.position, type=Position) if cut.position else None
         partition.time.replay(cut)
         partition.history.replay(cut.skips)
-        partition.file.replay(() if cut.skips is None else cut.skips.jumps)
+        partition.file.begin_replay(cut.position, () if cut.skips is None else cut.skips.jumps)
         while partition.is_behind(cut):
-            if not self._read(partition, math.inf, until):
+            if not self._read(partition, math.inf):
                 raise MrcoreError(
                     f"the input has fewer rows on replay: {partition.own_name}: {partition.file.rows:,} of "
-                    f"{cut.rows_read:,}: start over with a new state and output"
+                    f"{cut.rows_read:,}: {partition.file.replay_advice}"
                 )
         partition.history.replay(None)
         partition.state = cut.state
         if cut.state in ("idle", "finished"):
             partition.time.times, partition.time.watermark = cut.times, cut.watermark
-        partition.file.catch_up(until, is_finished=cut.state == "finished")
+        partition.file.end_replay(is_finished=cut.state == "finished")
 
     # ---- the end of an epoch ------------------------------------------------------------------------
 

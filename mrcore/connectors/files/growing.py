@@ -1,8 +1,4 @@
-"""What a stream needs of a source: partitions that are found, and bytes that come.
-
-:mod:`mrcore.connectors.files.followed` finds files, and :mod:`mrcore.connectors.listen.source` has the spool of what
-programs send.
-"""
+"""What a reader needs of a partition of files: the lineage of a followed file, or the spool of ``listen()``."""
 
 from __future__ import annotations
 
@@ -10,8 +6,6 @@ from typing import Protocol
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from typing_extensions import Buffer
 
     from mrcore.connectors.files.identity import Position
@@ -63,31 +57,3 @@ class Growing(Protocol):
 
     def end_at(self, position: Position | None) -> None:
         """Ends where an earlier run has found that nothing comes any more."""
-
-
-class Source(Protocol):
-    """Finds partitions."""
-
-    def fileno(self) -> int:
-        """Returns a descriptor that can be read when there may be something new; -1: ask often."""
-
-    def clear(self) -> bool:
-        """Makes :meth:`fileno` wait for what happens from now on. Returns whether :meth:`look` may find something."""
-
-    def look(self, now_s: float) -> Sequence[Growing]:
-        """Returns the partitions that were found since the last call."""
-
-    def find_again(self, name: str) -> Growing:
-        """Returns a partition that an earlier run has found since the state was written down."""
-
-    def finish(self) -> None:
-        """Lets all partitions end where they end now."""
-
-    def counters(self) -> dict[str, int]:
-        """Returns what was counted since the stream was started."""
-
-    def state(self) -> bytes:
-        """Returns what the next start has to know besides positions."""
-
-    def close(self) -> None:
-        """Closes all files."""

@@ -1,0 +1,297 @@
+"""Reads partitions of Kafka with one consumer, which is in no group: the stream says what it reads, and from where."""
+
+from __future__ import annotations
+
+import collections
+import itertools
+import math
+import time
+from typing import Any
+
+from mrcore.connectors.kafka.source import request_offsets, split_name
+from mrcore.connectors.sources import Messages, ReadStatus, SourceReader
+from mrcore.errors import Unavailable
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.connectors.kafka.source import KafkaSource
+
+CONSUME_MESSAGES = 1000
+READ_MESSAGES, READ_BYTES = 8000, 1 << 20
+"""About what one read returns at most. Each read costs the stream as much as some hundred messages do."""
+QUEUED_BYTES = 300
+"""What librdkafka holds for a prefetched message, beside its bytes."""
+BUFFERED_BYTES, METADATA_BYTES = 48, 150
+"""What Python holds for one."""
+ASK_S, FRESH_S = 0.2, 1.0
+"""How often the ends of partitions are asked for, and for how long an answer holds."""
+
+_FIXED = {
+    "enable.auto.commit": False,
+    "enable.auto.offset.store": False,
+    "enable.partition.eof": True,
+    "isolation.level": "read_committed",
+    "auto.offset.reset": "error",
+}
+# The list of partitions says what has become of a topic. And no group is used.
+_IGNORED = (
+    "UNKNOWN_TOPIC_OR_PART", "UNKNOWN_TOPIC_ID", "_UNKNOWN_TOPIC", "_UNKNOWN_PARTITION", "GROUP_AUTHORIZATION_FAILED",
+)  # fmt: skip
+
+
+class _Partition:
+    """An assigned partition.
+
+    Attributes:
+        waiting: its messages that were consumed and not read, each batch with its bytes.
+        next_offset: behind these.
+        is_caught_up: the consumer has found nothing more behind them.
+        end, confirmed_s: its high watermark, and when that was asked for.
+        blocked_at: the reader's count of reads when this partition last found the buffers full.
+    """
+
+    def __init__(self, name: str, offset: int) -> None:
+        self.topic, self.number = split_name(name)
+        self.waiting = collections.deque[tuple[Messages, int]]()
+        self.size = 0
+        self.next_offset = offset
+        self.is_fetched = False
+        self.is_caught_up = False
+        self.is_out_of_range = False
+        self.end = math.inf
+        self.confirmed_s = 0.0
+        self.blocked_at = -1
+
+
+class KafkaReader(SourceReader):
+    """See :class:`mrcore.SourceReader`.
+
+    The consumer delivers the messages of all partitions in one queue, and the stream reads the partition that is most
+    behind in time. So messages wait in a buffer for each partition. Half of the memory is for these buffers, and half
+    for the consumer. A partition that is far ahead is not fetched until its buffer is empty. That discards what was
+    prefetched of it, so it is avoided as long as the stream reads from the full buffers.
+
+    The consumer says that a partition has ended only once, and then stays silent, just as it does in an outage. It also
+    says so in front of another producer's open transaction. So the end is confirmed by asking for the high watermark.
+    """
+
+    def __init__(self, source: KafkaSource, memory: int) -> None:
+        fetch_bytes = max(1 << 20, memory // 32)
+        defaults = {
+            "group.id": source.group or "mrcore",
+            "check.crcs": True,
+            "fetch.queue.backoff.ms": 10,
+            "fetch.wait.max.ms": 100,  # a partition that is assigned meanwhile waits for the fetch that is under way
+            "fetch.max.bytes": fetch_bytes,
+            "message.max.bytes": 1 << 20,  # it must not exceed the former, and limits no message that is read
+            "queued.min.messages": max(CONSUME_MESSAGES, memory // 4 // QUEUED_BYTES),
+            "queued.max.messages.kbytes": max(1024, memory // 8 >> 10),
+        }
+        self._source = source
+        self._consumer = source.brokers.open("Consumer", defaults, _FIXED)
+        self._admin = source.brokers.open("AdminClient", {}, {})
+        self._partitions: dict[str, _Partition] = {}
+        self._room = memory // 2
+        self._ahead_bytes = 4 * fetch_bytes  # a single response may bring half as much
+        self._message_bytes = BUFFERED_BYTES + METADATA_BYTES * source.has_metadata
+        self._size = 0
+        self._reads = 0
+        self._asked: dict[str, Any] = {}  # futures of high watermarks
+        self._asked_s = -math.inf
+
+    def assign(self, partition: str, offset: int) -> None:
+        if (before := self._partitions.get(partition)) is not None:
+            self._stop_fetching(before)
+            self._size -= before.size
+        self._asked.pop(partition, None)
+        self._partitions[partition] = _Partition(partition, offset)
+        self._fetch(self._partitions[partition])
+
+    def _fetch(self, partition: _Partition) -> None:
+        wanted = self._consumer.kafka.TopicPartition(partition.topic, partition.number, partition.next_offset)
+        with self._consumer.errors(f"reading topic {partition.topic}"):
+            self._consumer.raw.incremental_assign([wanted])
+        partition.is_fetched = True
+
+    def _stop_fetching(self, partition: _Partition) -> None:
+        """Unlike ``pause``, this leaves the offset at which fetching goes on to us."""
+        if partition.is_fetched:
+            unwanted = self._consumer.kafka.TopicPartition(partition.topic, partition.number)
+            self._consumer.raw.incremental_unassign([unwanted])
+            partition.is_fetched = False
+            partition.is_caught_up = False
+
+    def read(self, partition: str) -> Messages | ReadStatus:
+        own = self._partitions[partition]
+        if not own.waiting and own.is_out_of_range:
+            return ReadStatus.OUT_OF_RANGE
+        if not own.waiting and not own.is_fetched:
+            self._fetch(own)
+        wanted_bytes = min(READ_BYTES, READ_MESSAGES * 2 * self._message_bytes)
+        while own.is_fetched and own.size < wanted_bytes and self._has_room(own):
+            if not self._consume() or own.is_caught_up:
+                break
+        if own.waiting:
+            return self._take(own)
+        self._confirm_ends()
+        is_at_end = own.next_offset == own.end or (own.next_offset > own.end and own.is_caught_up)
+        return ReadStatus.AT_END if is_at_end and self.confirmation_age(partition) <= FRESH_S else ReadStatus.PENDING
+
+    def confirmation_age(self, partition: str) -> float:
+        return time.monotonic() - self._partitions[partition].confirmed_s
+
+    def close(self) -> None:
+        self._consumer.raw.close()
+        self._partitions = {}
+        del self._admin
+
+    # ---- buffers
+
+    def _has_room(self, own: _Partition) -> bool:
+        """Whether to consume more for a partition. It may stop the fetching of others for that."""
+        if self._size < self._room:
+            return True
+        if own.waiting:
+            return False
+        is_stuck = own.blocked_at == self._reads  # as in a replay, nobody reads the others
+        own.blocked_at = self._reads
+        share = self._room // len(self._partitions)
+        for other in self._partitions.values():
+            if other.size >= (share if is_stuck else max(1.5 * share, self._ahead_bytes)):
+                self._stop_fetching(other)
+        fetched = sum([other.size for other in self._partitions.values() if other.is_fetched])
+        return is_stuck or fetched < self._room // 2
+
+    def _take(self, own: _Partition) -> Messages:
+        batches = []
+        size = 0
+        while own.waiting and size < READ_BYTES:
+            messages, batch_size = own.waiting.popleft()
+            batches.append(messages)
+            size += batch_size
+        own.size -= size
+        self._size -= size
+        self._reads += 1
+        return _joined(batches)._replace(is_last=own.is_caught_up and not own.waiting)
+
+    def _consume(self) -> bool:
+        """Moves what the consumer has into the buffers. Returns whether it may have more."""
+        with self._consumer.errors(f"reading {self._source.name}"):
+            consumed = self._consumer.raw.consume(CONSUME_MESSAGES, 0)
+        if not consumed:
+            return False
+        kind = type(consumed[0])
+        start = 0
+        errors = list(map(kind.error, consumed))
+        if any(errors):
+            for at in [at for at, error in enumerate(errors) if error is not None]:
+                self._sort(consumed[start:at])
+                self._take_event(consumed[at])
+                start = at + 1
+        self._sort(consumed[start:] if start else consumed)
+        return len(consumed) == CONSUME_MESSAGES
+
+    def _sort(self, messages: list[Any]) -> None:
+        """Adds messages to the buffers of their partitions. They come in long runs."""
+        if not messages:
+            return
+        kind = type(messages[0])
+        places: list[Any] = list(map(kind.partition, messages))
+        if len(self._source.topics) > 1:
+            places = list(zip(map(kind.topic, messages), places, strict=True))
+        if places.count(places[0]) == len(places):
+            self._add(messages)
+            return
+        start = 0
+        for _, run in itertools.groupby(places):
+            stop = start + len(list(run))
+            self._add(messages[start:stop])
+            start = stop
+
+    def _add(self, messages: list[Any]) -> None:
+        kind = type(messages[0])
+        own = self._partitions[f"{messages[0].topic()}/{messages[0].partition()}"]
+        first = messages[0].offset()
+        end = messages[-1].offset() + 1
+        offsets = range(first, end) if end - first == len(messages) else list(map(kind.offset, messages))
+        values = list(map(kind.value, messages))
+        size = sum(map(len, filter(None, values))) + self._message_bytes * len(values)
+        metadata = _metadata_of(messages, offsets) if self._source.has_metadata else {}
+        own.waiting.append((Messages(values, offsets, end, metadata), size))
+        own.size += size
+        self._size += size
+        own.next_offset = end
+        own.is_caught_up = False
+
+    def _take_event(self, event: Any) -> None:
+        error = event.error()
+        own = self._partitions.get(f"{event.topic()}/{event.partition()}")
+        if own is not None and error.name() == "_PARTITION_EOF":
+            own.is_caught_up = True
+            if event.offset() > own.next_offset:  # markers of transactions, and aborted messages, have offsets
+                own.next_offset = event.offset()
+                own.waiting.append((Messages([], [], own.next_offset), 0))
+        elif own is not None and error.name() in ("_AUTO_OFFSET_RESET", "OFFSET_OUT_OF_RANGE", "_LOG_TRUNCATION"):
+            own.is_out_of_range = True
+        elif error.name() not in _IGNORED:
+            place = self._source.name if own is None else f"{own.topic}/{own.number} at offset {own.next_offset}"
+            failure = self._consumer.error_of(error, f"reading {place}")
+            if not isinstance(failure, Unavailable):  # else the consumer tries again
+                raise failure
+
+    # ---- the ends of partitions
+
+    def _confirm_ends(self) -> None:
+        """Takes the answers to the last request for the high watermarks, and makes the next one."""
+        if self._asked:
+            if not all(future.done() for future in self._asked.values()):
+                return
+            for name, future in self._asked.items():
+                if future.exception() is None:
+                    self._partitions[name].end = future.result().offset
+                    self._partitions[name].confirmed_s = self._asked_s
+            self._asked = {}
+            self._admin.raw.poll(0)  # else its reports of failed connections would pile up
+        if time.monotonic() - self._asked_s >= ASK_S:
+            self._asked_s = time.monotonic()
+            self._asked = request_offsets(
+                self._admin, list(self._partitions), self._admin.kafka.admin.OffsetSpec.latest()
+            )
+
+
+def _metadata_of(messages: list[Any], offsets: Sequence[int]) -> dict[str, Sequence[Any]]:
+    import numpy
+
+    kind = type(messages[0])
+    stamps = numpy.array([stamp for _, stamp in map(kind.timestamp, messages)], "int64")
+    has_time = (stamps >= 0) & (stamps < 253_402_300_800_000)  # the year 10000
+    return {
+        "key": list(map(kind.key, messages)),
+        "timestamp": numpy.where(has_time, stamps.astype("datetime64[ms]"), numpy.datetime64("NaT")).tolist(),
+        "partition": [messages[0].partition()] * len(messages),
+        "offset": offsets,
+        "topic": [messages[0].topic()] * len(messages),
+    }
+
+
+def _joined(batches: Sequence[Messages]) -> Messages:
+    """Returns consecutive batches as one."""
+    filled = [batch for batch in batches if batch.values]
+    next_offset = batches[-1].next_offset
+    if len(filled) <= 1:
+        return (filled or batches)[0]._replace(next_offset=next_offset)
+    values = _concatenated([batch.values for batch in filled])
+    offsets: Sequence[int] = range(filled[0].offsets[0], filled[-1].offsets[-1] + 1)
+    if len(offsets) != len(values):
+        offsets = _concatenated([batch.offsets for batch in filled])
+    metadata = {name: _concatenated([batch.metadata[name] for batch in filled]) for name in filled[0].metadata}
+    return Messages(values, offsets, next_offset, metadata)
+
+
+def _concatenated(parts: Sequence[Sequence[Any]]) -> list[Any]:
+    whole: list[Any] = []
+    for part in parts:
+        whole += part
+    return whole

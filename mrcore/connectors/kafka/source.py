@@ -1,0 +1,161 @@
+"""Kafka topics as a :class:`mrcore.StreamSource`. Partitions are called ``TOPIC/NUMBER``, and have their topic's ID."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.connectors.sources import SourcePartition, StreamSource
+from mrcore.errors import InputError, MrcoreError, Unavailable, did_you_mean
+from mrcore.notes import note
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from mrcore.connectors.kafka.clients import Brokers, Client
+    from mrcore.connectors.sources import SourceReader
+
+METADATA = {"key": "string", "timestamp": "timestamp", "partition": "int", "offset": "int"}
+
+
+def split_name(name: str) -> tuple[str, int]:
+    """Returns the topic and the number of a partition."""
+    topic, _, number = name.rpartition("/")
+    return topic, int(number)
+
+
+def request_offsets(admin: Client, names: Sequence[str], which: Any) -> dict[str, Any]:
+    """Asks for an offset of each partition, and returns the futures. The latest is the high watermark."""
+    kafka = admin.kafka
+    wanted = {kafka.TopicPartition(*split_name(name)): which for name in names}
+    futures = admin.raw.list_offsets(
+        wanted, isolation_level=kafka.IsolationLevel.READ_UNCOMMITTED, request_timeout=admin.timeout_s
+    )
+    return {f"{partition.topic}/{partition.partition}": future for partition, future in futures.items()}
+
+
+class KafkaSource(StreamSource):
+    """The arguments are those of :func:`mrcore.read_kafka`.
+
+    Args:
+        start: ``earliest``, ``latest``, or milliseconds since 1970.
+        has_metadata: whether messages come with their ``metadata_columns``.
+    """
+
+    reader_name = "read_kafka"
+
+    def __init__(
+        self, brokers: Brokers, topics: Sequence[str], *, numbers: Sequence[int] | None = None,
+        start: str | int = "earliest", group: str | None = None, has_metadata: bool = False,
+    ) -> None:  # fmt: skip
+        self.brokers = brokers
+        self.topics = tuple(topics)
+        self.numbers = numbers
+        self.start = start
+        self.group = group
+        self.has_metadata = has_metadata
+        self.name = ",".join(topics)
+        self.metadata_columns = METADATA | ({"topic": "string"} if len(topics) > 1 else {})
+        self._admin: Client | None = None
+        self._has_told_refusal = False
+
+    def __getstate__(self) -> dict[str, Any]:
+        return vars(self) | {"_admin": None}
+
+    @property
+    def prefix(self) -> str:
+        return "kafka://"
+
+    @property
+    def inputs(self) -> Sequence[str]:
+        if self.numbers is None:
+            return [f"kafka://{topic}" for topic in self.topics]
+        return [f"kafka://{topic}/{number}" for topic in self.topics for number in self.numbers]
+
+    def _client(self) -> Client:
+        admin = self._admin = self._admin or self.brokers.open("AdminClient", {}, {})
+        return admin
+
+    def partitions(self) -> Sequence[SourcePartition]:
+        admin = self._client()
+        log_ids = self._log_ids(admin)
+        names = list(log_ids)
+        spec = admin.kafka.admin.OffsetSpec
+        with admin.errors(f"listing the offsets of {self.name}"):
+            try:
+                # In this order, a first offset is never behind the end.
+                firsts = _offsets(admin, names, spec.earliest())
+                timed = _offsets(admin, names, spec.for_timestamp(self.start)) if isinstance(self.start, int) else {}
+                ends = _offsets(admin, names, spec.latest())
+            except admin.kafka.KafkaException as error:
+                if error.args[0].name().lstrip("_").startswith("UNKNOWN_"):  # the next call finds out
+                    raise Unavailable(f"{self.name} is being created or deleted: {admin.address}: try again") from None
+                raise
+        starts = {name: timed[name] if timed.get(name, -1) >= 0 else ends[name] for name in names}
+        starts = firsts if self.start == "earliest" else starts
+        return [
+            SourcePartition(name, min(firsts[name], ends[name]), ends[name], starts[name], log_ids[name])
+            for name in names
+        ]
+
+    def _log_ids(self, admin: Client) -> dict[str, str]:
+        """Returns the ID of the topic of each partition."""
+        futures = admin.raw.describe_topics(
+            admin.kafka.TopicCollection(list(self.topics)), request_timeout=admin.timeout_s
+        )
+        found = {}
+        for topic in self.topics:
+            with admin.errors(f"looking for topic {topic}"):
+                try:
+                    description = futures[topic].result()
+                except admin.kafka.KafkaException as error:
+                    if error.args[0].name() != "UNKNOWN_TOPIC_OR_PART":
+                        raise
+                    others = [name for name in admin.raw.list_topics(timeout=admin.timeout_s).topics if name != topic]
+                    remedy = did_you_mean(topic, others, "create it, or check the name and the address")
+                    raise InputError(f"no such topic: {topic} at {admin.address}{remedy}") from None
+            count = len(description.partitions)
+            numbers = range(count) if self.numbers is None else self.numbers
+            if max(numbers, default=0) >= count:
+                raise InputError(
+                    f"no partition {max(numbers)}: topic {topic} at {admin.address} has {count}: choose from 0 to "
+                    f"{count - 1}"
+                )
+            found |= {f"{topic}/{number}": str(description.topic_id) for number in numbers}
+        return found
+
+    def open_reader(self, memory: int) -> SourceReader:
+        from mrcore.connectors.kafka.reader import KafkaReader
+
+        return KafkaReader(self, memory)
+
+    def checkpointed(self, offsets: Mapping[str, int]) -> None:
+        """Commits the offsets for lag monitors. The stream itself never reads them, so a refusal does not end it."""
+        if self.group is None or not offsets:
+            return
+        admin = self._client()
+        kafka = admin.kafka
+        partitions = [kafka.TopicPartition(*split_name(name), offset) for name, offset in offsets.items()]
+        request = [kafka.ConsumerGroupTopicPartitions(self.group, partitions)]
+        try:
+            with admin.errors(f"committing the offsets of group {self.group}"):
+                done = admin.raw.alter_consumer_group_offsets(request, request_timeout=admin.timeout_s)[
+                    self.group
+                ].result()
+                if refused := next((one.error for one in done.topic_partitions if one.error), None):
+                    raise kafka.KafkaException(refused)
+        except Unavailable:
+            raise
+        except MrcoreError as error:
+            if not self._has_told_refusal:
+                note(
+                    f"lag monitors will not see this stream: {error}. A group that other consumers use takes no offsets"
+                )
+            self._has_told_refusal = True
+
+    def close(self) -> None:
+        self._admin = None
+
+
+def _offsets(admin: Client, names: Sequence[str], which: Any) -> dict[str, int]:
+    return {name: future.result().offset for name, future in request_offsets(admin, names, which).items()}

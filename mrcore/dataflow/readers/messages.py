@@ -1,0 +1,132 @@
+"""The readers of messages: from Kafka, and from any :class:`mrcore.StreamSource`."""
+
+from __future__ import annotations
+
+import datetime
+from typing import Any
+
+from mrcore.dataflow.arguments import function_of, whole_number
+from mrcore.errors import UsageError, did_you_mean
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping, Sequence
+
+    from mrcore.connectors.sources import StreamSource
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.readers.sources import Schema
+
+FORMATS = ("jsonl", "csv", "text")
+
+
+def read_kafka(
+    brokers: str | Sequence[str], topic: str | Sequence[str], *, format: str = "jsonl",  # noqa: A002  as users call it
+    schema: Schema | None = None, types: Mapping[str, str | type] | None = None, follow: bool = False,
+    start: str | datetime.datetime = "earliest", partitions: Iterable[int] | None = None, metadata: bool | str = False,
+    decode: Callable[[bytes], dict[str, Any]] | None = None, delimiter: str = ",", group: str | None = None,
+    config: Mapping[str, Any] | None = None,
+) -> Dataset[dict[str, Any]]:  # fmt: skip
+    """Returns a dataset of the messages of a Kafka topic: one row for each. It needs the extra ``kafka``.
+
+    >>> clicks = mr.read_kafka("broker:9092", "clicks", follow=True)  # doctest: +SKIP
+
+    Only committed messages are read. Tombstones are skipped and counted. A stream keeps its offsets in its own state,
+    and finds new partitions within seconds. If messages expire before they are read, or the topic is created again, it
+    fails, unless it has ``on_gap="skip"``. It waits out an outage, during which no partition becomes idle.
+
+    Args:
+        brokers: ``host:port``, or a list of these.
+        topic: its name, or a list of topics with the same columns.
+        format: ``jsonl``, a JSON object; ``csv``, one row without a header; or ``text``, for one column ``value``.
+        schema: the columns, as for :func:`mrcore.read_csv`; CSV needs it. By default they are inferred from about
+            2,000 messages, and a stream keeps them in its state.
+        types: types by column, overriding inference, as for :func:`mrcore.read_jsonl`.
+        follow: read without end, as a stream. By default a job reads the messages that are there when it starts.
+        start: where a job or a new stream begins: ``earliest``, ``latest``, or at a time, which is UTC unless it has
+            a zone. A stream that resumes ignores it, and reads partitions that were added later from their beginning.
+        partitions: the numbers of those to read; by default all. Several streams can divide a topic this way.
+        metadata: add the columns ``key``, ``timestamp``, ``partition`` and ``offset``, and ``topic`` if there are
+            several. A string is a prefix for these names. The key is text, unless ``types`` makes it ``binary``.
+        decode: returns a dict for the bytes of a message, in any other format, such as Protobuf. If it raises, the
+            message is malformed; but after :class:`mrcore.Unavailable` or a connection error it is called again.
+        delimiter: of CSV.
+        group: a consumer group under which a stream commits its offsets at each checkpoint, only for lag monitors.
+        config: settings of librdkafka, such as ``security.protocol`` and ``sasl.password``. They override those in
+            the file that the variable ``MRCORE_KAFKA_CONFIG`` names, and are never stored.
+
+    Raises:
+        UsageError: an argument is invalid, or confluent-kafka is missing.
+        InputError: the topic does not exist.
+        AuthenticationError: the broker refuses the login.
+        Unavailable: no broker answers within ten seconds.
+    """
+    from mrcore.connectors.kafka.clients import Brokers, checked_topic, confluent
+    from mrcore.connectors.kafka.source import KafkaSource
+
+    names = [topic] if isinstance(topic, str) or not hasattr(topic, "__iter__") else list(topic)
+    topics = list(dict.fromkeys(map(checked_topic, names or [topic])))
+    if group is not None and (not isinstance(group, str) or not group):
+        raise UsageError(f"group={group!r}: write the name of a consumer group")
+    source = KafkaSource(
+        Brokers(brokers, config), topics, numbers=_numbers_of(partitions), start=_start_of(start), group=group,
+        has_metadata=bool(metadata),
+    )  # fmt: skip
+    confluent()
+    return read_source(
+        source, format=format, schema=schema, types=types, follow=follow, metadata=metadata, decode=decode,
+        delimiter=delimiter,
+    )  # fmt: skip
+
+
+def _numbers_of(partitions: Iterable[int] | None) -> list[int] | None:
+    if partitions is None:
+        return None
+    given = list(partitions) if hasattr(partitions, "__iter__") else [partitions]
+    if not given:
+        raise UsageError("partitions= is empty: name at least one, or remove it to read all")
+    return sorted({whole_number(number, 0, "partitions") for number in given})
+
+
+def _start_of(start: object) -> str | int:
+    """Returns ``earliest``, ``latest``, or milliseconds since 1970."""
+    if isinstance(start, str) and start in ("earliest", "latest"):
+        return start
+    try:
+        moment = start if isinstance(start, datetime.datetime) else datetime.datetime.fromisoformat(str(start))
+    except ValueError:
+        raise UsageError(f"start={start!r}: write 'earliest', 'latest', or a time such as '2026-01-31T12:00'") from None
+    moment = moment if moment.tzinfo else moment.replace(tzinfo=datetime.UTC)
+    return max(0, -(-round(1e6 * moment.timestamp()) // 1000))
+
+
+def read_source(
+    source: StreamSource, *, format: str = "jsonl", schema: Schema | None = None,  # noqa: A002  as users call it
+    types: Mapping[str, str | type] | None = None, follow: bool = False, metadata: bool | str = False,
+    decode: Callable[[bytes], dict[str, Any]] | None = None, delimiter: str = ",",
+) -> Dataset[dict[str, Any]]:  # fmt: skip
+    """Returns a dataset of the messages of your own :class:`mrcore.StreamSource`: one row for each.
+
+    The other arguments are those of :func:`mrcore.read_kafka`. ``metadata`` adds the source's ``metadata_columns``.
+
+    Raises:
+        UsageError: an argument is invalid.
+    """
+    from mrcore.connectors.sources import StreamSource
+    from mrcore.dataflow.readers.message_tables import MessageTable
+
+    if not isinstance(source, StreamSource):
+        raise UsageError(f"read_source() needs an instance of a subclass of mr.StreamSource, got {source!r}")
+    if not isinstance(source.name, str) or not source.name or not source.name.isprintable():
+        raise UsageError(f"{type(source).__name__} has the name {source.name!r}: set its attribute name to some text")
+    format_name = "jsonl" if format == "json" else format
+    if format_name not in FORMATS:
+        remedy = did_you_mean(str(format), FORMATS, "write 'jsonl', 'csv' or 'text', or pass a function as decode=")
+        raise UsageError(f"format={format!r}{remedy}")
+    if decode is not None and format_name != "jsonl":
+        raise UsageError(f"decode= takes the place of format={format!r}: remove one of them")
+    if not isinstance(metadata, bool | str):
+        raise UsageError(f"metadata={metadata!r}: write True, or a prefix for the names of its columns")
+    if metadata and not source.metadata_columns:
+        raise UsageError(f"{type(source).__name__} has no metadata_columns: remove metadata=")
+    function = None if decode is None else function_of("decode", decode)
+    return MessageTable(source, format_name, function, metadata, delimiter).dataset(schema, types, follow=follow)

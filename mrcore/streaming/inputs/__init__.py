@@ -1,0 +1,1 @@
+"""Followed files and ``listen()`` as sources of streams; see :class:`mrcore.StreamSource`."""

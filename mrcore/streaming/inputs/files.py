@@ -1,0 +1,122 @@
+"""Followed files as a source. Their partitions are lineages, and positions name inodes instead of offsets."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from mrcore.connectors.files.delegation import FilesProxy, IsFree, LineageDelegator
+from mrcore.connectors.files.identity import Position
+from mrcore.connectors.files.wake_up import WakeUp
+from mrcore.connectors.partitions import PartitionEnumerator, PartitionOpener
+from mrcore.connectors.sources import StreamSource
+from mrcore.streaming.worker.reading import reading_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.connectors.files.cut import Cut
+    from mrcore.connectors.files.followed import Followed
+    from mrcore.connectors.files.lineage import Lineage
+    from mrcore.connectors.partitions import EnumeratorPlace, PartitionReader, WorkerPlace
+    from mrcore.storage.epochs.epoch_records import FutureRows
+
+
+class FileSource(StreamSource):
+    """Files that grow; the arguments are those of :class:`mrcore.connectors.files.followed.Followed`."""
+
+    is_local = True
+
+    def __init__(self, paths: tuple[str | bytes, ...], **options: Any) -> None:
+        self._paths = paths
+        self._options = options
+
+    def __reduce__(self) -> tuple[type[FileSource], tuple[tuple[()]]]:
+        return FileSource, ((),)  # a worker gets all that it needs with each lineage
+
+    def open_enumerator(self, place: EnumeratorPlace) -> PartitionEnumerator:
+        from mrcore.connectors.files.followed import Followed
+
+        return _FileEnumerator(Followed(self._paths, on_gap=place.on_gap, state=place.state, **self._options))
+
+    def open_partitions(self, place: WorkerPlace) -> PartitionOpener:
+        return FileOpener(place)
+
+
+class _FileEnumerator(PartitionEnumerator):
+    def __init__(self, followed: Followed) -> None:
+        self._followed = followed
+        self._delegator = LineageDelegator(followed.files)
+        self._found: dict[str, Lineage] = {}  # that no worker has yet
+
+    def fileno(self) -> int:
+        return self._followed.fileno()
+
+    def clear(self) -> bool:
+        return self._followed.clear()
+
+    def look(self, now_s: float) -> Sequence[str]:
+        self._found |= {lineage.name: lineage for lineage in self._followed.look(now_s)}
+        return list(self._found)
+
+    def hand_over(self, name: str, send: Callable[[Any], None], *, is_remote: bool) -> Lineage | bytes:
+        lineage = self._found.pop(name, None) or self._followed.find_again(name)
+        return self._delegator.delegate(lineage, send) if is_remote else lineage
+
+    def take(self, worker: int, note: Any) -> bool:
+        return self._delegator.take(worker, note)
+
+    def finish(self) -> None:
+        self._followed.finish()
+
+    def counters(self) -> dict[str, int]:
+        return self._followed.counters()
+
+    def cut(self, epoch: int, positions: Sequence[tuple[str, bytes]], future: Sequence[FutureRows]) -> Cut:
+        from mrcore.connectors.files.cut import cut_of
+
+        return cut_of(epoch, self._followed.complete(), positions, future)
+
+    def wants_snapshot(self) -> bool:
+        return self._followed.wants_snapshot()
+
+    def state(self) -> bytes:
+        return self._followed.state()
+
+    def close(self) -> None:
+        self._followed.close()
+
+
+class FileOpener(PartitionOpener):
+    """Opens a :class:`mrcore.connectors.files.growing.Growing`, or a lineage that another process has delegated."""
+
+    def __init__(self, place: WorkerPlace) -> None:
+        self._open = reading_of(place.rows, place.memory)
+        self._wake_up = WakeUp() if place.is_remote else None
+        self._proxy = None
+        if self._wake_up is not None:
+            self._proxy = FilesProxy(lambda note: place.tell(note, isinstance(note, IsFree)), self._wake_up)
+
+    def open(self, handle: Any, position: bytes, records: int, *, is_first_cut: bool) -> PartitionReader[Any]:
+        start = msgspec.msgpack.decode(position, type=Position) if position else None
+        if start is not None and is_first_cut:  # somebody may have renamed the file since
+            start = start.began
+        return self._open(handle if self._proxy is None else self._proxy.receive(handle), start, records)
+
+    def hear(self, message: bytes) -> None:
+        """Has the lineage of a path end where its files end now."""
+        assert self._proxy is not None
+        self._proxy.finish(message)
+
+    def fileno(self) -> int:
+        return -1 if self._wake_up is None else self._wake_up.fd
+
+    def clear(self) -> None:
+        if self._wake_up is not None:
+            self._wake_up.take()
+
+    def rest(self) -> None:
+        if self._proxy is not None:  # else copies of files that were read would count as new
+            self._proxy.tell_reached()
