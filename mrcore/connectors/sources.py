@@ -134,6 +134,10 @@ class StreamSource:
         """
         raise NotImplementedError
 
+    def stable_ends(self) -> Mapping[str, int]:
+        """Returns, by partition, the offset before which no transaction is open. A batch job reads up to there."""
+        return {}
+
     def checkpointed(self, offsets: Mapping[str, int]) -> None:
         """Is told, by partition, the offsets before which the stream will never read again. Not every one is told."""
 

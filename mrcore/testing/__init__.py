@@ -4,6 +4,7 @@ from __future__ import annotations
 
 _DEFINED_IN = {
     "SinkContract": "mrcore.testing.sink_contract",
+    "SourceContract": "mrcore.testing.source_contract",
     **dict.fromkeys(("ReadOnlyStoreContract", "StoreContract"), "mrcore.testing.store_contract"),
     **dict.fromkeys(("StreamDriver", "stream_source"), "mrcore.testing.stream_driver"),
 }
@@ -12,6 +13,7 @@ __all__ = sorted(_DEFINED_IN)
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.testing.sink_contract import SinkContract as SinkContract
+    from mrcore.testing.source_contract import SourceContract as SourceContract
     from mrcore.testing.store_contract import ReadOnlyStoreContract as ReadOnlyStoreContract
     from mrcore.testing.store_contract import StoreContract as StoreContract
     from mrcore.testing.stream_driver import StreamDriver as StreamDriver

@@ -18,11 +18,11 @@ class LogSource(mr.StreamSource):
     """
 
     name = "logs"
-    metadata_columns = {"offset": "int", "partition": "string"}
 
     def __init__(self, folder, *, batch=100, pending_reads=0, start="earliest"):
         self.folder = Path(folder)
         self.folder.mkdir(exist_ok=True)
+        self.metadata_columns = {"offset": "int", "partition": "string"}
         self.batch = batch
         self.pending_reads = pending_reads
         self.start = start
@@ -45,6 +45,8 @@ class LogSource(mr.StreamSource):
     def check_up(self):
         if (self.folder / "down").exists():
             raise mr.Unavailable("the logs are down")
+        if (self.folder / "broken").exists():
+            raise RuntimeError("broken")
 
     def load(self, partition):
         head, *entries = (self.folder / f"{partition}.log").read_bytes().split(b"\n")[:-1]

@@ -254,18 +254,40 @@ def _wait_until_writable(launcher: Launcher, server: Server) -> None:
     server.delete("probe")
 
 
-@contextlib.contextmanager
-def minio() -> Iterator[S3]:
-    """MinIO, which honours conditional writes."""
-    with contextlib.ExitStack() as stack:
-        launcher = Launcher(stack)
+class Minio(S3):
+    """MinIO, which a test may restart."""
+
+    def __init__(self, launcher: Launcher) -> None:
+        super().__init__(launcher.port)
+        self._launcher = launcher
+
+    def start(self) -> None:
+        launcher = self._launcher
         launcher.start(
             [installed("conda/bin/minio"), "server", "--quiet", "--address", launcher.address, launcher.data],
             MINIO_ROOT_USER=KEY_ID, MINIO_ROOT_PASSWORD=SECRET, MINIO_UPDATE="off", MINIO_BROWSER="off",
             MINIO_CALLHOME_ENABLE="off",
         )  # fmt: skip
-        server = S3(launcher.port)
+        launcher.wait_until(self.client.list_buckets)
+
+    @contextlib.contextmanager
+    def stopped(self) -> Iterator[None]:
+        """Kills the server, and starts it again behind the block."""
+        self._launcher.stop()
+        try:
+            yield
+        finally:
+            self.start()
+
+
+@contextlib.contextmanager
+def minio() -> Iterator[Minio]:
+    """MinIO, which honours conditional writes."""
+    with contextlib.ExitStack() as stack:
+        launcher = Launcher(stack)
+        server = Minio(launcher)
         stack.callback(server.client.close)
+        server.start()
         launcher.wait_until(lambda: server.client.create_bucket(Bucket=BUCKET))
         _wait_until_writable(launcher, server)
         yield server

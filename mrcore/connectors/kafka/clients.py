@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 
 CONFIG_VARIABLE = "MRCORE_KAFKA_CONFIG"
 """Names a file of settings for all clients of this machine. Those of ``config=`` take precedence."""
+REGISTRY_PREFIXES = ("schema.registry.", "basic.auth.", "bearer.auth.")
+"""Of the settings in that file which are for a schema registry."""
 REQUEST_S = 2.0
 """How long the first attempt of a request may take. Attempts are short, so that a stop is noticed."""
 REQUEST_MAX_S = 30.0
@@ -116,6 +118,12 @@ class Brokers:
     def __repr__(self) -> str:
         return f"Brokers({self.address!r})"
 
+    def check(self, fixed: Mapping[str, Any]) -> None:
+        """Raises UsageError if the user's settings conflict with those on which correctness depends."""
+        for name, value in fixed.items():
+            if str(self.config.get(name, value)).lower() != str(value).lower():
+                raise UsageError(f"config= cannot change Kafka's setting {name}, which mrcore depends on: remove it")
+
     def open(self, kind: str, defaults: Mapping[str, Any], fixed: Mapping[str, Any]) -> Client:
         """Returns a new client, which connects in the background.
 
@@ -127,12 +135,10 @@ class Brokers:
         Raises:
             UsageError: a setting is invalid, or conflicts with a fixed one.
         """
-        for name, value in fixed.items():
-            if str(self.config.get(name, value)).lower() != str(value).lower():
-                raise UsageError(f"config= cannot change Kafka's setting {name}, which mrcore depends on: remove it")
+        self.check(fixed)
         # A file is shared with other programs, so its values for fixed settings are ignored.
         of_file = read_settings(path) if (path := os.environ.get(CONFIG_VARIABLE)) else {}
-        own = of_file | self.config
+        own = {name: value for name, value in of_file.items() if not name.startswith(REGISTRY_PREFIXES)} | self.config
         shows_log = {"log_level": 7} if "debug" in own else {}
         settings = {**_DEFAULTS, **shows_log, **defaults, **own, **fixed, "bootstrap.servers": self.address}
         return Client(kind, settings)

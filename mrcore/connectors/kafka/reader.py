@@ -8,7 +8,7 @@ import math
 import time
 from typing import Any
 
-from mrcore.connectors.kafka.source import request_offsets, split_name
+from mrcore.connectors.kafka.source import CONSUMER_SETTINGS, request_offsets, split_name
 from mrcore.connectors.sources import Messages, ReadStatus, SourceReader
 from mrcore.errors import Unavailable
 
@@ -28,13 +28,6 @@ BUFFERED_BYTES, METADATA_BYTES = 48, 150
 ASK_S, FRESH_S = 0.2, 1.0
 """How often the ends of partitions are asked for, and for how long an answer holds."""
 
-_FIXED = {
-    "enable.auto.commit": False,
-    "enable.auto.offset.store": False,
-    "enable.partition.eof": True,
-    "isolation.level": "read_committed",
-    "auto.offset.reset": "error",
-}
 # The list of partitions says what has become of a topic. And no group is used.
 _IGNORED = (
     "UNKNOWN_TOPIC_OR_PART", "UNKNOWN_TOPIC_ID", "_UNKNOWN_TOPIC", "_UNKNOWN_PARTITION", "GROUP_AUTHORIZATION_FAILED",
@@ -90,7 +83,7 @@ class KafkaReader(SourceReader):
             "queued.max.messages.kbytes": max(1024, memory // 8 >> 10),
         }
         self._source = source
-        self._consumer = source.brokers.open("Consumer", defaults, _FIXED)
+        self._consumer = source.brokers.open("Consumer", defaults, CONSUMER_SETTINGS)
         self._admin = source.brokers.open("AdminClient", {}, {})
         self._partitions: dict[str, _Partition] = {}
         self._room = memory // 2

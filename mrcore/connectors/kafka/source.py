@@ -16,6 +16,14 @@ if TYPE_CHECKING:
     from mrcore.connectors.sources import SourceReader
 
 METADATA = {"key": "string", "timestamp": "timestamp", "partition": "int", "offset": "int"}
+CONSUMER_SETTINGS = {
+    "enable.auto.commit": False,
+    "enable.auto.offset.store": False,
+    "enable.partition.eof": True,
+    "isolation.level": "read_committed",
+    "auto.offset.reset": "error",
+}
+"""Those that the user cannot change."""
 
 
 def split_name(name: str) -> tuple[str, int]:
@@ -24,12 +32,14 @@ def split_name(name: str) -> tuple[str, int]:
     return topic, int(number)
 
 
-def request_offsets(admin: Client, names: Sequence[str], which: Any) -> dict[str, Any]:
-    """Asks for an offset of each partition, and returns the futures. The latest is the high watermark."""
+def request_offsets(
+    admin: Client, names: Sequence[str], which: Any, isolation: str = "READ_UNCOMMITTED"
+) -> dict[str, Any]:
+    """Asks for an offset of each partition, and returns the futures. By default the latest is the high watermark."""
     kafka = admin.kafka
     wanted = {kafka.TopicPartition(*split_name(name)): which for name in names}
     futures = admin.raw.list_offsets(
-        wanted, isolation_level=kafka.IsolationLevel.READ_UNCOMMITTED, request_timeout=admin.timeout_s
+        wanted, isolation_level=kafka.IsolationLevel[isolation], request_timeout=admin.timeout_s
     )
     return {f"{partition.topic}/{partition.partition}": future for partition, future in futures.items()}
 
@@ -48,6 +58,7 @@ class KafkaSource(StreamSource):
         self, brokers: Brokers, topics: Sequence[str], *, numbers: Sequence[int] | None = None,
         start: str | int = "earliest", group: str | None = None, has_metadata: bool = False,
     ) -> None:  # fmt: skip
+        brokers.check(CONSUMER_SETTINGS)
         self.brokers = brokers
         self.topics = tuple(topics)
         self.numbers = numbers
@@ -123,6 +134,13 @@ class KafkaSource(StreamSource):
                 )
             found |= {f"{topic}/{number}": str(description.topic_id) for number in numbers}
         return found
+
+    def stable_ends(self) -> Mapping[str, int]:
+        admin = self._client()
+        latest = admin.kafka.admin.OffsetSpec.latest()
+        futures = request_offsets(admin, list(self._log_ids(admin)), latest, "READ_COMMITTED")
+        with admin.errors(f"listing the offsets of {self.name}"):
+            return {name: future.result().offset for name, future in futures.items()}
 
     def open_reader(self, memory: int) -> SourceReader:
         from mrcore.connectors.kafka.reader import KafkaReader

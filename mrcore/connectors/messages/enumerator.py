@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from typing import Any, NamedTuple
 
-from mrcore.connectors.messages.positions import offset_position
+from mrcore.connectors.messages.positions import is_below, offset_position
 from mrcore.connectors.outages import FIRST_CONTACT_S
 from mrcore.connectors.partitions import PartitionEnumerator
 from mrcore.connectors.sources import SourcePartition
@@ -16,9 +16,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from mrcore.connectors.files.cut import Cut
     from mrcore.connectors.partitions import EnumeratorPlace
     from mrcore.connectors.sources import StreamSource
-    from mrcore.storage.epochs.epoch_records import PartitionCut, Snapshot
+    from mrcore.storage.epochs.epoch_records import FutureRows, PartitionCut, Snapshot
 
 LIST_S = 1.0
 CLOSE_S = 3.0
@@ -163,13 +164,13 @@ class MessageEnumerator(PartitionEnumerator):
         for url, log_id in self._log_ids.items():
             if self._find(url, listed).log_id != log_id:
                 self._senders[url](self._handle(url, listed))
-        # Only a log that the stream begins with starts late. Else messages would be skipped silently.
-        known_logs = [] if self._has_looked else list(self._log_ids.values())
+        # Only the partitions with which an input begins start late. Else messages would be skipped silently.
+        inputs = () if self._has_looked else self._source.inputs
+        new_inputs = [one for one in inputs if not any(is_below(url, [one]) for url in self._senders)]
         new = [url for url in listed if url not in self._senders and url not in self._starts]
         for url in new:
-            begun = self._first_listed.get(url)
-            is_initial = not self._has_looked and begun is not None and begun.log_id not in known_logs
-            self._starts[url] = begun.start if begun and is_initial and begun.start is not None else listed[url].first
+            begun = self._first_listed.get(url) if is_below(url, new_inputs) else None
+            self._starts[url] = listed[url].first if begun is None or begun.start is None else begun.start
         self._has_looked = True
         return new
 
@@ -224,6 +225,25 @@ class MessageEnumerator(PartitionEnumerator):
         if position is None or partition is None:
             return None
         return max(0, partition.end - position.offset)
+
+    def cut(self, epoch: int, positions: Sequence[tuple[str, bytes]], future: Sequence[FutureRows]) -> Cut:
+        from xxhash import xxh3_64_intdigest
+
+        from mrcore.connectors.files.cut import Cut
+        from mrcore.formats.discovery.message_ranges import MessageRange, SourceRanges
+
+        ranges = []
+        for url, encoded in positions:
+            if (position := offset_position(encoded)) is None:
+                continue
+            start = getattr(position, "start", self._starts.get(url, 0))
+            if (now := self._listed.get(url)) is not None and now.log_id == position.log_id:
+                start = max(start, now.first)  # like files that were deleted, expired messages are not part of a cut
+            name = url.removeprefix(self._source.prefix)
+            ranges.append(MessageRange(0, name, position.log_id, min(start, position.offset), position.offset))
+        keys = {(xxh3_64_intdigest(url.encode()), 0) for url, _ in positions}
+        dated = tuple([rows for rows in future if rows.file in keys])
+        return Cut(epoch, (), future=dated, messages=(SourceRanges(tuple(self._source.inputs), tuple(ranges)),))
 
     def release(self, snapshot: Snapshot) -> None:
         self.forget(snapshot.partitions)

@@ -113,6 +113,7 @@ class MessagePartition(PartitionReader["Columns"]):
         start = listed.partition.first if listed.partition.start is None else listed.partition.start
         self._log_id = listed.partition.log_id if known is None else known.log_id
         self._offset = start if known is None else known.offset
+        self._start = start if known is None else known.start
         self._journaled = known
         self.needs_cut = known is None
         self._is_doubted = not self._position.is_in(listed.partition)  # until a fresh listing decides
@@ -126,7 +127,7 @@ class MessagePartition(PartitionReader["Columns"]):
 
     @property
     def _position(self) -> OffsetPosition:
-        return OffsetPosition(self._log_id, self._offset)
+        return OffsetPosition(self._log_id, self._offset, self._start)
 
     @property
     def has_moved(self) -> bool:
@@ -282,6 +283,7 @@ class MessagePartition(PartitionReader["Columns"]):
         is_truncated = now.log_id == self._log_id and self._offset > now.end
         self._log_id = now.log_id
         self._offset = now.end if is_truncated else now.first
+        self._start = self._offset
         self._is_doubted = False
         self.listed = self.listed._replace(partition=now)
         self._shared.place.tell(Jumped(), False)
@@ -300,6 +302,7 @@ class MessagePartition(PartitionReader["Columns"]):
             self._is_doubted = not until.is_in(self.listed.partition)
         self._log_id = until.log_id
         self._offset = until.offset
+        self._start = until.start
         self._until = None
 
 

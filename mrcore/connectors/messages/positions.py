@@ -16,10 +16,15 @@ if TYPE_CHECKING:
 
 
 class OffsetPosition(msgspec.Struct, frozen=True):
-    """The offset of the next message, in the log with an ID. Unlike the position in a file, it is encoded as a map."""
+    """The offset of the next message, in the log with an ID. Unlike the position in a file, it is encoded as a map.
+
+    Attributes:
+        start: where the stream began to read this log, or went on behind a gap.
+    """
 
     log_id: str
     offset: int
+    start: int = 0
 
     def encode(self) -> bytes:
         return msgspec.msgpack.encode(self)
