@@ -15,7 +15,7 @@ from mrcore.corpus.job import READERS, CorpusJob
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.engine.row_spec import Sampling
 from mrcore.errors import UsageError
-from mrcore.formats.discovery.paths import INTERMEDIATE, like, options_of, table_paths
+from mrcore.formats.discovery.paths import INTERMEDIATE, like, messages_of, options_of, table_paths
 from mrcore.formats.row_form import Arrow, Column, JsonLines, Parquet, TextLines
 from mrcore.notes import note
 from mrcore.plan import nodes
@@ -205,6 +205,8 @@ def _fields(inner: Sequence[Column], columns: Sequence[Column]) -> tuple[Column,
 
 def _passes_through(node: nodes.Node) -> bool:
     """Whether a node scans files whose records a corpus stage can copy as they are."""
+    if isinstance(node, nodes.Table) and messages_of(node.paths) is not None:
+        return False
     if type(node) is nodes.Scan:
         return node.form is None and is_native(node) and not (node.cut or options_of(node.paths).decoding)
     return type(node) is nodes.Table and isinstance(node.form, JsonLines | Parquet | Arrow) and not node.cut

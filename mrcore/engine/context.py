@@ -6,6 +6,7 @@ import os
 
 from mrcore.errors import UsageError, UserCodeError, plain_text
 from mrcore.findings import Kind, example_of, now_reading, report
+from mrcore.formats.discovery.message_ranges import unit_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -68,7 +69,7 @@ class RecordInput:
         return self._at()
 
     def __repr__(self) -> str:
-        return f"{self.file}, byte {self.offset}"
+        return f"{self.file}, {unit_of(self.file or '')} {self.offset}"
 
 
 class Context:

@@ -111,12 +111,12 @@ def _names_of(files: FileList) -> Iterator[bytes]:
 
 
 def inputs_of(spec: TaskSpec) -> list[Span]:
-    """Returns the spans of the job's input that a task reads. The sides of joins are never among them."""
+    """Returns the spans of the job's input files that a task reads. The sides of joins are never among them."""
     return [span for span in spec.spans if _is_input(span)]
 
 
 def _is_input(span: Span) -> bool:
-    return span.document != NO_DOCUMENT and not span.left
+    return span.document != NO_DOCUMENT and not span.left and span.messages is None
 
 
 def with_inputs(spec: TaskSpec, place: Callable[[Span], Span]) -> TaskSpec:

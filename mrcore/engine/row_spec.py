@@ -381,6 +381,8 @@ class Clock(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="cl
 
     def horizons_of(self, path: bytes | str | None) -> tuple[int, tuple[tuple[int, int], ...]]:
         """Returns ``horizon`` and ``later`` of a file; see :class:`mrcore.windowing.watermarks.PartitionClock`."""
+        if self.horizons and path and (horizons := dict(self.horizons).get(xxh3_64_intdigest(os.fsencode(path)))):
+            return horizons[0][1], horizons[1:]  # a partition of messages has the hash of its URL for an inode
         with contextlib.suppress(OSError):  # whoever reads the file reports that
             if self.horizons and path and (horizons := dict(self.horizons).get(os.stat(path).st_ino)):
                 return horizons[0][1], horizons[1:]

@@ -17,6 +17,7 @@ from mrcore.engine.expr.expressions import Expression
 from mrcore.engine.row_spec import Grouping, Lookup, RowStep, Sampling, Select
 from mrcore.engine.skipped_rows import SkipReport
 from mrcore.findings import Finding
+from mrcore.formats.discovery.message_ranges import MessageRange
 from mrcore.formats.row_form import Column, RowForm, TableForm
 from mrcore.formats.text.line_order import LineOrder
 from mrcore.formats.text.text_options import TextOptions
@@ -96,6 +97,7 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
     left: bytes = b""  # of an intermediate file, whose path is made up: its name in the job's folder
     row_range: tuple[int, int] | None = None  # of Parquet and column files: only the rows [first, stop) of the file
     backward: bool = False  # of a column file: its rows, and the offsets above, count from its end
+    messages: MessageRange | None = None  # of a partition of messages, which is no file
 
     @property
     def place(self) -> bytes:
@@ -596,7 +598,9 @@ class TaskSpec(msgspec.Struct, frozen=True):
     def unaligned_rows(self) -> RowSource | None:
         """The rows that the task reads, if its spans may begin inside quotes."""
         rows = self.source.rows if isinstance(self.source, TextSource) else self.source
-        return rows if isinstance(rows, RowSource) and rows.form.quote and not rows.certain else None
+        if not isinstance(rows, RowSource) or (rows.spans and rows.spans[0].messages is not None):
+            return None
+        return rows if rows.form.quote and not rows.certain else None
 
     @property
     def keys(self) -> KeyRange | None:

@@ -14,6 +14,7 @@ import sys
 
 from mrcore import resources
 from mrcore.kernels.base.memory import limit_others, mapped_bytes
+from mrcore.storage.inputs.attachments import SOURCES_VARIABLE
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,6 +23,8 @@ if TYPE_CHECKING:
 LOADED_BYTES = 64 << 20
 """Added to what the task says: for modules that functions import, and what Python and the engine hold beside sort
 buffers."""
+SOURCE_BYTES = 384 << 20
+"""Each of the two clients of Kafka has three threads, and one for each broker that it asks. A stack has 8 MiB."""
 
 
 def _stores_bytes() -> int:
@@ -34,6 +37,11 @@ def _stores_bytes() -> int:
     return THREADS_MAX * STACK_BYTES + len(os.sched_getaffinity(0)) * (2 << 20) + BLOCKS * BLOCK_MAX
 
 
+def _sources_bytes() -> int:
+    """Returns what the reader of a source of messages may map later: the stacks of its threads, and its buffers."""
+    return SOURCE_BYTES if SOURCES_VARIABLE in os.environ else 0
+
+
 class Container:
     """The memory limit of this process, from a job's first task with users' functions on."""
 
@@ -44,7 +52,7 @@ class Container:
         """Sets the limit; to be called when the functions are loaded and before any is called."""
         if code.memory:
             self._before_bytes = self._before_bytes or resources.data_bytes() - mapped_bytes()
-            limit_others(self._before_bytes + code.memory + LOADED_BYTES + _stores_bytes())
+            limit_others(self._before_bytes + code.memory + LOADED_BYTES + _stores_bytes() + _sources_bytes())
             return
         limit_others(0)
         if code.ceiling:

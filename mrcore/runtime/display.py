@@ -15,6 +15,7 @@ import time
 
 from mrcore.errors import shown
 from mrcore.executors.job_events import Noted, StageBegan
+from mrcore.formats.discovery.message_ranges import unit_of
 from mrcore.runtime.progress.status_line import StatusLine
 
 TYPE_CHECKING = False
@@ -156,7 +157,7 @@ def _parts(now: Progress) -> Iterator[str]:
 
 def slow_text(at: RecordAtWork) -> str:
     """Returns how long a function has been at one record, and which one."""
-    return f"{clock(at.seconds)} at {shown(at.path)}, byte {at.offset}"
+    return f"{clock(at.seconds)} at {shown(at.path)}, {unit_of(at.path)} {at.offset}"
 
 
 def clock(seconds: float) -> str:

@@ -19,6 +19,7 @@ from mrcore.errors import BadRecordError, CorruptionError, InputError, JobCancel
 from mrcore.executors.job_events import Planned
 from mrcore.formats.discovery.growing import IncompleteLineError, Snapshots
 from mrcore.formats.discovery.inputs import Found
+from mrcore.formats.discovery.paths import messages_of
 from mrcore.gc_pause import PausedGC
 from mrcore.notes import note
 from mrcore.plan.physical.describe import describe, describe_folders, describe_inputs
@@ -79,6 +80,10 @@ def run_ends(
     control = control or JobControl()
     earlier = earlier_identity(SinkGroup(graph.ends, sinks), options)
     snapshots, slots = (Snapshots(), None) if earlier is None else (Snapshots(earlier.snapshots), earlier.slots)
+    if any(messages_of(files.paths) is not None for files in graph.inputs):
+        from mrcore.connectors.messages.job_ranges import JobRanges
+
+        snapshots.messages = JobRanges(() if earlier is None else earlier.messages)
     uploads = any(sink is not None and sink.is_resumable and sink.is_final for sink in sinks)
     options = _with_skips_of_cuts(graph, options)._replace(uploads=uploads)
     with control.heeded(), contextlib.ExitStack() as stack:
@@ -233,7 +238,7 @@ def _run_checked(steps: StageSteps) -> list[int]:
             part_counts = _run_stages(steps, runner)
     except (InputError, UserCodeError, CorruptionError) as error:
         if not isinstance(error, IncompleteLineError):
-            steps.execution.check_inputs()
+            steps.execution.check_inputs(after=error)
         if isinstance(error, BadRecordError):
             raise _located(error, steps.graph, steps.sizing) or error from error
         raise

@@ -27,6 +27,8 @@ from mrcore.engine.operators.text import ParseLines, Tokenize
 from mrcore.engine.operators.user_functions import PythonFunction
 from mrcore.errors import CorruptionError, InputError, plain_text, shown
 from mrcore.formats.discovery.growing import Snapshot
+from mrcore.formats.discovery.message_ranges import SourceRanges
+from mrcore.formats.discovery.paths import messages_of
 from mrcore.plan.physical.describe import describe
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.partitions import decides_parts
@@ -61,13 +63,14 @@ _FIRST_REUSED = (0, 9)  # the digests of earlier releases have no revisions
 _FIELDS_SHOWN: dict[type, int] = {Lines: 5}  # how many fields a struct that has grown had in 0.9.0
 
 
-class InputState(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class InputState(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
     """The state in which one input was found."""
 
     path: bytes  # as results show it: a redirected standard input is ``-``
     size: int  # bytes; STREAM: it can be read only once
     mtime_ns: int  # since the epoch; 0 for a stream
     inode: int  # 0 for a stream
+    offsets: tuple[int, int, str] | None = None  # of a partition, in place of all these: start, end and the log's ID
 
 
 class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -82,6 +85,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     snapshots: tuple[Snapshot, ...] = ()  # of the inputs, in unfinished output; not compared
     slots: int = 0  # for which the tasks were planned, in unfinished output; 0: by mrcore 0.9.0 or older
     whole_parts: bool = False  # in unfinished output: each part is written by one task
+    messages: tuple[SourceRanges, ...] = ()  # of the sources of messages, in unfinished output; not compared
 
 
 class _Stamp(msgspec.Struct):
@@ -135,9 +139,9 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
 def _texts_of_scan(read: Scan, digests: Sequence[str]) -> list[str]:
     """Returns what a scan reads, without the paths of input files. ``digests`` are those of the earlier stages."""
     if isinstance(read, Text):
-        return [repr((read.keys, read.encoding, read.raw, read.form, read.column))]
+        return [repr((read.keys, read.encoding, read.raw, read.form, read.column)), *_texts_of_messages(read)]
     if isinstance(read, Rows):
-        return [repr((read.form, read.columns, read.raw, read.sample))]
+        return [repr((read.form, read.columns, read.raw, read.sample)), *_texts_of_messages(read)]
     if isinstance(read, Stored):
         return [repr(file_check(part.path)) for part in read.parts]
     if isinstance(read, LeftRows):
@@ -147,6 +151,17 @@ def _texts_of_scan(read: Scan, digests: Sequence[str]) -> list[str]:
     from mrcore.engine.udf.fingerprint import fingerprint_of
 
     return [fingerprint_of(read.items)]
+
+
+def _texts_of_messages(read: Text | Rows) -> list[str]:
+    """Returns how messages become rows; nothing for files."""
+    if (messages := messages_of(read.paths)) is None:
+        return []
+    from mrcore.engine.udf.fingerprint import fingerprint_of
+
+    name, decode, metadata = messages.format
+    is_users = decode is not None and name == "jsonl"  # a decoder of ours has only a cache and a password
+    return [repr((name, metadata)), fingerprint_of(decode) if is_users else ""]
 
 
 def _texts_of_operators(graph: StageGraph, index: int) -> list[str]:
@@ -237,12 +252,15 @@ def input_states(inputs: Sequence[Input]) -> tuple[InputState, ...]:
 
     The device is left out, because a disk may have another number after a reboot.
     """
-    return tuple(
-        InputState(shown_name(source.path), STREAM, 0, 0)
-        if source.state is None or source.size is None
-        else InputState(shown_name(source.path), source.size, source.state.mtime_ns, source.state.inode)
-        for source in inputs
-    )
+    return tuple(map(_state_of, inputs))
+
+
+def _state_of(source: Input) -> InputState:
+    if (messages := source.messages) is not None:
+        return InputState(source.path, 0, 0, 0, (messages.start, messages.end, messages.log_id))
+    if source.state is None or source.size is None:
+        return InputState(shown_name(source.path), STREAM, 0, 0)
+    return InputState(shown_name(source.path), source.size, source.state.mtime_ns, source.state.inode)
 
 
 def difference(old: Identity, new: Identity) -> str | None:
@@ -376,6 +394,10 @@ def _changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) ->
 
 
 def _change(old: InputState, new: InputState) -> str:
+    if old.offsets is not None and new.offsets is not None:
+        if old.offsets[2] != new.offsets[2]:
+            return f"the ID of its log is {new.offsets[2]}, was {old.offsets[2]}"
+        return f"its offsets are {new.offsets[0]} up to {new.offsets[1]}, were {old.offsets[0]} up to {old.offsets[1]}"
     if old.size != new.size:
         return f"its size is {new.size}, was {old.size}"
     if is_url(new.path):

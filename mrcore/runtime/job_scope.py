@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.progress.history_writer import HistoryWriter
     from mrcore.runtime.sinks.group import SinkGroup
     from mrcore.runtime.skipped import Skipped
+    from mrcore.storage.inputs.attachments import Attachments
     from mrcore.storage.intermediate.workdir import WorkDir
     from mrcore.storage.job_history.history import JobRecord
 
@@ -131,6 +132,23 @@ class JobScope:
 
         return tuple(one_for_each_store(urls))
 
+    @functools.cached_property
+    def _attachments(self) -> Attachments | None:
+        """What workers get: the user's variables and data files, and the sources of messages."""
+        if (ranges := self._snapshots.messages) is None:
+            return self._options.attachments
+        from mrcore.engine.scan.job_sources import variable_of
+        from mrcore.storage.inputs.attachments import Attachments
+
+        env, files = self._options.attachments or ({}, {})
+        return Attachments({**env, **variable_of(ranges.for_tasks())}, files)
+
+    def sample_of(self, inputs: Sequence[Input]) -> tuple[bytes, ...]:
+        """Returns the values of some messages, if the inputs are partitions."""
+        if self._snapshots.messages is None or not inputs or inputs[0].messages is None:
+            return ()
+        return self._snapshots.messages.fixed[inputs[0].messages.source].sample
+
     def __enter__(self) -> JobScope:
         try:
             with uninterrupted():
@@ -147,6 +165,10 @@ class JobScope:
         limit, remedy = self._choose_tmp()
         with contextlib.ExitStack() as stack:
             stack.push(self._end_record)
+            if (ranges := self._snapshots.messages) is not None:
+                from mrcore.engine.scan.job_sources import sources_here
+
+                stack.enter_context(sources_here(ranges.for_tasks()))
             if main is None:
                 self.work = stack.enter_context(temporary(self.tmp))
             else:
@@ -242,7 +264,7 @@ class JobScope:
 
         check_not_worker()
         processes = max(1, min(workers, tasks))
-        if not streams and options.attachments is None:  # else they would have the wrong variables
+        if not streams and self._attachments is None:  # else they would have the wrong variables
             with PausedGC():
                 self._start_workers(processes, places, graph, needs_pyarrow)
         with PausedGC():
@@ -327,7 +349,7 @@ class JobScope:
         self._begin_record(workers)
         self._durable = is_durable
         adopt = functools.partial(self._sinks.adopt, 1 if self._identity is None else len(self._identity.stages))
-        attachments = self._options.attachments
+        attachments = self._attachments
         return JobFiles(self.work.path, self.tmp, self.disk, is_durable, adopt, self._kept, attachments, self._urls)
 
     def record_slots(self, slots: int) -> None:
@@ -342,6 +364,8 @@ class JobScope:
         assert self._identity is not None
         snapshots = tuple(self._snapshots)
         identity = msgspec.structs.replace(self._identity, snapshots=snapshots, whole_parts=self.has_whole_parts)
+        if self._snapshots.messages is not None:
+            identity = msgspec.structs.replace(identity, messages=tuple(self._snapshots.messages.fixed))
         write_identity(self.work.file(_IDENTITY), identity)
 
     def _begin_record(self, workers: int) -> None:
@@ -379,13 +403,18 @@ class JobScope:
             if self._history.cancel_wanted():
                 self.control.stop(JobCancelledError("cancelled: by mrcore jobs cancel"))
 
-    def check_inputs(self) -> None:
+    def check_inputs(self, after: MrcoreError | None = None) -> None:
         """Checks that inputs have at most grown since the job was planned.
+
+        Args:
+            after: the error with which the job has failed, if it has.
 
         Raises:
             InputError: one has changed; the error names it.
         """
         self._snapshots.check(self._inputs)
+        if self._snapshots.messages is not None and not isinstance(after, StoreUnavailableError):
+            self._snapshots.messages.check(waits=after is None)
 
     def commit(
         self, jobs: Sequence[Mapping[str, object]], counters: Sequence[Mapping[str, int]], skipped: Skipped

@@ -14,6 +14,8 @@ from mrcore.connectors.files.remount import remounted
 from mrcore.connectors.files.renamed_logs import log_of
 from mrcore.connectors.files.rotation import is_compressed
 from mrcore.errors import CorruptionError, InputError, UsageError, shown
+from mrcore.formats.discovery.message_ranges import SourceRanges
+from mrcore.formats.discovery.paths import messages_of
 from mrcore.storage.epochs.epoch_records import FutureRows
 from mrcore.storage.inputs.mapped import GROWS, FileState
 from mrcore.windowing.times import TIME_MIN
@@ -38,6 +40,7 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
         close_delay: that of the stream's sessions; see :data:`mrcore.windowing.times.CLOSE_DELAY`. The encoded cuts of
             releases up to 0.10.0 lack it.
         sources: if the stream has several: the absolute paths of each, and how many of the files are its.
+        messages: the offsets that were read of each source of messages. Releases up to 0.10.0 lack it too.
     """
 
     epoch: int
@@ -50,6 +53,7 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
     skipped: int = 0
     close_delay: int = 0
     sources: tuple[tuple[tuple[bytes, ...], int], ...] = ()
+    messages: tuple[SourceRanges, ...] = ()
 
     def of_source(self, paths: Iterable[str | bytes]) -> Cut:
         """Returns the cut of the source that follows these paths.
@@ -57,15 +61,27 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
         Raises:
             UsageError: the stream has none.
         """
+        if messages_of(paths) is not None:
+            return self._of_messages(tuple(map(os.fsdecode, paths)))
         wanted = [os.path.realpath(os.fsencode(path)) for path in paths]
         start = 0
         for followed, count in self.sources:
             if set(wanted) <= set(map(os.path.realpath, followed)):
-                return msgspec.structs.replace(self, files=self.files[start : start + count], sources=())
+                return msgspec.structs.replace(self, files=self.files[start : start + count], sources=(), messages=())
             start += count
-        if self.sources:
+        if self.sources or self.messages:
             raise UsageError(f"upto(): the stream of this cut does not follow {shown(wanted[0])}: use its own dataset")
         return self
+
+    def _of_messages(self, inputs: tuple[str, ...]) -> Cut:
+        own = tuple([one for one in self.messages if sorted(one.inputs) == sorted(inputs)])
+        if not own:
+            read = ", ".join([url for one in self.messages for url in one.inputs]) or "only files"
+            raise UsageError(
+                f"upto(): the stream of this cut does not follow {shown(', '.join(inputs))}, but {shown(read)}: use "
+                "its own dataset"
+            )
+        return msgspec.structs.replace(self, files=(), sources=(), messages=own[:1])
 
     def encode(self) -> bytes:
         """Returns the cut as bytes, to be kept. They are as many as about 100 for each file."""
@@ -203,4 +219,5 @@ def joined_cuts(epoch: int, cuts: Sequence[tuple[Sequence[bytes], Cut]]) -> Cut:
     files = tuple([position for _, cut in cuts for position in cut.files])
     sources = [(tuple(paths), len(cut.files)) for paths, cut in cuts]
     dated = tuple([rows for _, cut in cuts for rows in cut.future])
-    return Cut(epoch, files, future=dated, sources=tuple(sources) if len(sources) > 1 else ())
+    messages = tuple([one for _, cut in cuts for one in cut.messages])
+    return Cut(epoch, files, future=dated, sources=tuple(sources) if len(sources) > 1 else (), messages=messages)

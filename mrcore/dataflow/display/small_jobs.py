@@ -9,6 +9,7 @@ from mrcore.dataflow.executors import Inline, options_of
 from mrcore.engine.row_spec import RowAggregate
 from mrcore.errors import BudgetError, JobCancelledError
 from mrcore.formats.discovery.inputs import find_inputs
+from mrcore.formats.discovery.paths import messages_of
 from mrcore.plan import nodes
 from mrcore.plan.lost_sorts import ignoring_lost_sorts
 from mrcore.plan.physical.lower import graph_of
@@ -96,7 +97,7 @@ def _bytes_of(node: nodes.Node) -> float:
         return 0
     if isinstance(node, nodes.Items):
         return len(node.items) * ITEM_BYTES
-    if not isinstance(node, nodes.Table | nodes.Scan) or node.cut:
+    if not isinstance(node, nodes.Table | nodes.Scan) or node.cut or messages_of(node.paths) is not None:
         return float("inf")
     found = find_inputs(node.paths, raw=node.raw, look=True)
     return sum([float("inf") if one.is_stream or is_remote(one.path) else one.bytes for one in found])

@@ -9,7 +9,7 @@ import itertools
 
 from mrcore.engine.row_spec import Clock, Explode, Select, Where
 from mrcore.engine.rows.row_pipeline import RowPipeline
-from mrcore.engine.skipped_rows import SkippedRow
+from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.findings import Findings
 from mrcore.formats.row_form import Columnar
 from mrcore.kernels.values.columns import Columns
@@ -100,6 +100,7 @@ class SoundRows:
                 start, self.skipped, at = index + 1, self.skipped + 1, reader.places()[index]
                 if not self._log.is_full:
                     byte = -1 if isinstance(self._source.form, Columnar) else at
-                    self._log.add(SkippedRow(path, at, byte, -1, "row", "", reason, b""))
+                    byte, unit = (byte, "row") if span.messages is None else (-1, OFFSET)
+                    self._log.add(SkippedRow(path, at, byte, -1, unit, "", reason, b""))
             if start < batch.rows:
                 yield failing.rows_of(batch, start, batch.rows)

@@ -23,7 +23,7 @@ from mrcore.engine.python.record_progress import RecordProgress, SteppedElementF
 from mrcore.engine.python.user_code import Enough, UserCode, UserErrors, leave_if_forked, set_up
 from mrcore.engine.python.value_pickles import dumps, loads
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
-from mrcore.engine.skipped_rows import SkippedRow
+from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.engine.spec import (
     NO_DOCUMENT,
     ElementSource,
@@ -36,6 +36,7 @@ from mrcore.engine.spec import (
 )
 from mrcore.errors import shown
 from mrcore.findings import PYTHON_ROWS, report
+from mrcore.formats.discovery.message_ranges import unit_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.output import elements_of
@@ -104,7 +105,7 @@ class MapTask:
     def where(self) -> str:
         """Names the current record, for an error message."""
         at = self.ctx.input
-        place = "no record yet" if at.file is None else f"{shown(at.file)}, byte {at.offset}"
+        place = "no record yet" if at.file is None else f"{shown(at.file)}, {unit_of(at.file)} {at.offset}"
         if self.spec.spans and self.spec.spans[0].document == NO_DOCUMENT:
             unit = "row" if isinstance(self.spec.source, RowSource) else "byte"
             place = f"{unit} {at.offset} of the previous stage's output"
@@ -116,7 +117,7 @@ class MapTask:
     def position(self) -> str:
         """Names the current record without the task, if the record comes from an input file."""
         at = self.ctx.input
-        return self.where() if at.file is None else f"{shown(at.file)}, byte {at.offset}"
+        return self.where() if at.file is None else f"{shown(at.file)}, {unit_of(at.file)} {at.offset}"
 
     def guard(self) -> UserCode:
         """Returns the context in which functions are called with records."""
@@ -129,8 +130,10 @@ class MapTask:
             before: how many the feed had left out before the span.
         """
         if feed.skip and feed.skipped - before == len(feed.skip):
+            is_message = any(span.messages is not None for span in self.spec.spans[:1])
             for at in sorted(feed.skip):
-                self.env.left_out.add(SkippedRow(path, at, at, -1, "row", "", "a function failed on it", b""))
+                byte, unit = (-1, OFFSET) if is_message else (at, "row")
+                self.env.left_out.add(SkippedRow(path, at, byte, -1, unit, "", "a function failed on it", b""))
 
 
 def run_operator_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:

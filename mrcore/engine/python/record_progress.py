@@ -135,7 +135,12 @@ class RecordProgress:
 
 
 def row_places(span: Span, form: object) -> range | None:
-    """Returns about the row numbers in a span of a columnar file, which are empty if unknown; None for text."""
+    """Returns about the row numbers in a span of a columnar file, which are empty if unknown; None for text.
+
+    The places of messages are their offsets.
+    """
+    if span.messages is not None:
+        return span.messages.offsets_in(span.start, span.stop)
     if not isinstance(form, Columnar | ColumnFiles):
         return None
     if not isinstance(form, Parquet):

@@ -21,12 +21,13 @@ if TYPE_CHECKING:
 
     from mrcore.engine.scan.column_rows import ColumnReader
     from mrcore.engine.scan.folder_reader import FolderReader
+    from mrcore.engine.scan.message_reader import MessageReader
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.scan.text_rows import RowReader
     from mrcore.engine.skipped_rows import SkipLog
     from mrcore.formats.row_form import RowForm
 
-    Reader: TypeAlias = "RowReader | ParquetReader | FolderReader | ColumnReader"
+    Reader: TypeAlias = "RowReader | ParquetReader | FolderReader | ColumnReader | MessageReader"
 
 MEMORY = 1 << 30  # of a reader in the program itself
 
@@ -44,6 +45,10 @@ def reader_of(
         from mrcore.engine.scan.column_rows import ColumnReader
 
         return ColumnReader(source, progress)
+    if source.spans and (messages := source.spans[0].messages) is not None:
+        from mrcore.engine.scan.message_reader import MessageReader
+
+        return MessageReader(source, messages.source, memory, progress, log)
     if any(column.in_path for column in source.columns):
         from mrcore.engine.scan.folder_reader import FolderReader, without_folders
 

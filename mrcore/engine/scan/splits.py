@@ -116,7 +116,7 @@ def _whole_span(source: Input, document: int) -> Span:
     size = -1 if source.size is None else source.size
     return Span(
         source.path, 0, max(size, 0), size, document, source.raw, source.state, source.packing,
-        copy=source.copy, is_growing=source.is_growing,
+        copy=source.copy, is_growing=source.is_growing, messages=source.messages,
     )  # fmt: skip
 
 
@@ -190,7 +190,10 @@ class _Packer:
         start = 0
         while start < source.size:
             stop = min(start + self._target, source.size)
-            span = Span(source.path, start, stop, source.size, document, source.raw, source.state, copy=source.copy)
+            span = Span(
+                source.path, start, stop, source.size, document, source.raw, source.state, copy=source.copy,
+                messages=source.messages,
+            )  # fmt: skip
             self.add(span, stop - start)
             start = stop
 

@@ -20,6 +20,7 @@ from mrcore.engine.spec import KeyExtraction, RowSource, Span
 from mrcore.errors import BudgetError, InputError
 from mrcore.formats.codecs.decompression import open_head
 from mrcore.formats.discovery.inputs import Input
+from mrcore.formats.discovery.message_ranges import MessageRange
 from mrcore.formats.row_form import Columnar, Parquet
 from mrcore.kernels.groupby.grouping import GroupTable, States
 from mrcore.storage.inputs.mapped import FileState
@@ -50,6 +51,7 @@ class SampledFile(NamedTuple):
     is_growing: bool = False
     copy: bytes = b""
     is_guess: bool = False
+    messages: MessageRange | None = None
 
 
 class RowKeys(msgspec.Struct, frozen=True):
@@ -63,6 +65,7 @@ class RowKeys(msgspec.Struct, frozen=True):
         text: which keys the text has.
         memory: bytes that the rows may hold with which steps join others.
         folder: of the job's files.
+        values: the sample, if the files are partitions of messages.
     """
 
     files: tuple[SampledFile, ...]
@@ -72,6 +75,7 @@ class RowKeys(msgspec.Struct, frozen=True):
     text: KeyExtraction | None = None
     memory: int = MEMORY
     folder: bytes = b""
+    values: tuple[bytes, ...] = ()
 
 
 def plan_row_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
@@ -86,7 +90,12 @@ def plan_row_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
     is_text = not isinstance(wanted.rows.form, Columnar)
     if not is_text and wanted.grouping is not None and wanted.grouping.by and not wanted.rows.steps:
         wanted = _with_keys_only(wanted, wanted.grouping)
-    batches = _sample(inputs, wanted.rows, min(PLACES, max(ROW_GROUPS, wanted.partitions)))
+    if (messages := inputs[0].messages) is not None:
+        from mrcore.engine.scan.message_reader import MessageReader
+
+        batches = MessageReader(wanted.rows, messages.source, MEMORY).sample_of(wanted.values)
+    else:
+        batches = _sample(inputs, wanted.rows, min(PLACES, max(ROW_GROUPS, wanted.partitions)))
     with expect_samples(sampled_ranges(inputs if is_text else (), PLACES, PLACE_BYTES + LOOK_AHEAD, LOOK_BEHIND + 1)):
         if wanted.grouping is not None:
             return splitters_of(_group_keys(wanted, wanted.grouping, batches), wanted.partitions)

@@ -58,6 +58,8 @@ def start_for_plan(plan: Node, options: Options) -> None:
     if "mrcore.executors.local.pool" in sys.modules or options.cluster is not None or options.attachments is not None:
         return
     nodes = walk(plan)
+    if any(isinstance(node, Scan | Table) and hasattr(node.paths, "messages") for node in nodes):
+        return  # its workers need a variable with the sources
     codes = [node.code for node in nodes if isinstance(node, Apply | Batches | RowBatches)]
     paths = [path for node in nodes if isinstance(node, Scan | Table) for path in node.paths]
     if any(isinstance(code, FunctionType) and not str(code.__module__).startswith("mrcore.") for code in codes):

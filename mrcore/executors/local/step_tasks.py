@@ -12,6 +12,7 @@ from mrcore.engine.spec import TaskResult, encode_spec
 from mrcore.errors import UserCodeError, WorkerLostError, shown
 from mrcore.executors.base import NOBODY, error_of
 from mrcore.executors.job_events import Consumed
+from mrcore.formats.discovery.message_ranges import unit_of
 from mrcore.ids import AttemptId, FailureClass, task_name
 
 TYPE_CHECKING = False
@@ -258,12 +259,15 @@ class StepTasks:
         spans = () if spec is None else spec.spans
         kind = "reduce" if spec is None else self.step.name
         if (record := self.deaths.get(attempt)) is not None:
-            where = f"{shown(record[0])}, byte {record[1]}" if spans else shown(record[0])  # or a key
+            place = f", {unit_of(record[0])} {record[1]}" if spans else ""  # else it is a key
+            where = shown(record[0]) + place
             return f"{kind} task {task} ({where})"
         if not spans:
             return f"{kind} task {task}"
         first, last = spans[0], spans[-1]
         where = f"bytes {first.start} to {last.stop}" if len(spans) == 1 else f"from byte {first.start}"
+        if first.messages is not None:
+            where = f"from offset {first.messages.offsets_in(first.start, first.stop).start}"
         return f"{kind} task {task} ({shown(first.path)}, {where})"
 
 

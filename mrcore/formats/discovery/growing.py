@@ -31,6 +31,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
+    from mrcore.connectors.messages.job_ranges import JobRanges
     from mrcore.formats.discovery.inputs import Input
 
 FILES_MAX = 1024
@@ -61,9 +62,13 @@ class Snapshots:
     Args:
         earlier: those of an interrupted run that this one resumes. They stay valid for files that have only grown.
         is_for_job: else nobody will call :meth:`check`, and the user is told nothing.
+
+    Attributes:
+        messages: does the same for sources of messages, if the job has any.
     """
 
     def __init__(self, earlier: Iterable[Snapshot] = (), *, is_for_job: bool = True) -> None:
+        self.messages: JobRanges | None = None
         self._is_for_job = is_for_job
         self._earlier = {one.path: one for one in earlier}
         self._taken: dict[tuple[int, int], Snapshot] = {}  # by device and inode

@@ -24,7 +24,8 @@ from mrcore.errors import InputError, MrcoreError, StoreUnavailableError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE, compression_of, has_packed_name, packing_of
 from mrcore.formats.codecs.compressed import RECODED as RECODED
 from mrcore.formats.discovery.content import TABLES, check_content, check_mostly_text, content_of, has_binary_name
-from mrcore.formats.discovery.paths import Operands, options_of
+from mrcore.formats.discovery.message_ranges import MessageRange
+from mrcore.formats.discovery.paths import Operands, messages_of, options_of
 from mrcore.formats.discovery.skipping import INCLUDE, Skipping, check_unversioned, some_of
 from mrcore.storage.epochs.replaced import CURRENT, REPLACED, where_it_is
 from mrcore.storage.filesystem.files import NEW, read_error, reading
@@ -101,6 +102,7 @@ class Input(NamedTuple):
     is_growing: bool = False  # its text, which is packed, may end in the middle of a line, which is left out
     copy: Path = b""  # of an object: the path under which any process can open the version that was found
     is_guess: bool = False  # it is an object of which nothing was read, so its packing is only that of its name
+    messages: MessageRange | None = None  # it is no file, but a partition of messages; the size is an estimate
 
     @property
     def bytes(self) -> int:
@@ -121,7 +123,12 @@ class Found(NamedTuple):
     inputs: tuple[Input, ...]
 
     def is_current(self) -> bool:
-        """Whether the paths still stand for the same files, and these are unchanged. A stream counts as unchanged."""
+        """Whether the paths still stand for the same files, and these are unchanged.
+
+        A stream counts as unchanged, and so does a source of messages.
+        """
+        if messages_of(self.paths) is not None:
+            return True
         try:
             if any(source.state is None or source.state.mtime_ns == GROWS for source in self.inputs):
                 check_unchanged(self.inputs)
@@ -147,6 +154,9 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
             is not what the reader takes.
         UsageError: it is an invalid URL, or a library is missing.
     """
+    if messages_of(paths) is not None:
+        named = ", ".join(map(shown, paths))
+        raise InputError(f"this needs files, and not messages: {named}: write the rows to files first")
     if isinstance(paths, Operands):
         return _find_operands(paths, raw=raw)
     options = options_of(paths)

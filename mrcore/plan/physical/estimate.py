@@ -49,11 +49,18 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
 
 def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
     lines = []
-    files = sum(not source.is_stream for source in sizing.inputs)
-    streams = len(sizing.inputs) - files
-    if sizing.splits:
+    ranges = [source.messages for source in sizing.inputs if source.messages is not None]
+    message_bytes = sum([one.size for one in ranges])
+    streams = sum(source.is_stream for source in sizing.inputs)
+    files = len(sizing.inputs) - streams - len(ranges)
+    if sizing.splits and (files or streams or not ranges):
         more = f", {streams} stream{'s' * (streams != 1)}" if streams else ""
-        lines.append(f"input      {files:,} file{'s' * (files != 1)}, {sizing.input_bytes:,} bytes{more}")
+        file_bytes = sizing.input_bytes - message_bytes
+        lines.append(f"input      {files:,} file{'s' * (files != 1)}, {file_bytes:,} bytes{more}")
+    if ranges:
+        offsets = sum([one.end - one.start for one in ranges])
+        partitions = f"{len(ranges):,} partition{'s' * (len(ranges) != 1)}"
+        lines.append(f"input      {partitions}, {offsets:,} offsets, about {message_bytes:,} bytes")
     items = [source.read for stage in graph.stages for source in stage.sources if isinstance(source.read, Objects)]
     lines += [f"input      {len(read.items):,} in-memory items" for read in items]
     for (index, number), splits in sizing.splits.items():

@@ -16,7 +16,7 @@ from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE
 from mrcore.formats.discovery.content import check_rows_are_text, packing_of_rows
 from mrcore.formats.discovery.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs, partial_record
-from mrcore.formats.discovery.paths import Operands, options_of
+from mrcore.formats.discovery.paths import Operands, messages_of, options_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet, file_format
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import Documents, LeftRows, RawDocuments, Rows, Text
@@ -117,6 +117,11 @@ def find_source(
     Raises:
         InputError: see :func:`mrcore.formats.discovery.inputs.find_inputs`.
     """
+    if (messages := messages_of(files.paths)) is not None:
+        from mrcore.connectors.messages.job_ranges import JobRanges
+
+        ranges = (None if snapshots is None else snapshots.messages) or JobRanges(is_for_job=False)
+        return splits_of(ranges.inputs_of(messages, files.cut), files, is_index=is_index, where=())
     if isinstance(files, RawDocuments):
         return splits_of(find_inputs(files.paths, raw=files.raw), files, is_index=False, where=())
     is_fine = options.split is not None and options.split < LOOK_BYTES  # then small files may be cut

@@ -101,6 +101,8 @@ class RawDocuments(Documents, frozen=True, kw_only=True):
 
 def _reader_of(scan: Text | Rows) -> str:
     """Returns the call that made a scan of files. The files of a frame remember the call that copied it."""
+    if (messages := getattr(scan.paths, "messages", None)) is not None:
+        return str(messages.source.reader_name)
     reader = "read_text" if scan.form is None else f"read_{file_format(scan.form).method or 'files'}"
     reader = getattr(scan.paths, "origin", "").partition("(")[0] or reader
     return f"{reader}, extract" if getattr(scan.form, "pattern", "") else reader

@@ -17,6 +17,7 @@ from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import PLAIN, STORED, TEXT, holds, is_spelled, name_of, output_type
 from mrcore.formats.discovery.inputs import find_inputs
+from mrcore.formats.discovery.paths import messages_of
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar
 from mrcore.plan.joins import renamed
 from mrcore.plan.nested_types import arrow_type_of, is_json_value
@@ -119,6 +120,8 @@ def _json_types_of(fields: Iterable[Field]) -> JsonTypes:
             continue
         for column, table, *_ in filter(is_json_value, field.lineage.origins):
             if isinstance(table, Table) and column.guessed and table.is_bounded and not table.cut:
+                if messages_of(table.paths) is not None:  # the job has not fixed its offsets yet
+                    continue
                 keys.setdefault(table, {})[column.path[0]] = None
     if not keys:
         return {}

@@ -120,8 +120,10 @@ class AggregateTasks(StageTasks):
         folder = steps.execution.work.path
         steps.executor.fetch([os.path.join(folder, span.path) for side in sides for span in side.spans])
         rows = RowSource((), read.form, read.columns, skips=1 << 30, steps=self._source.leading_steps, sides=sides)
-        files = tuple([SampledFile(*source) for source in steps.sizing.splits[self.index, 0].inputs])
-        keys = RowKeys(files, partitions, rows, self._grouping, memory=steps.grant.memory, folder=folder)
+        inputs = steps.sizing.splits[self.index, 0].inputs
+        files = tuple([SampledFile(*source) for source in inputs])
+        values = steps.execution.sample_of(inputs)
+        keys = RowKeys(files, partitions, rows, self._grouping, memory=steps.grant.memory, folder=folder, values=values)
         return find_splitters(keys)
 
     # ---- reduce tasks

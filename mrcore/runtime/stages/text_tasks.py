@@ -96,7 +96,8 @@ class TextTasks(StageTasks):
         assert text.form is not None
         rows = RowSource((), text.form, (text.column,), skips=1 << 30)
         files = tuple([SampledFile(*source) for source in self.splits.inputs])
-        return find_splitters(RowKeys(files, partitions, rows, text=text.keys))
+        values = self.steps.execution.sample_of(self.splits.inputs)
+        return find_splitters(RowKeys(files, partitions, rows, text=text.keys, values=values))
 
     def run_maps_alone(self) -> list[TaskResult]:
         """Also gives the job workers for its reduce tasks, if a stream has turned out to be long."""

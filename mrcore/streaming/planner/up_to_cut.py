@@ -6,7 +6,7 @@ import itertools
 
 from msgspec.structs import replace
 
-from mrcore.formats.discovery.paths import copied_paths, options_of
+from mrcore.formats.discovery.paths import copied_paths, messages_of, options_of
 from mrcore.formats.row_form import Csv
 from mrcore.plan.nodes import (
     Changes,
@@ -40,6 +40,8 @@ def up_to_cut(plan: Node, cut: Cut) -> Node:
             own = cut.of_source(node.paths)
             paths, data = tuple([position.path for position in own.files if position.offset]), own.encode()
             headers = {position.header for position in own.files if position.header}
+        if isinstance(node, FollowedTable) and messages_of(node.paths) is not None:
+            return Table(node.paths, node.form, node.columns, node.raw, node.inner, node.steps, cut=data)
         if isinstance(node, FollowedTable):
             form = node.form
             if isinstance(form, Csv) and len(headers) == 1:  # with several, nobody knows which one a file lacks

@@ -1,0 +1,208 @@
+"""Fixes the offsets that a batch job reads of its sources of messages, once for all its stages and tasks."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import threading
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from mrcore.connectors import outages
+from mrcore.connectors.messages.enumerator import call_source, list_partitions
+from mrcore.connectors.messages.range_reader import RangeReader, check_log, listed_again, unavailable
+from mrcore.engine.scan.job_sources import JobSource
+from mrcore.errors import Unavailable, shown
+from mrcore.formats.discovery.inputs import Input
+from mrcore.formats.discovery.message_ranges import MessageRange, SourceRanges
+from mrcore.notes import note
+from mrcore.urls import stop_checks
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from mrcore.connectors.messages.message_input import MessageInput
+    from mrcore.connectors.sources import SourcePartition, StreamSource
+
+    Listing = Mapping[str, SourcePartition]
+
+T = TypeVar("T")
+
+SAMPLE_PLACES = 3
+PLACE_MESSAGES = 300
+PLACE_BYTES = 32 << 10
+SAMPLE_MEMORY = 4 << 20
+
+
+class JobRanges:
+    """The ranges of one job.
+
+    Args:
+        earlier: those of an interrupted run that this one resumes. They stay valid while their logs only grow.
+        is_for_job: else the user is told nothing.
+
+    Attributes:
+        fixed: the ranges of each source, by its number.
+    """
+
+    def __init__(self, earlier: Sequence[SourceRanges] = (), *, is_for_job: bool = True) -> None:
+        self._earlier = earlier
+        self._is_for_job = is_for_job
+        self._keys: list[tuple[MessageInput, bytes]] = []
+        self.fixed: list[SourceRanges] = []
+
+    def inputs_of(self, messages: MessageInput, cut: bytes) -> list[Input]:
+        """Returns an input for each partition of a source.
+
+        Args:
+            cut: of a stream, encoded, which has the ranges; empty: they end where the partitions do now.
+
+        Raises:
+            MrcoreError: the source cannot be read.
+        """
+        if (messages, cut) not in self._keys:
+            with contextlib.closing(messages.source):
+                self.fixed.append(self._fix(messages.source, cut))
+            self._keys.append((messages, cut))
+        ranges = self.fixed[self._keys.index((messages, cut))].ranges
+        return [Input((messages.source.prefix + one.name).encode(), one.size, True, messages=one) for one in ranges]
+
+    def for_tasks(self) -> list[JobSource]:
+        """Returns what tasks need of each source."""
+        return [JobSource(RangeReader(messages.source, outages.BATCH_S), messages.format) for messages, _ in self._keys]
+
+    def check(self, *, waits: bool) -> None:
+        """Checks that no log was replaced during the job. A reader does not notice that if the new log is long enough.
+
+        Args:
+            waits: for the end of an outage; else nothing is checked during one.
+
+        Raises:
+            InputError: one was, or its server does not answer.
+        """
+        for (messages, _), fixed in zip(self._keys, self.fixed, strict=True):
+            source = messages.source
+            filled = {source.prefix + one.name: one for one in fixed.ranges if one.size}
+            if not filled:
+                continue
+            url = next(iter(filled))
+            listing = functools.partial(listed_again, source, filled[url], url)
+            with contextlib.closing(source), contextlib.suppress(Unavailable):
+                listed = _patiently(source, listing) if waits else listing()
+                for url, one in filled.items():
+                    check_log(one, url, listed)
+
+    def _fix(self, source: StreamSource, cut: bytes) -> SourceRanges:
+        number = len(self.fixed)
+        inputs = tuple(source.inputs)
+        earlier = self._earlier[number] if number < len(self._earlier) else None
+        earlier = earlier if earlier is not None and earlier.inputs == inputs else None
+        listed = _patiently(source, lambda: list_partitions(source))
+        if cut:
+            ranges = _ranges_of_cut(number, source, cut, listed)
+        elif earlier is not None and all(_is_kept(one, listed.get(source.prefix + one.name)) for one in earlier.ranges):
+            ends = {one.name: one.end for one in earlier.ranges}
+            if any(one.end > ends.get(one.name, one.first) for one in listed.values()):
+                self._tell(f"{_name_of(source)} has grown: the job reads only the offsets that it began with")
+            return earlier
+        else:
+            ranges = self._present_ranges(number, source, listed)
+        if earlier is not None and [replace(one, offset_bytes=1) for one in earlier.ranges] == ranges:
+            return earlier
+        offset_bytes, sample = _sample(source, ranges)
+        return SourceRanges(inputs, tuple([replace(one, offset_bytes=offset_bytes) for one in ranges]), tuple(sample))
+
+    def _present_ranges(self, number: int, source: StreamSource, listed: Listing) -> list[MessageRange]:
+        ask = getattr(source, "stable_ends", dict)
+        stable_ends = _patiently(source, lambda: call_source(source, "stable_ends", ask))
+        ranges = []
+        for url, partition in listed.items():
+            start = _start_of(partition)
+            end = max(start, min(partition.end, stable_ends.get(partition.name, partition.end)))
+            if end < partition.end:
+                self._tell(
+                    f"{shown(url)} has an open transaction: the job reads the messages before offset {end}, and not "
+                    f"those up to {partition.end - 1}"
+                )
+            ranges.append(MessageRange(number, partition.name, partition.log_id, start, end))
+        return ranges
+
+    def _tell(self, text: str) -> None:
+        if self._is_for_job:
+            note(text)
+
+
+def _name_of(source: StreamSource) -> str:
+    return ", ".join(source.inputs)
+
+
+def _patiently(source: StreamSource, call: Callable[[], T]) -> T:
+    """Returns the result of a call, which is repeated during an outage."""
+    try:
+        return outages.Outages(outages.BATCH_S).retry(_name_of(source), call)
+    except Unavailable as error:
+        raise unavailable(str(error), outages.BATCH_S) from None
+
+
+def _start_of(partition: SourcePartition) -> int:
+    return partition.first if partition.start is None else min(max(partition.start, partition.first), partition.end)
+
+
+def _is_kept(earlier: MessageRange, now: SourcePartition | None) -> bool:
+    """Whether a resumed job can keep a range. Its first messages may have expired, as their tasks may be done."""
+    if now is None or now.log_id != earlier.log_id or now.end < earlier.end:
+        return False
+    return _start_of(now) == max(earlier.start, now.first)
+
+
+def _ranges_of_cut(number: int, source: StreamSource, cut: bytes, listed: Listing) -> list[MessageRange]:
+    from mrcore.connectors.files.cut import Cut
+
+    (read,) = Cut.decode(cut).messages
+    ranges = {source.prefix + one.name: replace(one, source=number) for one in read.ranges}
+    for url, one in ranges.items():
+        if one.size:
+            check_log(one, url, listed)
+    order = {url: at for at, url in enumerate(listed)}
+    return [ranges[url] for url in sorted(ranges, key=lambda url: (order.get(url, -1), url))]
+
+
+def _sample(source: StreamSource, ranges: Sequence[MessageRange]) -> tuple[int, list[bytes]]:
+    """Returns about how many bytes an offset has, and some values. Both depend on the messages alone."""
+    reader = RangeReader(source, outages.BATCH_S)
+    check = stop_checks.get(threading.get_ident(), lambda: None)
+    values: list[bytes] = []
+    total_bytes = 0
+    total_offsets = 0
+    for whole, start in _places(ranges):
+        size = 0
+        count = 0
+        end = whole.end
+        with contextlib.closing(reader.read(whole, range(start, whole.end), SAMPLE_MEMORY, check)) as batches:
+            pairs = (pair for batch in batches for pair in zip(batch.offsets, batch.values, strict=True))
+            for offset, value in pairs:
+                size += len(value or b"") + 1
+                count += 1
+                if value is not None and len(value) <= PLACE_BYTES:
+                    values.append(value)
+                if size >= PLACE_BYTES or count >= PLACE_MESSAGES:
+                    end = offset + 1
+                    break
+        total_bytes += size
+        total_offsets += end - start
+    return max(1, round(total_bytes / max(1, total_offsets))), values
+
+
+def _places(ranges: Sequence[MessageRange]) -> list[tuple[MessageRange, int]]:
+    """Returns offsets that are spread evenly over all ranges. Each costs a connection, so a small input gets one."""
+    total = sum([one.end - one.start for one in ranges])
+    count = min(SAMPLE_PLACES, -(-total // (100 * PLACE_MESSAGES)))
+    places = []
+    before = 0
+    for one in ranges:
+        wanted = [total * place // count - before for place in range(count)]
+        places += [(one, one.start + at) for at in wanted if 0 <= at < one.end - one.start]
+        before += one.end - one.start
+    return places

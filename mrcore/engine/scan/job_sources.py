@@ -1,0 +1,102 @@
+"""How the tasks of a job get its sources of messages.
+
+A source, or a function that decodes its messages, may hold a password. So a spec has only the number of a source, and
+workers get the pickled sources in a variable, as they get the settings of stores. Tasks in the job's own process use
+the objects themselves.
+"""
+
+from __future__ import annotations
+
+import binascii
+import contextlib
+import contextvars
+import functools
+import os
+import pickle
+import sys
+import zlib
+from typing import NamedTuple
+
+from mrcore.errors import MrcoreError, SerializationError, shown
+from mrcore.storage.inputs.attachments import SOURCES_VARIABLE, VARIABLES_BYTES_MAX
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from mrcore.connectors.messages.range_reader import RangeReader
+    from mrcore.engine.scan.message_rows import MessageFormat
+
+
+class JobSource(NamedTuple):
+    """What reads the messages of a source, and how they hold rows."""
+
+    reader: RangeReader
+    format: MessageFormat
+
+
+_OWN = contextvars.ContextVar["Sequence[JobSource]"]("sources", default=())
+
+
+@contextlib.contextmanager
+def sources_here(sources: Sequence[JobSource]) -> Iterator[None]:
+    """Has the tasks that this thread runs meanwhile read from these sources."""
+    token = _OWN.set(sources)
+    try:
+        yield
+    finally:
+        _OWN.reset(token)
+
+
+def variable_of(sources: Sequence[JobSource]) -> dict[str, str]:
+    """Returns the environment variable with which workers read from these sources.
+
+    Raises:
+        SerializationError: they cannot be pickled, or are too large.
+    """
+    from mrcore.engine.udf.module_files import checks_of_modules
+    from mrcore.engine.udf.pickling import dump_with_code
+
+    pickled = dump_with_code(list(sources), "the source of messages, or decode=")
+    # With the checksums of the user's modules, an idle worker that has loaded an older version is not reused.
+    sent = pickle.dumps(([os.path.abspath(place) for place in sys.path], checks_of_modules(), pickled))
+    text = binascii.b2a_base64(zlib.compress(sent), newline=False).decode()
+    if len(text) > VARIABLES_BYTES_MAX:
+        raise SerializationError(
+            f"the source of messages and decode= take {len(text):,} bytes when they are pickled, and only "
+            f"{VARIABLES_BYTES_MAX:,} can be sent to workers: load large data when it is first needed"
+        )
+    return {SOURCES_VARIABLE: text}
+
+
+def job_source(number: int) -> JobSource:
+    """Returns a source of the running job.
+
+    Raises:
+        SerializationError: this process cannot load it.
+    """
+    sources = _OWN.get() or _loaded(os.environ.get(SOURCES_VARIABLE, ""))
+    return sources[number]
+
+
+@functools.lru_cache(1)
+def _loaded(text: str) -> Sequence[JobSource]:
+    if not text:
+        raise MrcoreError(f"a worker has not got the job's source of messages: {SOURCES_VARIABLE} is unset: keep it")
+    places, _, pickled = pickle.loads(zlib.decompress(binascii.a2b_base64(text)))
+    sys.path += [place for place in places if place not in sys.path]
+    try:
+        sources: list[JobSource] = pickle.loads(pickled)
+    except ModuleNotFoundError as error:
+        raise SerializationError(
+            f"a module of the source of messages, or of decode=, is missing in the worker: {error.name}: install it "
+            "there, or define them in the program's script"
+        ) from error
+    except MrcoreError:
+        raise
+    except Exception as error:
+        raise SerializationError(
+            f"the worker cannot load the source of messages, or decode=: {type(error).__name__}: {shown(str(error))}: "
+            "move the failing code from the import or __setstate__ into a method"
+        ) from error
+    return sources

@@ -1,0 +1,206 @@
+"""Reads the rows of spans of partitions, in batches of columns; see :mod:`mrcore.formats.discovery.message_ranges`."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from typing import Any
+
+import msgspec
+
+from mrcore.engine.scan.job_sources import job_source
+from mrcore.engine.scan.json_rows import JsonRows
+from mrcore.engine.scan.message_rows import Batch, Fault, MessageRows, error_of, letter_of, report_tombstones
+from mrcore.engine.scan.row_faults import ROW_SHARE
+from mrcore.engine.skipped_rows import TEXT_BYTES
+from mrcore.errors import BadRecordError, BudgetError, InputUnavailableError, Unavailable, local_fault, shown
+from mrcore.kernels.base.hash import drawn
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from mrcore.connectors.sources import Messages
+    from mrcore.engine.skipped_rows import SkipLog
+    from mrcore.engine.spec import RowRange, RowSource, Span
+    from mrcore.kernels.values.columns import Columns
+
+PREFETCH_MAX = 32 << 20
+"""The most memory of a source's reader. What it has prefetched behind the end of a span is wasted."""
+RETRY_S = 0.25
+
+
+class _Parser(MessageRows):
+    @property
+    def json(self) -> JsonRows | None:
+        """What reads the lines, if they are JSON."""
+        return self._files if isinstance(self._files, JsonRows) else None
+
+
+class MessageReader:
+    """Has the members of :class:`mrcore.engine.scan.text_rows.RowReader`. The place of a row is its message's offset.
+
+    Args:
+        number: of the source in the job.
+    """
+
+    def __init__(
+        self, source: RowSource, number: int, memory: int, progress: Callable[[int], None] = lambda count: None,
+        log: SkipLog | None = None,
+    ) -> None:  # fmt: skip
+        self._source = source
+        self._memory = memory
+        self._progress = progress
+        self._log = log if source.skips else None
+        self._reader, self._format = job_source(number)
+        self._parser = _Parser(source, self._format, memory)
+        self._names = tuple([column.name for column in source.columns])
+        self._url = ""
+        self._messages: Messages
+        self._indexes: Sequence[int] = ()  # of the rows of the last batch, in these messages
+        self.columns: Columns = self._parser.columns
+        self.skipped = 0
+        self.rows = 0
+        self.pruned = 0
+        self.ranges: list[RowRange] = []
+        self.batch = None
+
+    def batches(self, span: Span) -> Iterator[Columns]:
+        """Yields :attr:`columns` for each batch of a span's rows.
+
+        Raises:
+            BadRecordError: a message is malformed.
+            InputError: the messages are gone, or their server does not answer.
+            BudgetError: a message is too long.
+        """
+        whole = span.messages
+        assert whole is not None
+        self._url = span.path.decode()
+        offsets = whole.offsets_in(span.start, span.stop)
+        if self._log is not None:
+            self._log.begin(span.path, goes_on=span.start > 0)
+        reported = span.start
+        memory = min(PREFETCH_MAX, self._memory // ROW_SHARE)
+        with contextlib.closing(self._reader.read(whole, offsets, memory, lambda: self._progress(0))) as fetched:
+            for messages in fetched:
+                if messages.values:
+                    yield from self._rows_of(messages)
+                reached = min(span.stop, (messages.next_offset - whole.start) * whole.offset_bytes)
+                self._progress(reached - reported)
+                reported = reached
+        self._progress(span.stop - reported)
+
+    def sample_of(self, values: Sequence[bytes]) -> Iterator[Columns]:
+        """Yields :attr:`columns` for those of some values that are rows. Their metadata is null."""
+        metadata = {own: [None] * len(values) for _, own in self._format.metadata}
+        for found in self._parsed(values, metadata) if values else ():
+            if isinstance(found, Batch) and not (self._parser.json and self._parser.json.normalize()):
+                yield self.columns
+
+    def _rows_of(self, messages: Messages) -> Iterator[Columns]:
+        self._messages = messages
+        self._check_sizes()
+        counted = 0  # the messages before this index were looked at for tombstones
+        for found in self._parsed(messages.values, messages.metadata):
+            at = found.first if isinstance(found, Batch) else found.at
+            if at > counted:
+                report_tombstones(self._url, messages.values[counted:at], messages.offsets[counted:at])
+            if isinstance(found, Fault):
+                counted = at + 1
+                self._skip(at, found.column, found.reason)
+                continue
+            counted = at + self.columns.rows
+            self._indexes = range(at, counted)
+            if (sample := self._source.sample) is not None:
+                self._keep(drawn(self.places(), sample.salt(self._url.encode()), sample.fraction))
+            if self._parser.json is not None and (faults := self._parser.json.normalize()):
+                for row, reason in sorted(faults.items()):
+                    self._skip(self._indexes[row], "", f"not JSON: {reason}")
+                self._keep([row for row in range(self.columns.rows) if row not in faults])
+            self.rows += self.columns.rows
+            if self.columns.rows:
+                yield self.columns
+        report_tombstones(self._url, messages.values[counted:], messages.offsets[counted:])
+
+    def _parsed(self, values: Sequence[bytes | None], metadata: Any) -> Iterator[Batch | Fault]:
+        """Does what :meth:`MessageRows.read` does, and waits out an outage of a schema registry."""
+        give_up_s = time.monotonic() + self._reader.patience_s
+        while True:
+            try:
+                yield from self._parser.read(self._url, values, metadata)
+            except Unavailable as error:
+                if time.monotonic() >= give_up_s:
+                    what = f"gave up after {self._reader.patience_s:.0f} s: {error}"
+                    raise local_fault(InputUnavailableError(what)) from None
+            else:
+                return
+            self._progress(0)
+            time.sleep(RETRY_S)
+
+    def _check_sizes(self) -> None:
+        values = self._messages.values
+        longest = max(filter(None, values), key=len, default=b"")
+        if len(longest) > self._memory // ROW_SHARE:
+            raise BudgetError(
+                f"a message of {len(longest):,} bytes: {shown(self._url)}, offset "
+                f"{self._messages.offsets[values.index(longest)]}: a task has {self._memory:,} bytes of memory, and "
+                f"messages may take 1/{ROW_SHARE} of it: raise --memory (memory=), or lower -j (workers=)"
+            )
+
+    def _keep(self, rows: list[int]) -> None:
+        self.columns.keep(rows)
+        self._indexes = [self._indexes[row] for row in rows]
+
+    def _skip(self, index: int, column: str, reason: str) -> None:
+        """Leaves out one of the last messages, or raises BadRecordError if no more may be."""
+        value = self._messages.values[index] or b""
+        letter = letter_of(self._url, self._messages.offsets[index], value[:TEXT_BYTES], column, reason)
+        if self.skipped >= self._source.skips:
+            raise BadRecordError(f"{error_of(letter)}; or skip it with --skip-bad (skip_bad=)")
+        self.skipped += 1
+        if self._log is not None and not self._log.is_full:
+            self._log.add(letter)
+
+    def places(self) -> list[int]:
+        """Returns the offset of each row of the last batch."""
+        return list(map(self._messages.offsets.__getitem__, self._indexes))
+
+    @property
+    def begin(self) -> int:
+        """The offset of the first row of the last batch."""
+        return self._messages.offsets[self._indexes[0]]
+
+    def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
+        """Returns the rows of the last batch, and the offset of each.
+
+        Raises:
+            BadRecordError: a value of type ``json`` is none.
+        """
+        is_whole = self._source.whole and self._parser.json is not None
+        names: tuple[str | None, ...] = (*self._names, None) if is_whole else self._names
+        offsets = self.places()
+        try:
+            rows = self.columns.dicts(names)
+        except msgspec.DecodeError:
+            rows, offsets = self._sound(names, offsets)
+        for row in rows if is_whole else ():
+            line = row.pop(None, None)  # if it has more keys than there are columns
+            if line is not None:
+                row.update({key: value for key, value in line.items() if key not in row})
+        return rows, offsets
+
+    def _sound(self, names: tuple[str | None, ...], offsets: list[int]) -> tuple[list[dict[Any, Any]], list[int]]:
+        """Returns the rows that have no fault, if the others may be left out."""
+        rows = []
+        kept = []
+        for row, offset in enumerate(offsets):
+            try:
+                rows += self.columns.dicts(names, row, row + 1)
+                kept.append(offset)
+            except msgspec.DecodeError as error:
+                self._skip(self._indexes[row], "", f"not JSON: {error}")
+        return rows, kept
+
+    def sample(self, path: bytes, row_groups: int) -> Iterator[Columns]:
+        """Yields nothing, because a partition has no index."""
+        yield from ()
