@@ -46,10 +46,11 @@ class Launcher:
     def __init__(self, stack: contextlib.ExitStack, user: str | None = None, last_signal: int = signal.SIGKILL) -> None:
         self.port = reserved_port()
         self.address = f"127.0.0.1:{self.port}"
-        self.home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="store-")))
+        self._user = user if os.getuid() == 0 else None
+        parent = None if self._user is None else "/tmp"  # the tests' own temporary folder is private
+        self.home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="store-", dir=parent)))
         self.data = self.home / "data"
         self.data.mkdir()
-        self._user = user if os.getuid() == 0 else None
         if self._user is not None:
             shutil.chown(self.home, self._user)
             shutil.chown(self.data, self._user)
