@@ -6,9 +6,11 @@ import contextlib
 import glob
 import os
 import signal
+import tempfile
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
+from unittest import mock
 
 from tests.stores.launcher import Launcher, installed
 
@@ -92,7 +94,9 @@ def postgres() -> Iterator[Postgres]:
     """PostgreSQL, which asks for a password."""
     with contextlib.ExitStack() as stack:
         # After SIGKILL, its children and its shared memory would stay.
-        server = Postgres(Launcher(stack, user="nobody", last_signal=signal.SIGQUIT))
+        # Root runs it as another user, who cannot enter the private temporary folder of the test run.
+        with mock.patch.object(tempfile, "tempdir", tempfile.tempdir if os.getuid() else "/tmp"):
+            server = Postgres(Launcher(stack, user="nobody", last_signal=signal.SIGQUIT))
         server.prepare()
         server.start()
         yield server
