@@ -1,0 +1,220 @@
+#!/usr/bin/env python3
+"""Times streams that read Kafka, against a bare consumer, Bytewax and Quix Streams. It starts one broker.
+
+``count``: a one-minute tumbling count by user. ``totals``: a running total by user, emitted now and then.
+
+Messages are 46 bytes of JSON, a millisecond apart, of 1,000 users in four partitions. A user stays in one partition.
+The loop calls ``consume(1000)``, checks each message's error and takes its value. Its settings of librdkafka are
+recorded from the stream's consumer. The peers have their defaults, so Bytewax keeps no recovery state, and they read
+fewer messages. Every answer is checked; that of the loop is its number of messages.
+
+Rates are per second of processor time of the whole process tree, without the broker. Start-up is the median time of the
+same program on a topic of 2,000 messages; that time and those messages are subtracted. Programs take turns, A B B A,
+and a ratio is the median of those in the rounds. Above 1, mrcore is faster.
+
+Run: tests/stores/install DIR, and set MRCORE_TEST_SERVERS=DIR
+     benchmarks/streams/kafka_source.py --bytewax PYTHON --quix PYTHON
+     benchmarks/streams/kafka_source.py --cases count --messages 1000000 --pairs 2
+
+Each PYTHON is of an environment with ``bytewax[kafka]`` or ``quixstreams``. Without it, that peer is left out.
+"""
+
+from __future__ import annotations
+
+import argparse
+import collections
+import json
+import os
+import random
+import statistics
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from kafka_source_job import TOTAL_DIVISOR, WINDOW_MS, Topic
+from paired_runs import HERE, MEASURABLE_S_MIN, Program, RunSettings, Workload, part_files, run_checked
+
+from mrcore.bench.measure import interleaved
+
+sys.path.insert(0, str(HERE.parents[1]))
+from tests.stores.kafka_server import Kafka, kafka
+
+CASES = ("count", "totals")
+USERS = 1000
+PARTITIONS = 4
+STARTUP_MESSAGES = 2 * USERS
+FIRST_MS = 1_767_225_600_000
+LAST_MS = FIRST_MS + 86_400_000
+"""Each user's last message has this time. Quix Streams closes a key's window only at a later message of that key."""
+
+
+class Entrant(NamedTuple):
+    """A program, and how many messages it reads."""
+
+    program: Program
+    message_count: int
+
+
+class Topics:
+    """Fills a topic for each number of messages, once."""
+
+    def __init__(self, broker: Kafka, scratch: Path) -> None:
+        self._broker = broker
+        self._scratch = scratch
+        self._workloads: dict[tuple[str, int], Workload] = {}
+
+    def workload(self, case: str, message_count: int) -> Workload:
+        """Returns the input of a program, with the check of its answer."""
+        if (case, message_count) not in self._workloads:
+            folder = self._scratch / f"topic-{message_count}"
+            if not folder.exists():
+                folder.mkdir()
+                Topic(self._broker.brokers, self._fill(message_count), PARTITIONS, message_count).write(folder)
+            answer = collections.Counter(_answer(case, message_count))
+            self._workloads[case, message_count] = Workload(folder, partial(_difference, answer))
+        return self._workloads[case, message_count]
+
+    def _fill(self, message_count: int) -> str:
+        name = self._broker.new_topic(PARTITIONS)
+        producer = self._broker.producer({"linger.ms": 50})
+        for index, (time_ms, user, amount) in enumerate(_events(message_count)):
+            value = b'{"ts":%d,"user":"u%03d","amount":%d}' % (time_ms, user, amount)
+            producer.produce(name, value, b"u%03d" % user, user % PARTITIONS)
+            if index % 50_000 == 0:
+                producer.flush()
+        producer.flush()
+        if sum(self._broker.end_offsets(name)) != message_count:
+            raise SystemExit("the broker has not taken all messages")
+        return name
+
+
+def _events(count: int) -> Iterator[tuple[int, int, int]]:
+    """Yields the time, the user and the amount of each message."""
+    draw = random.Random(1).random
+    for index in range(count - USERS):
+        yield FIRST_MS + index, int(USERS * draw()), 10 + int(90 * draw())
+    for user in range(USERS):
+        yield LAST_MS, user, 10
+
+
+def _answer(case: str, message_count: int) -> Iterable[tuple[object, ...]]:
+    """Returns the values of the rows that a case must write."""
+    if case.startswith("loop"):
+        return [(message_count,)]
+    if case == "totals":
+        return _totals(message_count)
+    events = _events(message_count)
+    counts = collections.Counter((time_ms - time_ms % WINDOW_MS, user) for time_ms, user, _ in events)
+    return [(start_ms, f"u{user:03}", count) for (start_ms, user), count in counts.items() if start_ms != LAST_MS]
+
+
+def _totals(message_count: int) -> Iterator[tuple[str, int]]:
+    totals = [0] * USERS
+    for _, user, amount in _events(message_count):
+        totals[user] += amount
+        if totals[user] % TOTAL_DIVISOR == 0:
+            yield f"u{user:03}", totals[user]
+
+
+def _difference(answer: collections.Counter[tuple[object, ...]], out: Path) -> str | None:
+    rows = [json.loads(line) for path in part_files(out) for line in path.read_bytes().splitlines()]
+    values = [_values_of(row) for row in rows]
+    found = collections.Counter(one for one in values if one[0] != LAST_MS)
+    if found == answer:
+        return None
+    return f"it lacks rows such as {[*(answer - found)][:3]}, and has others such as {[*(found - answer)][:3]}"
+
+
+def _values_of(row: dict[str, object]) -> tuple[object, ...]:
+    if "window_start" not in row:
+        return tuple(row.values())
+    start = row["window_start"]
+    if isinstance(start, str):
+        start = round(1000 * datetime.fromisoformat(start).replace(tzinfo=UTC).timestamp())
+    return start, row["user"], row["n"]
+
+
+def time_case(case: str, entrants: list[Entrant], topics: Topics, settings: RunSettings) -> None:
+    """Prints each program's rate, and how many times as fast the first one is."""
+
+    def processor_s(program: Program, message_count: int) -> float:
+        return run_checked(program, topics.workload(program.case, message_count), settings).cpu_s
+
+    startups_s: dict[Program, list[float]] = {program: [] for program, _ in entrants}
+    runs_s: dict[Program, list[float]] = {program: [] for program, _ in entrants}
+    for program, message_count in entrants:  # The first run compiles modules.
+        topics.workload(program.case, message_count)
+        processor_s(program, STARTUP_MESSAGES)
+    for program, message_count in interleaved(entrants, settings.pairs):
+        startups_s[program].append(processor_s(program, STARTUP_MESSAGES))
+        runs_s[program].append(processor_s(program, message_count))
+    rates: dict[str, list[float]] = {}
+    for program, message_count in entrants:
+        startup_s = statistics.median(startups_s[program])
+        net_s = [seconds - startup_s for seconds in runs_s[program]]
+        if min(net_s) < MEASURABLE_S_MIN:
+            print(f"{case}: {program.name}: too short to tell")
+            continue
+        rates[program.name] = [(message_count - STARTUP_MESSAGES) / seconds / 1e6 for seconds in net_s]
+        times = f"{message_count:,} in {statistics.median(net_s):.2f} s, after {startup_s:.2f} s of start-up"
+        print(f"{case}: {program.name}: {_spread(rates[program.name], 4)} million messages a second; {times}")
+    own = rates.pop("mrcore", None)
+    for name, others in rates.items() if own else ():
+        ratios = [ours / theirs for ours, theirs in zip(own or (), others, strict=True)]
+        print(f"{case}: rate of mrcore / {name}: {_spread(ratios, 2)}")
+    print(flush=True)
+
+
+def _spread(values: list[float], digits: int) -> str:
+    return f"{statistics.median(values):.{digits}f} ({min(values):.{digits}f} to {max(values):.{digits}f})"
+
+
+def _consumer_settings(topics: Topics, scratch: Path) -> str:
+    """Returns the settings of a stream's consumer, as JSON."""
+    source = topics.workload("count", STARTUP_MESSAGES).folder
+    command = [sys.executable, HERE / "kafka_source_mrcore.py", "settings", source, scratch / "settings"]
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def _entrants(case: str, options: argparse.Namespace, consumer_settings: str) -> list[Entrant]:
+    loop = Program("loop", sys.executable, "kafka_source_loop.py", "loop", (consumer_settings,))
+    entrants = [
+        Entrant(Program("mrcore", sys.executable, "kafka_source_mrcore.py", case), options.messages),
+        Entrant(loop, options.messages),
+    ]
+    for name, python in (("bytewax", options.bytewax), ("quix", options.quix)):
+        if python:
+            entrants.append(Entrant(Program(name, python, f"kafka_source_{name}.py", case), options.peer_messages))
+    return entrants
+
+
+def main() -> None:
+    """Times the cases."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--cases", nargs="+", choices=CASES, default=CASES)
+    parser.add_argument("--messages", type=int, default=3_000_000, help="for mrcore and the loop")
+    parser.add_argument("--peer-messages", type=int, default=200_000, help="for Bytewax and Quix Streams")
+    parser.add_argument("--pairs", type=int, default=3, help="runs of each program")
+    parser.add_argument("--bytewax", metavar="PYTHON", help="an interpreter that has bytewax[kafka]")
+    parser.add_argument("--quix", metavar="PYTHON", help="an interpreter that has quixstreams")
+    parser.add_argument("--scratch", type=Path, help="a folder for states and outputs")
+    options = parser.parse_args()
+    if min(options.messages, options.peer_messages) <= STARTUP_MESSAGES:
+        parser.error(f"start-up is timed on {STARTUP_MESSAGES} messages: ask for more than that")
+    with tempfile.TemporaryDirectory(dir=options.scratch) as name, kafka() as broker:
+        scratch = Path(name)
+        topics = Topics(broker, scratch)
+        consumer_settings = _consumer_settings(topics, scratch)
+        print(f"settings of both consumers: {consumer_settings}", flush=True)
+        settings = RunSettings(scratch, len(os.sched_getaffinity(0)), options.pairs)
+        for case in options.cases:
+            time_case(case, _entrants(case, options, consumer_settings), topics, settings)
+
+
+if __name__ == "__main__":
+    main()
