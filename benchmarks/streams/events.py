@@ -121,7 +121,7 @@ class GeneratedFile:
 
     lines = None
     unreadable = 0
-    has_moved = is_costly_to_leave = is_pending = needs_cut = has_own_clock = False
+    has_moved = is_costly_to_leave = is_pending = needs_cut = has_own_clock = takes_turns = False
     is_at_end = False  # as far as the stream knows, there is always more
 
     def __init__(self, events: Events, names: list[str]) -> None:

@@ -183,11 +183,13 @@ class PartitionReader(Generic[B]):
         is_pending: the last read has found nothing, although there may be rows. That is no silence.
         needs_cut: it reads nothing until the journal has its position.
         has_own_clock: whether it overrides :meth:`clock_s`.
+        takes_turns: partitions that are equally far in time are read in turn, and not one after the other.
     """
 
     is_pending = False
     needs_cut = False
     has_own_clock = False
+    takes_turns = False
     replay_advice = "start over with a new state and output"
     """For the user, if a replay finds fewer rows than the journal has."""
 

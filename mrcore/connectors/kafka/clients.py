@@ -20,7 +20,7 @@ REGISTRY_PREFIXES = ("schema.registry.", "basic.auth.", "bearer.auth.")
 """Of the settings in that file which are for a schema registry."""
 REQUEST_S = 2.0
 """How long the first attempt of a request may take. Attempts are short, so that a stop is noticed."""
-REQUEST_MAX_S = 30.0
+REQUEST_MAX_S = 10.0
 
 _ADDRESS = r"([\w.-]+|\[[\da-fA-F:.]+\])(:\d{1,5})?"
 _TOPIC = r"(?!\.\.?$)[A-Za-z0-9._-]{1,249}"

@@ -96,6 +96,7 @@ class MessagePartition(PartitionReader["Columns"]):
     """
 
     has_own_clock = True
+    takes_turns = True
     replay_advice = (
         "messages were compacted or deleted since the last checkpoint: keep them longer, as with Kafka's "
         "min.compaction.lag.ms, and start over with a new state and output"

@@ -104,10 +104,12 @@ class Settings(msgspec.Struct, frozen=True):
     tables: bytes = b""
 
 
-def _turn_of(partition: _Partition) -> tuple[bool, bool, int]:
+def _turn_of(partition: _Partition) -> tuple[bool, bool, int, int]:
     """Returns the key of the order in which partitions are read. A backlog has thousands that are still waiting."""
     state = partition.state
-    return state != "idle", state == "waiting" or not partition.file.is_costly_to_leave, partition.time.watermark
+    file = partition.file
+    turn = partition.read_at if file.takes_turns else 0  # without event time, nothing else would let the others be read
+    return state != "idle", state == "waiting" or not file.is_costly_to_leave, partition.time.watermark, turn
 
 
 class _Partition:
@@ -119,6 +121,7 @@ class _Partition:
         time: how far event time has come.
         empty_s: when a read first found nothing behind the last row; 0: the last read has found rows.
         silence_us: how long after that another read still found nothing.
+        read_at: the number of the last read of the worker that has found rows here.
     """
 
     def __init__(self, cut: PartitionCut, file: PartitionReader[Any], shared_time: SharedTime) -> None:
@@ -130,6 +133,7 @@ class _Partition:
         self.history, file.unreadable = History(cut.skips), cut.skips.unreadable if cut.skips else 0
         self.empty_s, self.silence_us = 0.0, 0
         self.is_new = True
+        self.read_at = 0
 
     def note_empty(self, now_s: float) -> None:
         """Notes that a read has found nothing."""
@@ -229,6 +233,7 @@ class StreamWorker:
         self._partitions: dict[str, _Partition] = {}
         self._changed: dict[str, _Partition] = {}
         self._has_rows = False
+        self._reads = 0
         self._owes_counts = False  # of the operators, for the last epoch
         self._epoch = self._prepared = 0  # the next epoch, and the last one for which all is prepared
         self._closing: Close  # the epoch at its end
@@ -260,6 +265,8 @@ class StreamWorker:
                 break
             if self._read(partition, time.time()):
                 found.append(partition)
+                self._reads += 1
+                partition.read_at = self._reads
                 has_piece |= not partition.time.is_dropping
         else:
             is_at_end = bool(found) and all(one.file.is_at_end for one in found)

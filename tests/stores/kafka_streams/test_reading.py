@@ -232,6 +232,18 @@ def test_an_outage_makes_no_partition_idle(kafka, got, state):
     assert got.column("count") == [10]
 
 
+def test_a_stream_stops_during_an_outage(kafka, got, state):
+    topic = kafka.new_topic()
+    kafka.send(topic, rows(5))
+    with kafka.proxy() as proxy:
+        stream = run_to(got, numbers(kafka.proxied_brokers, topic, group=topic), state, [5])
+        with proxy.outage():
+            wait_for(stream, lambda: stream.describe().outages)
+            assert not stream.stop().is_drained
+    got.start(numbers(kafka.brokers, topic), state).drain()
+    assert got.rows == rows(5)
+
+
 def test_a_stream_outlives_a_restart_of_the_broker(kafka, got, state):
     topic = kafka.new_topic()
     kafka.send(topic, rows(5))

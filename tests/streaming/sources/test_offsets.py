@@ -5,7 +5,7 @@ import json
 import time
 
 import pytest
-from log_source import LogSource, offsets_of, wait_for
+from log_source import LogReader, LogSource, offsets_of, wait_for
 
 import mrcore as mr
 from mrcore.connectors import outages
@@ -47,6 +47,17 @@ def test_a_drain_waits_for_pending_messages_and_passes_trailing_gaps(logs, got, 
     got.start(numbers(logs), state, executor=mr.Local(workers=workers)).drain()
     assert sorted(got.column("n")) == list(range(300))
     assert json.loads((logs.folder / "checkpointed").read_text()) == {"0": 251, "1": 52}
+
+
+def test_a_backlog_in_one_partition_does_not_starve_the_others(logs, got, state, monkeypatch):
+    order = []
+    read = LogReader.read
+    monkeypatch.setattr(LogReader, "read", lambda self, partition: order.append(partition) or read(self, partition))
+    logs.pending_reads = 0
+    logs.append(rows(1000), "0")
+    logs.append(rows(1000, 1100), "1")
+    got.start(numbers(logs), state).drain()
+    assert order[:3] == ["0", "1", "0"]
 
 
 def test_a_drain_ends_although_messages_keep_coming(logs, state):
