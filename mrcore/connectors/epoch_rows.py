@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import itertools
 import os
+from decimal import Decimal
 from typing import Any, NamedTuple
+from uuid import UUID
 
 import msgspec
 
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import UsageError
 from mrcore.formats.csv.csv_header import head_of
-from mrcore.formats.row_form import Column, Csv, JsonLines
+from mrcore.formats.row_form import WIDE_DECIMALS, Column, Csv, JsonLines
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
+    from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
     from mrcore.engine.scan.text_rows import RowReader
     from mrcore.kernels.values.columns import Columns
@@ -129,7 +131,7 @@ class EpochRows:
         from mrcore.engine.functions.row_functions import line_of
         from mrcore.kernels.values.columns import LineWriter
 
-        if self._form != "csv":
+        if self._form != "csv" or self._decoders():
             line = line_of(form, self.columns)
             for rows in _chunks(self._elements(file)):
                 yield b"".join(map(line, rows))
@@ -144,23 +146,44 @@ class EpochRows:
             for batch in _arrow_batches(file.path, 0):
                 yield from batch.to_pylist()
         elif self._form == "csv" or (self._form == "jsonl" and self.columns):
-            for reader, _ in self._parsed(file):
-                yield from reader.rows_at()[0]
+            decoders = self._decoders()
+            for reader, _ in self._parsed(file, decoders):
+                rows = reader.rows_at()[0]
+                for name, decode in decoders.items():
+                    for row in rows:
+                        row[name] = None if row[name] is None else decode(row[name])
+                yield from rows
         else:
             yield from _elements_of_lines(file.path, self._form)
 
-    def _parsed(self, file: StagedFile) -> Iterator[tuple[RowReader, Columns]]:
+    def _decoders(self) -> dict[str, Callable[[str], Any]]:
+        """Returns what makes a value of its text, for each column that the native reader cannot parse."""
+        by_type: dict[str, Callable[[str], Any]] = dict.fromkeys(WIDE_DECIMALS, Decimal)
+        by_type |= {"uint64": int, "uuid": UUID} | ({"json": _json_or_text} if self._form == "csv" else {})
+        return {column.name: by_type[column.type] for column in self.columns if column.type in by_type}
+
+    def _parsed(self, file: StagedFile, as_text: Container[str] = ()) -> Iterator[tuple[RowReader, Columns]]:
         from mrcore.engine.scan.row_reader import MEMORY
         from mrcore.engine.scan.text_rows import RowReader
 
         names = None if file.has_header else tuple([column.name for column in self.columns])
         form = Csv(names=names) if self._form == "csv" else JsonLines()
         # The columns also say how the input had them, which does not hold for the staged files.
-        columns = tuple([Column(column.name, column.type, path=(column.name,)) for column in self.columns])
+        columns = tuple([
+            Column(one.name, "string" if one.name in as_text else one.type, path=(one.name,)) for one in self.columns
+        ])  # fmt: skip
         reader = RowReader(RowSource((), form, columns, certain=True), MEMORY)
         size = os.path.getsize(file.path)
         for batch in reader.batches(Span(file.path, 0, size, size, raw=True)):
             yield reader, batch
+
+
+def _json_or_text(text: str) -> Any:
+    """CSV has the strings in a column of type ``json`` without the quotes of JSON."""
+    try:
+        return msgspec.json.decode(text)
+    except msgspec.DecodeError:
+        return text
 
 
 def _elements_of_lines(path: bytes, form: str) -> Iterator[Any]:

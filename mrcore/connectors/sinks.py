@@ -96,7 +96,8 @@ class StreamSink:
         name: says which destination this is, in errors and in the state. A stream resumes only with the same name, so
             leave out passwords and settings that may change.
         format: how workers stage the rows: ``csv``, ``jsonl`` or ``arrow``. :class:`mrcore.EpochRows` offers all
-            forms, but this one costs no conversion. ``csv`` is also the fastest for dicts.
+            forms, but this one costs no conversion. ``csv`` is also the fastest for dicts, but cannot tell ``"1"``
+            from ``1`` in a column of type ``json``. ``jsonl`` has null for NaN.
         cursor_kind: ``durable``: the destination keeps the cursor as long as the rows. ``expiring``: it may drop the
             cursor, so the state keeps a copy; the sink must implement :meth:`store_cursor`. ``none``: :meth:`open`
             returns None, and delivery is at-least-once, as with :class:`mrcore.ForEachEpoch`.

@@ -1,7 +1,81 @@
-"""The sink of a :class:`mrcore.Dataset` for Postgres."""
+"""The sink of a :class:`mrcore.Dataset` for PostgreSQL. Its code is imported on first use."""
 
 from __future__ import annotations
 
+from typing import Any, Literal, overload
 
+from mrcore.dataflow.arguments import Path, explains_methods
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from typing_extensions import Unpack
+
+    from mrcore.dataflow.executors import Executor
+    from mrcore.dataflow.sink import Sink
+    from mrcore.dataflow.streams import StreamOptions
+    from mrcore.runtime.results import JobResult
+    from mrcore.streaming.runner.run import StreamResult
+
+    Names = str | Sequence[str]
+
+
+@explains_methods
 class PostgresMethods:
+    """Writes rows to PostgreSQL."""
+
     __slots__ = ()
+    _rows: Any
+
+    @overload
+    def write_postgres(
+        self, dsn: str, table: Names, *, key: Names = (), create: bool = False, invalid_text: str = "fail",
+        split: int | str | None = None, executor: Executor | None = None, run: Literal[True] = True,
+    ) -> JobResult: ...  # fmt: skip
+    @overload
+    def write_postgres(
+        self, dsn: str, table: Names, *, run: Literal[False], key: Names = (), create: bool = False,
+        invalid_text: str = "fail", **stream: Unpack[StreamOptions],
+    ) -> Sink: ...  # fmt: skip
+    @overload
+    def write_postgres(
+        self, dsn: str, table: Names, *, state: Path, key: Names = (), create: bool = False, invalid_text: str = "fail",
+        executor: Executor | None = None, **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...  # fmt: skip
+    def write_postgres(
+        self, dsn: str, table: Names, *, key: Names = (), create: bool = False, invalid_text: str = "fail",
+        split: int | str | None = None, executor: Executor | None = None, run: bool = True, **stream: Any,
+    ) -> JobResult | Sink | StreamResult:  # fmt: skip
+        """Appends the rows to a PostgreSQL table, or upserts them by a key, exactly once. Needs the extra ``postgres``.
+
+        >>> counts.write_postgres("postgresql://app@db/shop", "counts", key=["window_start", "user"], state="state/")
+
+        A stream commits one transaction per epoch, and a batch job one in all. Each also stores a cursor in the table
+        ``mrcore_cursors``, which is created in the same schema. A stream waits out an outage, and a batch job waits for
+        a minute. The table is checked before any input is read: columns are matched by name, and further ones get
+        their defaults. Timestamps are in UTC.
+
+        Args:
+            dsn: a libpq connection string, as a URL or as ``key=value`` pairs. ``PGPASSWORD``, ``~/.pgpass`` and
+                libpq's other defaults apply. A stream may resume with another host, user, password or ``sslmode``.
+            table: ``"table"``, ``"schema.table"`` or ``("schema", "table")``. Names are quoted, so case matters.
+            key: the columns of a unique index. The last row of each key then replaces the table's, and sessions that
+                have merged are deleted. Required for results that are updated: ``changes()``, ``early=``, ``grace=``.
+            create: create the table if it is missing, with a unique index on ``key``.
+            invalid_text: PostgreSQL cannot store NUL characters or invalid UTF-8 as text. With ``fail`` they are an
+                error, and with ``replace`` they become U+FFFD.
+            split, executor, run, stream: as for :meth:`write_csv`.
+
+        Raises:
+            UsageError: the table does not fit the rows, the server refuses a row, or its cursor does not fit the state.
+            AuthenticationError: the server refuses the login.
+            Unavailable: the server cannot be reached.
+        """
+        from mrcore.dataflow.external_sinks import write_to
+        from mrcore.dataflow.postgres_rows import postgres_sink
+        from mrcore.dataflow.streams import check_option_names
+
+        check_option_names(PostgresMethods.write_postgres, stream)
+        sink, plan = postgres_sink(self._rows(), dsn, table, key, create=create, invalid_text=invalid_text)
+        return write_to(sink, plan, executor, split, stream, run=run)

@@ -1,0 +1,43 @@
+"""Makes staged CSV safe for ``COPY``. All pieces have whole rows."""
+
+from __future__ import annotations
+
+import re
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator
+
+_END_MARKER = re.compile(rb"^\\\.$", re.MULTILINE)
+_FIELD = re.compile(rb'((?:"[^"]*")+|[^,\n]*)([,\n])')
+_JSON_ESCAPE = re.compile(rb"\\\\|\\u0000")
+
+
+def quote_end_markers(pieces: Iterator[bytes]) -> Iterator[bytes]:
+    r"""Quotes each row that is just ``\.``, which would end ``COPY`` silently. Only a single column can make one."""
+    for piece in pieces:
+        parts = piece.split(b'"') if b"\\.\n" in piece else None
+        if parts is not None:  # every second one is outside of quotes
+            parts[::2] = [_END_MARKER.sub(rb'"\\."', part) for part in parts[::2]]
+        yield piece if parts is None else b'"'.join(parts)
+
+
+def replace_invalid_text(pieces: Iterator[bytes], json_fields: Collection[int]) -> Iterator[bytes]:
+    """Replaces NUL characters and invalid UTF-8, which neither ``text`` nor ``jsonb`` can hold, with U+FFFD.
+
+    Args:
+        json_fields: the positions of the fields in which NUL is an escape sequence.
+    """
+    for piece in pieces:
+        valid = piece.decode(errors="replace").replace("\0", "\ufffd").encode()
+        yield _replace_escaped_nuls(valid, json_fields) if json_fields and b"\\u0000" in valid else valid
+
+
+def _replace_escaped_nuls(piece: bytes, json_fields: Collection[int]) -> bytes:
+    parts = []
+    position = 0
+    for field, end in _FIELD.findall(piece):
+        is_json = position in json_fields
+        parts += [_JSON_ESCAPE.sub(lambda found: found[0].replace(b"0000", b"fffd"), field) if is_json else field, end]
+        position = position + 1 if end == b"," else 0
+    return b"".join(parts)

@@ -1,0 +1,93 @@
+"""The table ``mrcore_cursors``, which has one row for each stream that writes to a table of its schema."""
+
+from __future__ import annotations
+
+import xxhash
+
+from mrcore.connectors.postgres.tables import TableName
+from mrcore.connectors.sinks import SinkCursor
+from mrcore.errors import Unavailable
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.connectors.postgres.session import Session
+
+CURSORS = "mrcore_cursors"
+CURSOR_COLUMNS = (
+    "stream text primary key, epoch bigint not null, checksum text not null, target text not null, "
+    "committed_at timestamptz not null default now()"
+)
+
+_TERMINATE = """select pg_terminate_backend(l.pid) from pg_locks l join pg_stat_activity a on a.pid = l.pid
+where locktype = 'advisory' and granted and objsubid = 1 and (classid::bigint << 32 | objid::bigint) = %s
+and a.datname = current_database() and a.usename = session_user and l.pid <> pg_backend_pid()"""
+
+
+def lock_key(name: str) -> int:
+    """Returns the key of an advisory lock."""
+    return xxhash.xxh3_64_intdigest(f"mrcore {name}".encode()) >> 1
+
+
+def lock_stream(session: Session, stream_id: str, check_held: Callable[[], None]) -> None:
+    """Takes the stream's lock for the present transaction, and ends the transaction that has it.
+
+    That one belongs to a lost connection, or to a process that was suspended and has lost the state.
+    """
+    key = lock_key(stream_id)
+    if not session.run("select pg_try_advisory_xact_lock(%s::bigint)", key).fetchone()[0]:
+        check_held()
+        session.run(_TERMINATE, key)
+        session.run("select pg_advisory_xact_lock(%s::bigint)", key)
+
+
+def lock_creation(session: Session) -> None:
+    """Waits for other transactions that create tables, because concurrent ``IF NOT EXISTS`` may fail."""
+    session.run("select pg_advisory_xact_lock(%s::bigint)", lock_key("create table"))
+
+
+class StoredCursor:
+    """The row of one stream. All methods need a transaction that has the stream's lock."""
+
+    def __init__(self, session: Session, schema: str, stream_id: str) -> None:
+        self._session = session
+        self._stream_id = stream_id
+        self._table = TableName(schema, CURSORS).sql
+        self._escaped = self._table.replace("%", "%%")  # for statements with parameters
+
+    def _has_table(self) -> bool:
+        return bool(self._session.run("select to_regclass(%s) is not null", self._table).fetchone()[0])
+
+    def create_table(self) -> None:
+        """Creates the table if it is missing; else it needs no privilege to do so."""
+        if not self._has_table():
+            lock_creation(self._session)
+            self._session.run(f"create table if not exists {self._table} ({CURSOR_COLUMNS})")
+
+    def read(self) -> SinkCursor | None:
+        """Returns the cursor."""
+        statement = f"select epoch, checksum from {self._escaped} where stream = %s"
+        found = self._session.run(statement, self._stream_id).fetchone() if self._has_table() else None
+        return None if found is None else SinkCursor(*found)
+
+    def move(self, previous: int, cursor: SinkCursor, target: str) -> None:
+        """Stores a cursor if the stored one is at ``previous``. A test for "lower" would accept a restored database.
+
+        Raises:
+            Unavailable: it is elsewhere.
+        """
+        values = (cursor.epoch, cursor.checksum, target, self._stream_id)
+        statement = (
+            f"update {self._escaped} set epoch = %s, checksum = %s, target = %s, committed_at = now() "
+            "where stream = %s and epoch = %s"
+        )
+        if self._session.run(statement, *values, previous).rowcount:
+            return
+        statement = f"insert into {self._escaped} (epoch, checksum, target, stream) values (%s, %s, %s, %s)"
+        if previous or not self._session.run(f"{statement} on conflict do nothing", *values).rowcount:
+            raise Unavailable(f"the cursor of {self._stream_id} in {CURSORS} is no longer at epoch {previous}")
+
+    def remove(self) -> None:
+        """Deletes the row."""
+        self._session.run(f"delete from {self._escaped} where stream = %s", self._stream_id)

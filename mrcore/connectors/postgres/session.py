@@ -1,0 +1,200 @@
+"""A connection to PostgreSQL whose transactions end even if the network turns silent, and whose errors are mrcore's.
+
+TCP keepalives do not notice a proxy or a frozen server that still acknowledges packets, and a time limit would also end
+a long upsert, again and again. So a thread asks the server, over a second connection, whether it is still at work.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import select
+import socket
+import threading
+import time
+from typing import Any
+
+from mrcore.connectors.postgres.address import SilentServer, import_psycopg, one_line
+from mrcore.errors import MrcoreError, Unavailable, UsageError, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+    from mrcore.connectors.postgres.address import Address
+
+SILENCE_S = 15.0
+"""How long a request may have no answer before the server is asked about it."""
+POLL_S = 0.25
+
+# Local to the transaction, for connection poolers. A commit that a crash of the server takes back could be behind the
+# stream's checkpoint. The timeout ends the transaction of a suspended process that its successor may not terminate.
+_BEGIN = """begin isolation level read committed; select pg_backend_pid();
+set local timezone = 'UTC'; set local intervalstyle = postgres; set local standard_conforming_strings = on;
+set local idle_in_transaction_session_timeout = '60s'; set local jit = off;
+select set_config('synchronous_commit', 'on', true) where current_setting('synchronous_commit') = 'off'"""
+
+_IS_AT_WORK = """select count(*) from pg_stat_activity
+where pid = %s and state = 'active' and wait_event_type is distinct from 'Client'"""
+
+_TRANSIENT = ("08", "40001", "40P01", "53100", "53200", "53300", "55P03", "57P0", "25006", "25P03", "25P04")
+"""SQLSTATE prefixes: connections, deadlocks, resources, lock timeouts, shutdowns, and a server that is read-only."""
+_REMEDIES = {
+    "23505": "pass key= to upsert, or change the constraint, and start again",
+    "23": "change the constraint, or drop such rows with a BEFORE trigger and key=, and start again",
+    "22021": "pass invalid_text='replace', and start again",
+    "22P05": "pass invalid_text='replace', and start again",
+    "22": "widen the type of the column, and start again",
+    "42501": "grant the privilege, and start again",
+    "42P10": "create a unique index on exactly the columns of key=",
+    "57014": "raise statement_timeout, and start again",
+}
+
+
+class Session:
+    """One connection.
+
+    Args:
+        place: the table, for errors.
+        should_give_up: as of :class:`mrcore.SinkContext`.
+    """
+
+    def __init__(self, address: Address, place: str, should_give_up: Callable[[], bool] = lambda: False) -> None:
+        self._address = address
+        self._place = place
+        self._connection = address.connect()
+        self.server_version: int = self._connection.info.server_version
+        self._watchdog = _Watchdog(address, self._connection, should_give_up)
+
+    @contextlib.contextmanager
+    def transaction(self, *, commits: bool = True) -> Iterator[None]:
+        """Runs the body in a transaction. After an error, only :meth:`close` may follow, which rolls it back.
+
+        Raises:
+            Unavailable: it may succeed on a new connection.
+            UsageError: the server has refused a statement or a row.
+        """
+        try:
+            begun = self.run(_BEGIN)
+            begun.nextset()
+            self._watchdog.backend = begun.fetchone()[0]  # behind a pooler, it changes with each transaction
+            yield
+            self.run("commit" if commits else "rollback")
+            return
+        except import_psycopg().Error as error:
+            failure = self._failure(error)
+        raise failure
+
+    def run(self, statement: str, *parameters: object) -> Any:
+        """Runs statements, and returns psycopg's cursor. Without parameters, a ``%`` in them means nothing."""
+        with self._watchdog.watching():
+            return self._connection.execute(statement, parameters or None)
+
+    def copy(self, statement: str, pieces: Iterable[bytes]) -> int:
+        """Runs a ``COPY FROM STDIN``, and returns the number of rows that the server has counted."""
+        with self._watchdog.watching(), self._connection.cursor() as cursor:
+            with cursor.copy(statement) as copy:
+                for piece in pieces:
+                    copy.write(piece)
+                    self._drain()
+                    self._watchdog.note_progress()
+            return int(cursor.rowcount)
+
+    def _drain(self) -> None:
+        """Waits until libpq has sent its buffer, which would otherwise grow to the size of all rows."""
+        libpq = self._connection.pgconn
+        while libpq.flush():
+            waiting = select.poll()
+            waiting.register(libpq.socket, select.POLLIN | select.POLLOUT)
+            if any(events & ~select.POLLOUT for _, events in waiting.poll()):
+                libpq.consume_input()
+
+    def close(self) -> None:
+        """Disconnects."""
+        self._watchdog.close()
+        self._connection.close()
+
+    def _failure(self, error: Any) -> MrcoreError:
+        code = error.sqlstate or ""
+        said = one_line(self._watchdog.verdict or error.diag.message_primary or error)
+        if self._watchdog.verdict or code.startswith(_TRANSIENT) or (not code and self._connection.closed):
+            return Unavailable(f"PostgreSQL is unavailable: {self._address}: {shown(said)}")
+        if not code and isinstance(error, import_psycopg().OperationalError):
+            return Unavailable(f"lost the connection to PostgreSQL: {self._address}: {shown(said)}")
+        details = [one_line(text)[:300] for text in (error.diag.message_detail, error.diag.context) if text]
+        remedy = next((text for prefix, text in _REMEDIES.items() if code.startswith(prefix)), "check the table")
+        said = "; ".join([said, *details]).removesuffix(".")
+        return UsageError(f"PostgreSQL refused the write: {self._place}: {shown(said)} (SQLSTATE {code}): {remedy}")
+
+
+class _Watchdog:
+    """Shuts down the socket of a connection that waits in vain, so that the waiting call fails.
+
+    Attributes:
+        backend: the process ID of the connection at the server.
+        verdict: why it has done so; empty: it has not.
+    """
+
+    def __init__(self, address: Address, connection: Any, should_give_up: Callable[[], bool]) -> None:
+        self._address = address
+        self.backend = connection.info.backend_pid
+        self._socket = socket.socket(fileno=os.dup(connection.fileno()))  # libpq may close its own at any time
+        self._should_give_up = should_give_up
+        self._since_s: float | None = None  # when the present request last made progress; None: there is none
+        self._lock = threading.Lock()
+        self._is_closed = threading.Event()
+        self.verdict = ""
+        threading.Thread(target=self._watch, name="mrcore-postgres-watchdog", daemon=True).start()
+
+    @contextlib.contextmanager
+    def watching(self) -> Iterator[None]:
+        self.note_progress()
+        try:
+            yield
+        finally:
+            self._since_s = None
+
+    def note_progress(self) -> None:
+        self._since_s = time.monotonic()
+
+    def _watch(self) -> None:
+        probed_s = 0.0
+        probe: threading.Thread | None = None
+        while not self._is_closed.wait(POLL_S):
+            since_s = self._since_s
+            if since_s is None:
+                continue
+            now_s = time.monotonic()
+            if now_s - since_s >= POLL_S and self._should_give_up():
+                self._cut("no answer before the stop")
+            elif now_s - max(since_s, probed_s) >= SILENCE_S:
+                probed_s = now_s
+                if probe is not None and probe.is_alive():
+                    self._cut("neither this connection nor a new one has an answer")
+                    continue
+                probe = threading.Thread(target=self._probe, args=(since_s,), name="mrcore-postgres-probe", daemon=True)
+                probe.start()
+
+    def _probe(self, since_s: float) -> None:
+        """Cuts the connection if the server is silent, or does not work on the request."""
+        try:
+            with self._address.connect() as connection:
+                for _ in range(4):  # a slow network makes a server wait for its client now and then
+                    if connection.execute(_IS_AT_WORK, [self.backend]).fetchone()[0] or self._is_closed.wait(POLL_S):
+                        return
+        except SilentServer:
+            pass
+        except (MrcoreError, import_psycopg().Error):  # such as too many connections, which says nothing of this one
+            return
+        if self._since_s == since_s:
+            self._cut(f"no answer for {time.monotonic() - since_s:.0f} s")
+
+    def _cut(self, verdict: str) -> None:
+        with self._lock, contextlib.suppress(OSError):
+            self.verdict = verdict
+            self._socket.shutdown(socket.SHUT_RDWR)
+
+    def close(self) -> None:
+        self._is_closed.set()
+        with self._lock:
+            self._socket.close()
