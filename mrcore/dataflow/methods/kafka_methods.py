@@ -1,7 +1,191 @@
-"""The sink of a :class:`mrcore.Dataset` for Kafka."""
+"""The sink of a :class:`mrcore.Dataset` for Kafka. :mod:`mrcore.connectors.kafka` is imported on first use."""
 
 from __future__ import annotations
 
+import functools
+from typing import Any, Literal, cast, overload
 
+from mrcore.dataflow.arguments import Path, explains_methods, function_of
+from mrcore.errors import UsageError, did_you_mean
+from mrcore.plan.properties import columns_of, element_type
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from typing_extensions import Unpack
+
+    from mrcore.connectors.kafka.outgoing import MessageForm
+    from mrcore.connectors.sinks import SinkFormat
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.executors import Executor
+    from mrcore.dataflow.sink import Sink
+    from mrcore.dataflow.streams import StreamOptions
+    from mrcore.runtime.results import JobResult
+    from mrcore.streaming.runner.run import StreamResult
+
+    Names = str | Sequence[str]
+    Encode = Callable[[Any], bytes | str | None]
+
+DELIVERIES = ("exactly_once", "at_least_once")
+
+
+@explains_methods
 class KafkaMethods:
+    """Writes a dataset to a topic."""
+
     __slots__ = ()
+
+    @overload
+    def write_kafka(
+        self, brokers: Names, topic: str, *, key: Names | None = None, format: str | None = None,
+        encode: Encode | None = None, config: Mapping[str, Any] | None = None, delivery: str | None = None,
+        split: int | str | None = None, executor: Executor | None = None, run: Literal[True] = True,
+    ) -> JobResult: ...  # fmt: skip
+    @overload
+    def write_kafka(
+        self, brokers: Names, topic: str, *, run: Literal[False], key: Names | None = None, format: str | None = None,
+        encode: Encode | None = None, config: Mapping[str, Any] | None = None, delivery: str | None = None,
+        name: str | None = None, **stream: Unpack[StreamOptions],
+    ) -> Sink: ...  # fmt: skip
+    @overload
+    def write_kafka(
+        self, brokers: Names, topic: str, *, state: Path, key: Names | None = None, format: str | None = None,
+        encode: Encode | None = None, config: Mapping[str, Any] | None = None, delivery: str | None = None,
+        name: str | None = None, executor: Executor | None = None, **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...  # fmt: skip
+    def write_kafka(
+        self, brokers: Names, topic: str, *, key: Names | None = None, format: str | None = None,
+        encode: Encode | None = None, config: Mapping[str, Any] | None = None, delivery: str | None = None,
+        name: str | None = None, split: int | str | None = None, executor: Executor | None = None, run: bool = True,
+        **stream: Any,
+    ) -> JobResult | Sink | StreamResult:  # fmt: skip
+        """Writes each element as a message to an existing Kafka topic. It needs the ``kafka`` extra.
+
+        >>> counts.write_kafka("broker:9092", "counts", key="user", state="state/")
+
+        A stream writes each row exactly once, in transactions, for consumers with ``isolation.level=read_committed``.
+        It waits for as long as the brokers are unavailable. A batch job sends its result when that is complete, from
+        the process that started it, and may repeat messages after an outage.
+
+        Args:
+            brokers: ``host:port``, or several of these in a list or with commas.
+            key: the column whose text is the message's key: a string without quotes, binary as it is, and anything else
+                as in JSON. Null gives no key. Several columns give a JSON object. A key selects the same partition as
+                with Java's producer, and the messages of a key keep their order.
+            format: ``jsonl``, the default: a JSON value, as :meth:`write_jsonl` writes a line. ``csv``: a row without a
+                header. ``text``: a line of text; of rows, the only column, or the only one that is not in ``key``.
+                It is written like a key, so null gives a tombstone.
+            encode: instead of ``format``, a function from an element to bytes, a str, or None for a tombstone. It may
+                be called more than once for an element.
+            config: settings of librdkafka, such as ``security.protocol``, ``sasl.password`` or ``compression.type``.
+                They take precedence over those in the file that ``MRCORE_KAFKA_CONFIG`` names, and are never stored.
+            delivery: ``exactly_once``, the default of streams; or ``at_least_once``, which uses no transactions, and is
+                the only mode of batch jobs.
+            name: identifies the sink in the state and in messages. By default it is made of the topic, ``key``,
+                ``format`` and ``delivery``, so two sinks that agree in these need names.
+            split, executor, run, stream: as for :meth:`write_csv`.
+
+        Raises:
+            UsageError: an argument is invalid; the topic does not exist, or was deleted and created again; or it has
+                rows of which the state knows nothing.
+            AuthenticationError: the cluster refuses the login or the access.
+            Unavailable: no broker answers at the first start, after a stop, or for a minute in a batch job.
+            MrcoreError: a message is larger than the topic allows.
+        """
+        from mrcore.connectors.kafka.clients import Brokers, checked_topic, confluent
+        from mrcore.connectors.kafka.sink import KafkaSink, TransactionalKafkaSink
+        from mrcore.dataflow.external_sinks import write_to
+        from mrcore.dataflow.streams import check_option_names
+
+        check_option_names(KafkaMethods.write_kafka, stream)
+        dataset = cast("Dataset[Any]", self)
+        dataset._refuse_estimate()
+        cluster = Brokers(brokers, config)
+        checked_topic(topic)
+        is_exact = _is_exactly_once(delivery, is_batch=dataset.plan.is_bounded)
+        if name is not None and (not isinstance(name, str) or not name):
+            raise UsageError(f"write_kafka(name={name!r}): write a name, such as 'mirror'")
+        form = _checked_form(key, format, encode)
+        label = name or _default_name(topic, form, is_exact=is_exact)
+        dataset, form = _fitted(dataset, form)
+        confluent()
+        kind = TransactionalKafkaSink if is_exact else KafkaSink
+        sink = kind(cluster, topic, form, label, _staged_format(dataset, form))
+        return write_to(sink, dataset.plan, executor, split, stream, run=run)
+
+
+def _is_exactly_once(delivery: str | None, *, is_batch: bool) -> bool:
+    if delivery not in (None, *DELIVERIES):
+        raise UsageError(f"write_kafka(delivery={delivery!r}): write 'exactly_once' or 'at_least_once'")
+    if is_batch and delivery == "exactly_once":
+        raise UsageError("write_kafka() of a batch job is at-least-once: remove delivery=, or read with follow=True")
+    return not is_batch and delivery != "at_least_once"
+
+
+def _checked_form(key: Names | None, format: str | None, encode: Encode | None) -> MessageForm:
+    """Returns the form that the arguments ask for, whatever the elements are."""
+    from mrcore.connectors.kafka.outgoing import FORMATS, MessageForm
+
+    if format not in (None, "json", *FORMATS):
+        raise UsageError(f"write_kafka(format={format!r}): write 'jsonl', 'csv' or 'text', or pass encode=")
+    if encode is not None and format is not None:
+        raise UsageError("write_kafka() has both format= and encode=: remove one")
+    names = () if key is None else tuple(key) if isinstance(key, list | tuple) else (key,)
+    if not all(isinstance(name, str) for name in names) or len(set(names)) < len(names):
+        raise UsageError(f"write_kafka(key={key!r}): name distinct columns; add computed ones with with_columns()")
+    function = None if encode is None else function_of("write_kafka", encode)
+    return MessageForm(format if format in FORMATS else "jsonl", cast("tuple[str, ...]", names), None, function)
+
+
+def _default_name(topic: str, form: MessageForm, *, is_exact: bool) -> str:
+    """Returns a name without the brokers' addresses, which may change. The topic's ID tells clusters apart."""
+    arguments = [repr(topic)]
+    if form.key:
+        arguments.append(f"key={form.key[0] if len(form.key) == 1 else list(form.key)!r}")
+    if form.encode is not None or form.format != "jsonl":
+        arguments.append(f"format={form.format!r}" if form.encode is None else "encode=...")
+    if not is_exact:
+        arguments.append("delivery='at_least_once'")
+    return f"write_kafka({', '.join(arguments)})"
+
+
+def _fitted(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], MessageForm]:
+    """Returns the dataset to stage, and the form of its messages.
+
+    Raises:
+        UsageError: the elements do not have the columns that the form needs.
+    """
+    from mrcore.connectors.kafka.outgoing import MessageForm, value_of
+    from mrcore.dataflow.expr.selection import no_columns
+
+    is_json = form.format == "jsonl" and form.encode is None
+    if columns_of(dataset.plan) is None and (form.key or form.format == "csv"):
+        if form.encode is None:  # which must get the elements as they are
+            dataset = dataset._rows(needs_types=True)
+        may_be_dicts = is_json and element_type(dataset.plan) is None
+        if columns_of(dataset.plan) is None and not may_be_dicts:
+            raise no_columns("write_kafka", dataset.plan)
+    names = [column.name for column in columns_of(dataset.plan) or ()]
+    if not names and not is_json and dataset.plan.is_bounded:  # a batch job stages no Python objects
+        values = dataset.map(functools.partial(value_of, form.encode)).named(value=bytes)
+        return values, MessageForm("text", (), "value")
+    for name in form.key:
+        if names and name not in names:
+            raise UsageError(f"write_kafka() has no column {name!r}{did_you_mean(name, names, 'correct key=')}")
+    if names and form.format == "text":
+        values_in = names if len(names) == 1 else [name for name in names if name not in form.key]
+        if len(values_in) != 1:
+            raise UsageError(f"write_kafka(format='text') needs one column besides the key, got {names}: select() it")
+        form = form._replace(text_column=values_in[0])
+    for name in (*form.key, form.text_column or ""):
+        if any(character in '"\\' or character < " " for character in name):  # msgspec finds no such field
+            raise UsageError(f"write_kafka() cannot pick a column with a quote or an escape: {name!r}: rename() it")
+    return dataset, form
+
+
+def _staged_format(dataset: Dataset[Any], form: MessageForm) -> SinkFormat:
+    """Returns the format from which the messages are made without a conversion."""
+    if form.encode is not None:  # CSV keeps NaN, but only JSON tells 1 from "1" in a column that may have both
+        return "jsonl" if any(column.type == "json" for column in columns_of(dataset.plan) or ()) else "csv"
+    return "jsonl" if form.format == "jsonl" or form.text_column is not None else "csv"

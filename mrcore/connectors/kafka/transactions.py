@@ -1,0 +1,190 @@
+"""Kafka transactions that store a sink's cursor together with its messages.
+
+The cursor is the offset of partition 0 in a consumer group that has the name of the ``transactional.id``. The offset is
+the epoch, and its metadata has the checksum and, for a part of an epoch, the number of rows.
+
+A producer is never used after a failure. The next one has a higher producer epoch, so the broker aborts the open
+transaction and rejects all requests that are still on their way.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import os
+import re
+import threading
+import time
+from typing import Any
+
+import msgspec
+
+from mrcore.connectors.kafka.clients import CONFIG_VARIABLE, Brokers, confluent, read_settings
+from mrcore.connectors.sinks import SinkCursor
+from mrcore.errors import Unavailable, UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from mrcore.connectors.kafka.writer import TopicWriter
+
+STATISTICS_MS = 100
+"""Less than half of the default epoch, so that the next transaction seldom has to wait for statistics."""
+DISCARD_S = 1.0
+"""How often the statistics of an idle producer are taken from its queue, which has no limit."""
+ABORT_S = 2.0
+TIMEOUT_MS = 60_000
+"""librdkafka's default of ``transaction.timeout.ms``."""
+ONCE_PER_TRANSACTION = ("EndTxn", "TxnOffsetCommit")
+"""The requests of which a late copy would commit the next transaction early, or set back its cursor."""
+
+
+class _BrokerStatistics(msgspec.Struct):
+    req: dict[str, int]
+
+
+class _Statistics(msgspec.Struct):
+    """``age`` is in microseconds since the client was made."""
+
+    age: int
+    brokers: dict[str, _BrokerStatistics]
+
+
+class Transactions:
+    """The transactions of one producer, from :meth:`open` until :meth:`close`.
+
+    Args:
+        name: the ``transactional.id``, and the group of the cursor.
+
+    Attributes:
+        timeout_s: after which the broker aborts a transaction.
+    """
+
+    def __init__(self, writer: TopicWriter, name: str) -> None:
+        self._writer = writer
+        self._name = name
+        self.timeout_s = TIMEOUT_MS / 1000
+        self._group_metadata: Any = None
+        self._statistics = collections.deque[str](maxlen=1)
+        self._made_s = 0.0  # not later than the producer was made
+        self._commits = 0
+        self._committed_s = 0.0
+        self._is_closed = threading.Event()
+        self._discarder = threading.Thread(target=self._discard_statistics, name="mrcore-kafka-sink", daemon=True)
+
+    def open(self, check_held: Callable[[], None]) -> SinkCursor | None:
+        """Opens the writer, fences all earlier producers of this name, and returns the cursor.
+
+        Args:
+            check_held: raises if the producer that would be fenced is that of a standby which has taken over.
+        """
+        writer = self._writer
+        writer.open_topic()
+        settings = {
+            "transactional.id": self._name,
+            "enable.idempotence": True,
+            "statistics.interval.ms": STATISTICS_MS,
+            "stats_cb": self._statistics.append,
+        }
+        self._made_s = time.monotonic()
+        writer.open_producer(settings)
+        self.timeout_s = self._configured_timeout_ms() / 1000
+        self._discarder.start()
+        check_held()
+        writer.request(writer.producer.init_transactions)
+        return self._read_cursor()
+
+    def close(self) -> None:
+        """Closes the writer."""
+        self._is_closed.set()
+        if self._discarder.is_alive():
+            self._discarder.join()
+        self._writer.close()
+
+    @contextlib.contextmanager
+    def transaction(self) -> Iterator[None]:
+        """Begins a transaction, which the block must :meth:`commit`, and aborts it if the block fails for good."""
+        self._refuse_repeated_requests()
+        with self._writer.errors():
+            self._writer.producer.begin_transaction()
+        try:
+            yield
+        except Unavailable:
+            raise  # the next producer aborts it
+        except BaseException:
+            # Otherwise consumers would wait for its timeout, also for the messages of other producers.
+            with contextlib.suppress(confluent().KafkaException):
+                self._writer.producer.abort_transaction(ABORT_S)
+            raise
+
+    def commit(self, cursor: SinkCursor) -> None:
+        """Commits the messages that the writer has got, and a cursor."""
+        writer = self._writer
+        metadata = f"checksum={cursor.checksum}" + ("" if cursor.rows is None else f" rows={cursor.rows}")
+        offset = confluent().TopicPartition(writer.topic, 0, cursor.epoch, metadata)
+        writer.flush()
+        writer.check_topic()
+        writer.request(writer.producer.send_offsets_to_transaction, [offset], self._group_metadata)
+        writer.request(writer.producer.commit_transaction)
+        self._commits += 1
+        self._committed_s = time.monotonic()
+
+    def _configured_timeout_ms(self) -> float:
+        of_file = read_settings(path) if (path := os.environ.get(CONFIG_VARIABLE)) else {}
+        return float((of_file | self._writer.brokers.config).get("transaction.timeout.ms", TIMEOUT_MS))
+
+    def _read_cursor(self) -> SinkCursor | None:
+        writer = self._writer
+        # With read_committed, the broker answers only when the offsets of finished transactions are visible.
+        fixed = {"group.id": self._name, "isolation.level": "read_committed", "enable.auto.commit": False}
+        # The same config= may serve a consumer too, whose values for these do not concern the sink.
+        config = {name: value for name, value in writer.brokers.config.items() if name not in fixed}
+        consumer = Brokers(writer.brokers.address, config).open("Consumer", {}, fixed)
+        partition = confluent().TopicPartition(writer.topic, 0)
+        with contextlib.closing(consumer.raw), writer.errors():
+            self._group_metadata = consumer.raw.consumer_group_metadata()
+            (found,) = consumer.raw.committed([partition], writer.answer_s)
+            if found.error is not None:
+                raise confluent().KafkaException(found.error)
+        if found.offset < 0:
+            return None
+        parts = re.fullmatch(r"checksum=(\w*)(?: rows=(\d+))?", found.metadata or "")
+        if parts is None:
+            raise UsageError(
+                f"invalid cursor: {writer.place}: the group {self._name} has offset {found.offset} with the metadata "
+                f"{found.metadata!r}, but mrcore writes 'checksum=...': delete the group, and let no consumer use it"
+            )
+        return SinkCursor(found.offset, parts[1], None if parts[2] is None else int(parts[2]))
+
+    def _refuse_repeated_requests(self) -> None:
+        """Raises Unavailable if a copy of a request of the last transaction may still reach the broker.
+
+        librdkafka silently repeats a request whose connection has broken. It lacks KIP-890, so the broker cannot tell
+        to which transaction the first copy belongs. Only the statistics show that there are two.
+        """
+        if not self._commits:
+            return
+        brokers = self._fresh_statistics().brokers.values()
+        for request in ONCE_PER_TRANSACTION:
+            if sum([broker.req.get(request, 0) for broker in brokers]) != self._commits:
+                raise Unavailable(f"the producer must be replaced: {self._writer.place}: it has repeated {request}")
+
+    def _fresh_statistics(self) -> _Statistics:
+        """Returns statistics that were taken after the last commit."""
+        until_s = time.monotonic() + self._writer.answer_s
+        wait_s = 0.0
+        while time.monotonic() < until_s:
+            with self._writer.errors():
+                self._writer.producer.poll(wait_s)
+            if self._statistics:
+                statistics = msgspec.json.decode(self._statistics[-1], type=_Statistics)
+                if self._made_s + statistics.age / 1e6 > self._committed_s:
+                    return statistics
+            wait_s = STATISTICS_MS / 1000
+        raise Unavailable(f"the producer must be replaced: {self._writer.place}: it reports no statistics")
+
+    def _discard_statistics(self) -> None:
+        while not self._is_closed.wait(DISCARD_S):
+            with contextlib.suppress(confluent().KafkaException):  # the next transaction fails with the same error
+                self._writer.producer.poll(0)

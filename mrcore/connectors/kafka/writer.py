@@ -1,0 +1,308 @@
+"""Sends messages to one topic, and turns a producer's failures into errors that say whether to try again."""
+
+from __future__ import annotations
+
+import collections
+import concurrent.futures
+import contextlib
+import functools
+import itertools
+import operator
+import threading
+import time
+from typing import Any
+
+from mrcore.connectors.kafka.clients import REQUEST_MAX_S, REQUEST_S, confluent
+from mrcore.errors import MrcoreError, Unavailable, UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping
+
+    from mrcore.connectors.kafka.clients import Brokers, Client
+    from mrcore.connectors.kafka.outgoing import Messages
+
+QUEUE_BYTES = 16 << 20
+"""Bytes of messages that may wait for the broker, unless the topic takes larger messages."""
+BATCH_BYTES = 1_000_000
+"""librdkafka's default limit for a batch and for a message, which fits a broker with the default settings."""
+MESSAGE_BYTES_RANGE = (1000, 1_000_000_000)
+"""The values that librdkafka takes for ``message.max.bytes``."""
+ANSWER_S = 5.0
+"""How long a new producer waits for the broker. The time doubles whenever it was too short."""
+NEW_TOPIC_S = 0.5
+"""How long a broker may take to learn of a new topic."""
+OVERDUE_S = 2.0
+"""How long to wait for a call after its own timeout."""
+STOP_CHECK_S = 0.1
+
+_MISSING = ("UNKNOWN_TOPIC_OR_PART", "UNKNOWN_TOPIC_ID", "_UNKNOWN_TOPIC", "_UNKNOWN_PARTITION")
+_REBOOTSTRAPS_SINCE = 0x020A0000
+"""librdkafka 2.10, which drops all its brokers whenever it has lost the connections to them."""
+_TOO_LARGE = ("MSG_SIZE_TOO_LARGE", "RECORD_LIST_TOO_LARGE")
+_NEEDS_NEW_PRODUCER = (
+    "_FENCED", "PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH", "INVALID_PRODUCER_ID_MAPPING", "UNKNOWN_PRODUCER_ID",
+    "INVALID_TXN_STATE", "OUT_OF_ORDER_SEQUENCE_NUMBER", "_STATE", "_FATAL", "_INCONSISTENT", "_OUTDATED",
+    "_PURGE_QUEUE", "_PURGE_INFLIGHT", *_MISSING,  # the next producer finds out what has become of the topic
+)  # fmt: skip
+
+
+class MessageTooLarge(MrcoreError):
+    """The producer or the broker has refused a message for its size. Its text names the settings to raise."""
+
+
+class TopicWriter:
+    """The producer for a topic. After :class:`mrcore.Unavailable` from any method, close it and open it again.
+
+    Args:
+        should_give_up: returns whether to stop waiting.
+
+    Attributes:
+        place: the cluster and the topic, for errors.
+        topic_id: which differs for a topic that was deleted and created again; empty until it was opened.
+        bytes_max: the topic's limit for a message; None if this user may not see it.
+        answer_s: how long to wait for the answer to a request of the producer.
+    """
+
+    def __init__(self, brokers: Brokers, topic: str, should_give_up: Callable[[], bool]) -> None:
+        self.brokers = brokers
+        self.topic = topic
+        self._should_give_up = should_give_up
+        self._what = f"writing topic {topic}"
+        self.place = f"Kafka at {brokers.address}, {self._what}"
+        self.topic_id = ""
+        self.bytes_max: int | None = None
+        self.answer_s = ANSWER_S
+        self._admin_timeout_s = REQUEST_S
+        self._admin: Client | None = None
+        self._producer: Client | None = None
+        self._failures: list[Any] = []
+        self._is_transactional = False
+
+    @property
+    def producer(self) -> Any:
+        """The producer of confluent-kafka."""
+        assert self._producer is not None
+        return self._producer.raw
+
+    def open_topic(self) -> None:
+        """Reads the ID and the limit of the topic.
+
+        Raises:
+            UsageError: as of :meth:`check_topic`.
+        """
+        self._admin = self.brokers.open("AdminClient", {}, {})
+        self._admin.timeout_s = self._admin_timeout_s
+        self.check_topic()
+        self.bytes_max = self._read_bytes_max()
+
+    def open_producer(self, transactional: Mapping[str, Any] | None = None) -> None:
+        """Makes the producer, after :meth:`open_topic`.
+
+        Args:
+            transactional: the settings of one with transactions, whose commit reports failed deliveries.
+        """
+        bytes_max = min(self.bytes_max or BATCH_BYTES, MESSAGE_BYTES_RANGE[1])
+        defaults = {
+            "partitioner": "murmur2_random",
+            "enable.idempotence": True,
+            "linger.ms": 100,  # a flush does not wait for it
+            "message.max.bytes": max(bytes_max, MESSAGE_BYTES_RANGE[0]),
+            "batch.size": min(bytes_max, BATCH_BYTES),  # the topic's limit is for batches; librdkafka splits none
+            "queue.buffering.max.kbytes": max(bytes_max, QUEUE_BYTES) // 1024 + 1,
+        }
+        if confluent().libversion()[1] >= _REBOOTSTRAPS_SINCE:
+            defaults["metadata.recovery.strategy"] = "none"  # see request(); a new producer bootstraps instead
+        failures: list[Any] = []  # the callback must not refer to this object, or a cycle would keep the producer
+
+        def note_failure(error: Any, message: Any) -> None:
+            if error is not None and not failures:
+                failures.append(error)
+
+        self._failures = failures
+        self._is_transactional = transactional is not None
+        reports = {"on_delivery": note_failure, "delivery.report.only.error": True}
+        self._producer = self.brokers.open("Producer", defaults, transactional or reports)
+
+    def close(self) -> None:
+        """Disconnects, and drops the messages that were not sent."""
+        if self._admin is not None:
+            self._admin_timeout_s = self._admin.timeout_s
+        if self._producer is not None:
+            with contextlib.suppress(confluent().KafkaException):
+                self.producer.purge(blocking=False)
+                self.producer.poll(0)  # frees the purged messages
+        self._admin = None
+        self._producer = None
+
+    def check_topic(self) -> None:
+        """Checks that the topic is still the one that was opened first. A producer would write to its successor.
+
+        Raises:
+            UsageError: it does not exist, or was created again.
+        """
+        until_s = time.monotonic() + NEW_TOPIC_S
+        while not (found := self._read_topic_id()) and time.monotonic() < until_s:
+            time.sleep(STOP_CHECK_S)
+        if not found:
+            had = f"it had the ID {self.topic_id}, and was deleted" if self.topic_id else "create it, or check its name"
+            raise UsageError(f"no such topic: {self.place}: {had}")
+        if self.topic_id and found != self.topic_id:
+            raise UsageError(
+                f"the topic was deleted and created again: {self.place}: it has the ID {found}, but the earlier rows "
+                f"went to {self.topic_id}: write all rows again, which for a stream needs a new state"
+            )
+        self.topic_id = found
+
+    def _read_topic_id(self) -> str:
+        assert self._admin is not None
+        admin = self._admin
+        topics = admin.kafka.TopicCollection([self.topic])
+        answers = admin.raw.describe_topics(topics, request_timeout=admin.timeout_s)
+        description = self._result(answers[self.topic], _MISSING)
+        return "" if description is None else str(description.topic_id)
+
+    def _read_bytes_max(self) -> int | None:
+        assert self._admin is not None
+        admin = self._admin
+        resource = admin.kafka.admin.ConfigResource("topic", self.topic)
+        answers = admin.raw.describe_configs([resource], request_timeout=admin.timeout_s)
+        settings = self._result(answers[resource], ("TOPIC_AUTHORIZATION_FAILED", *_MISSING)) or {}
+        entry = settings.get("max.message.bytes")
+        return None if entry is None or entry.value is None else int(entry.value)
+
+    def _result(self, answer: concurrent.futures.Future[Any], tolerated: tuple[str, ...]) -> Any:
+        """Waits for an answer of the admin client, and returns it; None for an error with one of some names."""
+        assert self._admin is not None
+        self._wait(answer, self._admin, self._admin.timeout_s)
+        failure = answer.exception()
+        if failure is None:
+            return answer.result()
+        if not isinstance(failure, self._admin.kafka.KafkaException):
+            raise failure
+        if failure.args[0].name() in tolerated:
+            return None
+        raise self._admin.error_of(failure.args[0], self._what)
+
+    def _wait(self, answer: concurrent.futures.Future[Any], client: Client, timeout_s: float) -> None:
+        until_s = time.monotonic() + timeout_s + OVERDUE_S
+        while not concurrent.futures.wait([answer], STOP_CHECK_S).done:
+            if self._should_give_up() or time.monotonic() > until_s:
+                raise self._no_answer(client)
+
+    def request(self, method: Callable[..., Any], *arguments: Any) -> Any:
+        """Returns the result of a blocking method of the producer, whose last argument is its timeout.
+
+        It runs in a thread, which is left behind if it does not return. librdkafka 2.16 waits for ever in
+        ``send_offsets_to_transaction`` if it has dropped the broker that it knows as the group's coordinator.
+        """
+        assert self._producer is not None
+        answer = concurrent.futures.Future[Any]()
+        call = functools.partial(method, *arguments, self.answer_s)
+        threading.Thread(target=_answer, args=(answer, call), name="mrcore-kafka-request", daemon=True).start()
+        try:
+            self._wait(answer, self._producer, self.answer_s)
+        except MrcoreError:
+            threading.Thread(target=_poll_until, args=(self.producer, answer), daemon=True).start()
+            raise
+        result, error = answer.result()
+        if error is not None:
+            with self.errors():
+                raise error
+        return result
+
+    def send(self, messages: Messages) -> None:
+        """Hands messages to the producer, and waits whenever its queue is full.
+
+        Raises:
+            MessageTooLarge: this may also come from :meth:`flush`, or from a commit.
+        """
+        values = iter(messages.values)
+        keys = itertools.repeat(None) if messages.keys is None else iter(messages.keys)
+        produce = self.producer.produce
+        with self.errors():
+            while True:
+                try:
+                    collections.deque(map(produce, itertools.repeat(self.topic), values, keys), 0)
+                    break
+                except BufferError:
+                    refused = len(messages.values) - operator.length_hint(values) - 1
+                self.flush()
+                try:
+                    produce(self.topic, messages.values[refused], messages.keys and messages.keys[refused])
+                except BufferError:
+                    raise MessageTooLarge("queue.buffering.max.kbytes in config=") from None
+            self.producer.poll(0)  # a message occupies the queue until its report is served
+
+    def flush(self) -> None:
+        """Waits until the broker has answered for all messages, for as long as it makes progress."""
+        assert self._producer is not None
+        fewest = len(self.producer)
+        progress_s = time.monotonic()
+        with self.errors():
+            while waiting := self.producer.flush(STOP_CHECK_S):
+                if waiting < fewest:
+                    fewest = waiting
+                    progress_s = time.monotonic()
+                elif (failure := self._failure_of_transaction()) is not None:  # whose messages may wait for an abort
+                    raise self._error_of(failure)
+                elif self._should_give_up() or time.monotonic() - progress_s > self.answer_s:
+                    raise self._no_answer(self._producer)
+        if self._failures:
+            raise self._error_of(self._failures[0])
+
+    @contextlib.contextmanager
+    def errors(self) -> Iterator[None]:
+        """Turns the exceptions of the producer in a block into ours."""
+        try:
+            yield
+        except confluent().KafkaException as exception:
+            error = exception.args[0]
+            cause = self._failure_of_transaction() if error.name() in ("_STATE", "_FATAL") else None
+            raise self._error_of(error if cause is None else cause) from None
+
+    def _failure_of_transaction(self) -> Any:
+        """Returns the error that has failed the open transaction, or None."""
+        try:
+            if self._is_transactional:
+                self.producer.begin_transaction()  # fails without an effect; like all such calls, with that error
+        except confluent().KafkaException as exception:
+            if exception.args[0].txn_requires_abort() or exception.args[0].fatal():
+                return exception.args[0]
+        return None
+
+    def _no_answer(self, client: Client) -> MrcoreError:
+        kind = client.kafka.KafkaError
+        error = kind(kind._TIMED_OUT)
+        return self._error_of(error) if client is self._producer else client.error_of(error, self._what)
+
+    def _error_of(self, error: Any) -> MrcoreError:
+        assert self._producer is not None
+        if error.name() in _TOO_LARGE:
+            return MessageTooLarge("the topic's max.message.bytes, and any message.max.bytes in config=")
+        if error.name() in _NEEDS_NEW_PRODUCER:
+            return Unavailable(f"the producer must be replaced: {self.place}: {error.name().lstrip('_')}")
+        if error.name() == "INVALID_RECORD":
+            remedy = "if the topic is compacted, give each message a key, with key="
+            return MrcoreError(f"the broker has refused a message as invalid: {self.place}: {remedy}")
+        if error.name() == "_TIMED_OUT":
+            self.answer_s = min(2 * self.answer_s, REQUEST_MAX_S)
+        try:
+            return self._producer.error_of(error, self._what)
+        except confluent().KafkaException:  # its poll has raised a fatal error, which comes only once
+            return self._producer.error_of(error, self._what)
+
+
+def _answer(answer: concurrent.futures.Future[Any], call: Callable[[], Any]) -> None:
+    """Sets the result of a call and its error. That loses its traceback, with which a cycle would keep the client."""
+    try:
+        answer.set_result((call(), None))
+    except Exception as error:
+        answer.set_result((None, error.with_traceback(None)))
+
+
+def _poll_until(producer: Any, answer: concurrent.futures.Future[Any]) -> None:
+    """Empties the queue of events of a producer that a call keeps alive, or else its statistics would fill it."""
+    while not concurrent.futures.wait([answer], OVERDUE_S).done:
+        with contextlib.suppress(confluent().KafkaException):
+            producer.poll(0)
