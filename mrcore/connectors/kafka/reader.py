@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import collections
-import itertools
 import math
 import time
 from typing import Any
 
 from mrcore.connectors.kafka.source import CONSUMER_SETTINGS, request_offsets, split_name
 from mrcore.connectors.sources import Messages, ReadStatus, SourceReader
+from mrcore.engine.scan.joined_values import JoinedValues, concatenated, joined
 from mrcore.errors import Unavailable
+from mrcore.kernels.formats.message_runs import values_of_run
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -18,13 +19,14 @@ if TYPE_CHECKING:
 
     from mrcore.connectors.kafka.source import KafkaSource
 
-CONSUME_MESSAGES = 1000
-READ_MESSAGES, READ_BYTES = 8000, 1 << 20
+CONSUME_MESSAGES = 500
+"""Fewer than the 700 new objects that start Python's garbage collector, which took a fifth of the time with 1,000."""
+READ_BYTES = 1 << 20
 """About what one read returns at most. Each read costs the stream as much as some hundred messages do."""
 QUEUED_BYTES = 300
 """What librdkafka holds for a prefetched message, beside its bytes."""
-BUFFERED_BYTES, METADATA_BYTES = 48, 150
-"""What Python holds for one."""
+OBJECT_BYTES, METADATA_BYTES, BATCH_BYTES = 48, 150, 400
+"""What Python holds for a value or an offset in a list, for the metadata of a message, and for a batch."""
 ASK_S, FRESH_S = 0.2, 1.0
 """How often the ends of partitions are asked for, and for how long an answer holds."""
 
@@ -79,7 +81,7 @@ class KafkaReader(SourceReader):
             "fetch.wait.max.ms": 100,  # a partition that is assigned meanwhile waits for the fetch that is under way
             "fetch.max.bytes": fetch_bytes,
             "message.max.bytes": 1 << 20,  # it must not exceed the former, and limits no message that is read
-            "queued.min.messages": max(CONSUME_MESSAGES, memory // 4 // QUEUED_BYTES),
+            "queued.min.messages": max(1000, memory // 4 // QUEUED_BYTES),
             "queued.max.messages.kbytes": max(1024, memory // 8 >> 10),
         }
         self._source = source
@@ -88,7 +90,6 @@ class KafkaReader(SourceReader):
         self._partitions: dict[str, _Partition] = {}
         self._room = memory // 2
         self._ahead_bytes = 4 * fetch_bytes  # a single response may bring half as much
-        self._message_bytes = BUFFERED_BYTES + METADATA_BYTES * source.has_metadata
         self._size = 0
         self._reads = 0
         self._asked: dict[str, Any] = {}  # futures of high watermarks
@@ -122,8 +123,7 @@ class KafkaReader(SourceReader):
             return ReadStatus.OUT_OF_RANGE
         if not own.waiting and not own.is_fetched:
             self._fetch(own)
-        wanted_bytes = min(READ_BYTES, READ_MESSAGES * 2 * self._message_bytes)
-        while own.is_fetched and own.size < wanted_bytes and self._has_room(own):
+        while own.is_fetched and own.size < READ_BYTES and self._has_room(own):
             if not self._consume() or own.is_caught_up:
                 break
         if own.waiting:
@@ -176,43 +176,34 @@ class KafkaReader(SourceReader):
         if not consumed:
             return False
         kind = type(consumed[0])
+        topic = kind.topic if len(self._source.topics) > 1 else None
         start = 0
-        errors = list(map(kind.error, consumed))
-        if any(errors):
-            for at in [at for at, error in enumerate(errors) if error is not None]:
-                self._sort(consumed[start:at])
-                self._take_event(consumed[at])
-                start = at + 1
-        self._sort(consumed[start:] if start else consumed)
+        while start < len(consumed):  # the messages of a partition come in long runs
+            values = values_of_run(consumed, start, kind.error, kind.value, kind.partition, topic)
+            if values:
+                self._add(consumed if len(values) == len(consumed) else consumed[start : start + len(values)], values)
+            else:
+                self._take_event(consumed[start])
+            start += len(values) or 1
         return len(consumed) == CONSUME_MESSAGES
 
-    def _sort(self, messages: list[Any]) -> None:
-        """Adds messages to the buffers of their partitions. They come in long runs."""
-        if not messages:
-            return
-        kind = type(messages[0])
-        places: list[Any] = list(map(kind.partition, messages))
-        if len(self._source.topics) > 1:
-            places = list(zip(map(kind.topic, messages), places, strict=True))
-        if places.count(places[0]) == len(places):
-            self._add(messages)
-            return
-        start = 0
-        for _, run in itertools.groupby(places):
-            stop = start + len(list(run))
-            self._add(messages[start:stop])
-            start = stop
-
-    def _add(self, messages: list[Any]) -> None:
-        kind = type(messages[0])
+    def _add(self, messages: list[Any], values: list[bytes | None]) -> None:
+        """Adds messages of one partition to its buffer."""
         own = self._partitions[f"{messages[0].topic()}/{messages[0].partition()}"]
         first = messages[0].offset()
         end = messages[-1].offset() + 1
-        offsets = range(first, end) if end - first == len(messages) else list(map(kind.offset, messages))
-        values = list(map(kind.value, messages))
-        size = sum(map(len, filter(None, values))) + self._message_bytes * len(values)
+        size = BATCH_BYTES + METADATA_BYTES * len(values) * self._source.has_metadata
+        offsets: Sequence[int] = range(first, end)
+        if len(offsets) != len(values):
+            offsets = [message.offset() for message in messages]
+            size += OBJECT_BYTES * len(values)
+        kept = joined(values)
+        if isinstance(kept, JoinedValues):
+            size += len(kept.text)
+        else:
+            size += sum(map(len, filter(None, values))) + OBJECT_BYTES * len(values)
         metadata = _metadata_of(messages, offsets) if self._source.has_metadata else {}
-        own.waiting.append((Messages(values, offsets, end, metadata), size))
+        own.waiting.append((Messages(kept, offsets, end, metadata), size))
         own.size += size
         self._size += size
         own.next_offset = end
@@ -275,16 +266,9 @@ def _joined(batches: Sequence[Messages]) -> Messages:
     next_offset = batches[-1].next_offset
     if len(filled) <= 1:
         return (filled or batches)[0]._replace(next_offset=next_offset)
-    values = _concatenated([batch.values for batch in filled])
+    values = concatenated([batch.values for batch in filled])
     offsets: Sequence[int] = range(filled[0].offsets[0], filled[-1].offsets[-1] + 1)
     if len(offsets) != len(values):
-        offsets = _concatenated([batch.offsets for batch in filled])
-    metadata = {name: _concatenated([batch.metadata[name] for batch in filled]) for name in filled[0].metadata}
+        offsets = concatenated([batch.offsets for batch in filled])
+    metadata = {name: concatenated([batch.metadata[name] for batch in filled]) for name in filled[0].metadata}
     return Messages(values, offsets, next_offset, metadata)
-
-
-def _concatenated(parts: Sequence[Sequence[Any]]) -> list[Any]:
-    whole: list[Any] = []
-    for part in parts:
-        whole += part
-    return whole

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from mrcore.engine.scan.csv_rows import CsvRows
+from mrcore.engine.scan.joined_values import JoinedValues, joined
 from mrcore.engine.scan.json_rows import JsonRows
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.errors import BadRecordError, MrcoreError, Unavailable, plain_text, shown
@@ -81,7 +82,7 @@ def error_of(letter: SkippedRow) -> BadRecordError:
 
 def report_tombstones(partition: str, values: Sequence[bytes | None], offsets: Sequence[int]) -> None:
     """Counts the tombstones among messages that were read."""
-    if count := values.count(None):
+    if not isinstance(values, JoinedValues) and (count := values.count(None)):
         report(TOMBSTONES, count, f"offset {offsets[values.index(None)]} of {partition}")
 
 
@@ -166,22 +167,18 @@ class MessageRows:
         """Returns a line for each message, and their text if it is at hand. A tombstone's fault is empty."""
         if self._format.decode is not None:
             return _decoded_lines(values, self._format.decode, faults), None
-        try:
-            text = b"\n".join(values) + b"\n"
-        except TypeError:
+        values = joined(values)
+        is_csv = isinstance(self._form, Csv)
+        quote = self._form.quote.encode()
+        if not isinstance(values, JoinedValues):
             faults.update({at: "" for at, value in enumerate(values) if value is None})
-            values = [b"{}" if value is None else value for value in values]
-            text = b"\n".join(values) + b"\n"
+            values = [b"{}" if value is None else bytes(value) for value in values]
+        elif self._format.name != "text" and (_is_plain_csv(values, quote) if is_csv else values.are_objects):
+            return values, values.text
         if self._format.name == "text":
             return [b'"%b"' % value.replace(b'"', b'""') for value in values], None
-        has_one_line_each = text.count(b"\n") == len(values)
-        if isinstance(self._form, Csv):
-            quote = self._form.quote.encode()
-            if has_one_line_each and _is_plain_csv(text, values, quote):
-                return values, text
+        if is_csv:
             return [_csv_line(at, value, quote, faults) for at, value in enumerate(values)], None
-        if has_one_line_each and text.startswith(b"{") and text.count(b"\n{") == len(values) - 1:
-            return values, text
         return [_json_line(at, value, faults) for at, value in enumerate(values)], None
 
     def _with_metadata(
@@ -251,8 +248,9 @@ def _json_line(at: int, value: bytes, faults: Faults) -> bytes:
     return line
 
 
-def _is_plain_csv(text: bytes, values: Sequence[bytes], quote: bytes) -> bool:
+def _is_plain_csv(values: JoinedValues, quote: bytes) -> bool:
     """Whether messages without line feeds are one row each."""
+    text = values.text
     if text.startswith(b"\n") or b"\n\n" in text or b"\r" in text:
         return False
     return not quote or quote not in text or not any(value.count(quote) & 1 for value in values)
