@@ -69,7 +69,7 @@ class StreamOptions(TypedDict, total=False):
             state.
         olddir: a folder into which the logs are rotated, if it is not near them: logrotate's directive of that name.
         standby: wait while another process holds the state, and take over when it stops or dies. With a state in a
-            store, that takes about ten seconds after a crash, and a process that has lost the state waits again. A
+            store, a crash is noticed within six seconds, and a process that has lost the state waits again. A
             standby ends when the stream was drained.
     """
 
@@ -194,7 +194,7 @@ def _check_sinks(sinks: Sequence[Sink], state: bytes) -> None:
 def _check_sources(code: StreamCode, state: bytes) -> None:
     """Refuses the sources that a successor on another machine could not read again."""
     for source in code.sources.values():
-        if getattr(source, "is_local", True):
+        if source.is_local:
             what = "listen()" if source.listener is not None else shown(source.leaf.paths[0])
             remedy = "read from Kafka or another mr.StreamSource, or use a local state"
             raise UsageError(f"a local input with a state in a store: {what} and {shown(state)}: {remedy}")

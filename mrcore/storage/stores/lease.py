@@ -29,7 +29,7 @@ from mrcore.errors import (
 )
 from mrcore.notes import note
 from mrcore.storage.stores import access
-from mrcore.storage.stores.request_threads import Request, start_thread
+from mrcore.storage.stores.request_threads import Request, is_cancelled, start_thread
 from mrcore.storage.stores.settings import settings_of
 
 TYPE_CHECKING = False
@@ -39,9 +39,11 @@ if TYPE_CHECKING:
     from mrcore.urls import StoredObject
 
 RENEW_S, EXPIRY_S = 2.0, 10.0
+PERMANENT_RENEW_S = 1.5  # Google Cloud Storage takes one write a second to an object
+PERMANENT_EXPIRY_S = 6.0  # shorter than that of a job: a stream waits for it, and loses no work if it is too short
 NAME = r"lease-([1-9][0-9]{0,17})"
 _LOOK_S = 0.5
-_LAST_REQUEST_S = 3.0  # for how long a process that ends waits for the store
+_BRIEF_S = 3.0  # how long a renewal or the release of a permanent lease may take
 _BYTES_MAX = 1 << 10
 _READS_MAX = 20  # of a lease that its holder renews between the listing and the read
 
@@ -270,9 +272,10 @@ class PermanentLease(Lease):
         if content.get("token") == self._token:  # the answer to an earlier attempt was lost
             return self._begin(number)
         # Time in which the store did not answer does not count: the holder could not renew then.
-        self._silent_s = self._silent_s + min(now_s - self._seen_s, RENEW_S) if self._seen == before else 0.0
+        watched_s = min(now_s - self._seen_s, PERMANENT_RENEW_S)
+        self._silent_s = self._silent_s + watched_s if self._seen == before else 0.0
         self._seen_s = now_s
-        if number and not content.get("is_free") and self._silent_s < EXPIRY_S:
+        if number and not content.get("is_free") and self._silent_s < PERMANENT_EXPIRY_S:
             return Turn.SILENT if before in (None, self._seen) else Turn.ALIVE
         self._number = number + 1  # an interrupted request may still create it
         if access.put_new(self._url(number + 1), self._content()):
@@ -294,7 +297,7 @@ class PermanentLease(Lease):
     @property
     def is_fresh(self) -> bool:
         """Whether the lease was renewed so recently that nobody can have found it expired."""
-        return not self.is_lost and _now_s() - self._renewed_s < (RENEW_S + EXPIRY_S) / 2
+        return not self.is_lost and _now_s() - self._renewed_s < 0.8 * PERMANENT_EXPIRY_S
 
     def is_last(self) -> bool:
         """Returns whether no later lease exists, in one request.
@@ -321,48 +324,48 @@ class PermanentLease(Lease):
 
     def is_superseded(self) -> bool:
         """Returns whether the lease is lost; False if the store does not say so at once."""
-        return self.is_lost or _briefly(self.is_held) is False
+        with contextlib.suppress(MrcoreError):
+            return self.is_lost or _briefly(self.is_held) is False
+        return False
 
     def _renew(self) -> None:
-        while not self.is_lost and not self._stop.wait(RENEW_S if self.is_fresh else RENEW_S / 8):
-            began_s = _now_s()
+        while not self.is_lost and not self._stop.wait(PERMANENT_RENEW_S / (1 if self.is_fresh else 8)):
+            # A store would repeat the requests with pauses that grow beyond the expiry. A new attempt has none yet.
             try:
                 with self._lock:
-                    if not self.is_held():
-                        self.is_lost = True
-                    elif not self._stop.is_set():
-                        access.put(self._url(self._number), self._content(), guard=self._check_repeat)
-                        self._renewed_s = began_s
+                    _briefly(self._renew_once)
                 self._failure = None
             except MrcoreError as error:
                 self._failure = error
             self._renewed.set()
 
-    def _check_repeat(self) -> None:
-        """Ends a renewal that has failed for a while. The next one checks the lease first."""
-        url = shown(self._url(self._number))
-        raise OutputUnavailableError(f"cannot renew the lease: {url}: check the store and the network")
+    def _renew_once(self) -> None:
+        began_s = _now_s()
+        if not self.is_held():
+            self.is_lost = True
+        elif not self._stop.is_set() and not is_cancelled():
+            access.put(self._url(self._number), self._content())
+            self._renewed_s = max(self._renewed_s, began_s)
 
     def give_back(self) -> None:
         """Marks the lease free if this process has it. If the store does not answer, the lease expires instead."""
 
         def mark_free() -> None:
-            with self._lock:  # a renewal that came later would take the lease again
+            with self._lock:  # a renewal that came later would take the lease again, until it expires
                 if self.is_held():
                     access.put(self._url(self._number), self._content(is_free=True))
 
         self._stop.set()
         if self._number and not self.is_lost:
-            _briefly(mark_free)
+            with contextlib.suppress(MrcoreError):
+                _briefly(mark_free)
 
 
 def _briefly(call: Callable[[], bool | None]) -> bool | None:
-    """Returns the result of a function that makes requests; None if it fails or takes long."""
+    """Returns the result of a function that makes requests; None if it takes long."""
     request = Request(call)
     try:
-        return request.result() if request.wait(_LAST_REQUEST_S) else None
-    except MrcoreError:
-        return None
+        return request.result() if request.wait(_BRIEF_S) else None
     finally:
         request.cancel()
 

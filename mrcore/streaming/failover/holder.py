@@ -7,7 +7,6 @@ import itertools
 import math
 import os
 import re
-import socket
 import time
 
 import msgspec
@@ -36,7 +35,7 @@ if TYPE_CHECKING:
 
 LOOK_S = 0.25
 """How often a process that waits looks at the lease."""
-_NOTE_AFTER_S = 4.0  # by when a living holder has renewed its lease
+_NOTE_AFTER_S = 3.0  # by when a living holder has renewed its lease
 
 
 class Owner(msgspec.Struct, frozen=True):
@@ -88,7 +87,7 @@ class Holder:
         self._objects.interrupt = self._interrupt
         self._work = temporary(os.path.realpath(choose_tmp(None, small=False, option="TMPDIR")[0]))
         self.cache = self._work.file("state")
-        owner = Owner(socket.gethostname(), os.getpid(), self.cache.decode(errors="replace"))
+        owner = Owner(os.uname().nodename, os.getpid(), self.cache.decode(errors="replace"))
         self._lease = PermanentLease(url + LEASES, msgspec.json.encode(owner).decode())
         self._has_lease = False
         self._has_failed = False
@@ -167,7 +166,7 @@ class Holder:
     def _interrupt(self) -> None:
         """Ends the wait for a request. A store repeats one for a minute, so only the lease tells of an outage soon."""
         if not self._has_lease:
-            if self._stopped.is_set():
+            if self._stopped.is_set() or self._outages.has_given_up:  # the latter after 'mrcore stream stop'
                 raise WaitEndedError(f"stopped while waiting for the state: {shown(self.url)}")
         elif self._lease.is_lost:
             raise self.lost()

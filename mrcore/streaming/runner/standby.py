@@ -22,10 +22,12 @@ from mrcore.urls import is_url
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     import threading
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Mapping
 
     from mrcore.streaming.failover.holder import Holder
+    from mrcore.streaming.runner.loop import StreamLoop
     from mrcore.streaming.runner.run import Began, StreamPlan
+    from mrcore.streaming.sinks.served_end import ServedSink
 
 LOOK_S = 0.05
 """How often a standby looks at the lock of a local state."""
@@ -52,10 +54,10 @@ def _run_local(plan: StreamPlan, began: Began, stopped: threading.Event) -> Stre
     has_begun = False
     is_told = False
 
-    def begin(*arguments: object) -> None:
+    def begin(loop: StreamLoop, views: Mapping[str, ServedSink]) -> None:
         nonlocal has_begun
         has_begun = True
-        began(*arguments)  # type: ignore[arg-type]
+        began(loop, views)
 
     while True:
         while is_stream_running(plan.state):
@@ -96,7 +98,7 @@ def _run_in_store(plan: StreamPlan, began: Began, waits: Callable[[], None], sto
                     raise holder.lost() from None
         waits()
         note(f"{shown(url)}: another process has taken over the stream, so this one stands by")
-        if stopped.is_set() or plan.outages.has_given_up:
+        if stopped.is_set():
             return _without_run(plan)
 
 

@@ -22,10 +22,10 @@ from mrcore.streaming.failover.looking import read_contents
 
 @pytest.fixture
 def holding(bucket, monkeypatch, tmp_path):
-    """Makes holders. Leases are renewed often, and never expire unless a test lowers ``EXPIRY_S``."""
+    """Makes holders. Leases are renewed often, and never expire unless a test lowers ``PERMANENT_EXPIRY_S``."""
     monkeypatch.setenv("TMPDIR", os.fspath(tmp_path))
-    monkeypatch.setattr(lease, "RENEW_S", 0.05)
-    monkeypatch.setattr(lease, "EXPIRY_S", 600)
+    monkeypatch.setattr(lease, "PERMANENT_RENEW_S", 0.05)
+    monkeypatch.setattr(lease, "PERMANENT_EXPIRY_S", 600)
     monkeypatch.setattr(holders, "LOOK_S", 0.01)
     with contextlib.ExitStack() as stack:
 
@@ -139,7 +139,7 @@ def test_a_living_holder_is_refused_and_a_dead_one_is_waited_for(holding, monkey
         holding()
     first._lease.stop()
     with first._lease._lock:
-        monkeypatch.setattr(lease, "EXPIRY_S", 0.3)
+        monkeypatch.setattr(lease, "PERMANENT_EXPIRY_S", 0.3)
     holding(takes_over=False).wait_for_lease(is_standby=False)
     assert first.has_lost()
 
@@ -159,13 +159,13 @@ def test_a_standby_takes_a_free_lease_at_once_and_can_be_stopped(holding):
 def test_a_holder_that_cannot_renew_its_lease_waits(holding, proxy, monkeypatch):
     holder = holding()
     rule = proxy.answer(503, "SlowDown", when=lambda one: one.method == "PUT" and "/leases/" in one.path, times=None)
-    monkeypatch.setattr(lease, "EXPIRY_S", 0.3)
+    monkeypatch.setattr(lease, "PERMANENT_EXPIRY_S", 0.3)
     until(lambda: not holder._lease.is_fresh)
     with ThreadPoolExecutor() as pool:
         check = pool.submit(holder.check_recent)
         until(lambda: holder._outages.current)
         assert not check.done()
-        monkeypatch.setattr(lease, "EXPIRY_S", 600)
+        monkeypatch.setattr(lease, "PERMANENT_EXPIRY_S", 600)
         rule.release()
         check.result()
     assert not holder._outages.current
@@ -173,7 +173,7 @@ def test_a_holder_that_cannot_renew_its_lease_waits(holding, proxy, monkeypatch)
 
 def test_a_stop_ends_the_wait_for_a_silent_store(holding, proxy, monkeypatch):
     holder = holding()
-    monkeypatch.setattr(lease, "EXPIRY_S", 0.3)
+    monkeypatch.setattr(lease, "PERMANENT_EXPIRY_S", 0.3)
     monkeypatch.setattr(outages, "STOPPING_S", 0)
     rule = proxy.stall(times=None)
     holder._outages.give_up_soon()
