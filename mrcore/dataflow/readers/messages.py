@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.readers.sources import Schema
 
-FORMATS = ("jsonl", "csv", "text")
+FORMATS = ("jsonl", "csv", "text", "avro")
 
 
 def read_kafka(
@@ -24,7 +24,7 @@ def read_kafka(
     schema: Schema | None = None, types: Mapping[str, str | type] | None = None, follow: bool = False,
     start: str | datetime.datetime = "earliest", partitions: Iterable[int] | None = None, metadata: bool | str = False,
     decode: Callable[[bytes], dict[str, Any]] | None = None, delimiter: str = ",", group: str | None = None,
-    config: Mapping[str, Any] | None = None,
+    config: Mapping[str, Any] | None = None, registry: str | Mapping[str, Any] | None = None,
 ) -> Dataset[dict[str, Any]]:  # fmt: skip
     """Returns a dataset of the messages of a Kafka topic: one row for each. It needs the extra ``kafka``.
 
@@ -37,7 +37,9 @@ def read_kafka(
     Args:
         brokers: ``host:port``, or a list of these.
         topic: its name, or a list of topics with the same columns.
-        format: ``jsonl``, a JSON object; ``csv``, one row without a header; or ``text``, for one column ``value``.
+        format: ``jsonl``, a JSON object; ``csv``, one row without a header; ``text``, for one column ``value``; or
+            ``avro``, in Confluent's wire format. Avro has a column for each field of the writers' schemas, which is
+            null in a message whose schema lacks the field.
         schema: the columns, as for :func:`mrcore.read_csv`; CSV needs it. By default they are inferred from about
             2,000 messages, and a stream keeps them in its state.
         types: types by column, overriding inference, as for :func:`mrcore.read_jsonl`.
@@ -53,12 +55,16 @@ def read_kafka(
         group: a consumer group under which a stream commits its offsets at each checkpoint, only for lag monitors.
         config: settings of librdkafka, such as ``security.protocol`` and ``sasl.password``. They override those in
             the file that the variable ``MRCORE_KAFKA_CONFIG`` names, and are never stored.
+        registry: the URL of the schema registry for Avro, or a dict with ``url`` and any of ``basic.auth.user.info``,
+            ``bearer.auth.token``, ``ssl.ca.location``, ``ssl.certificate.location``, ``ssl.key.location`` and
+            ``ssl.key.password``. That file may have them too, behind ``schema.registry.``; they then hold only for its
+            ``schema.registry.url``, which is the default. An outage of the registry is waited for.
 
     Raises:
-        UsageError: an argument is invalid, or confluent-kafka is missing.
+        UsageError: an argument is invalid, or confluent-kafka or fastavro is missing.
         InputError: the topic does not exist.
-        AuthenticationError: the broker refuses the login.
-        Unavailable: no broker answers within ten seconds.
+        AuthenticationError: the broker or the registry refuses the login.
+        Unavailable: no broker answers within ten seconds, or the registry does not.
     """
     from mrcore.connectors.kafka.clients import Brokers, checked_topic, confluent
     from mrcore.connectors.kafka.source import KafkaSource
@@ -74,7 +80,7 @@ def read_kafka(
     confluent()
     return read_source(
         source, format=format, schema=schema, types=types, follow=follow, metadata=metadata, decode=decode,
-        delimiter=delimiter,
+        delimiter=delimiter, registry=registry,
     )  # fmt: skip
 
 
@@ -103,10 +109,12 @@ def read_source(
     source: StreamSource, *, format: str = "jsonl", schema: Schema | None = None,  # noqa: A002  as users call it
     types: Mapping[str, str | type] | None = None, follow: bool = False, metadata: bool | str = False,
     decode: Callable[[bytes], dict[str, Any]] | None = None, delimiter: str = ",",
+    registry: str | Mapping[str, Any] | None = None,
 ) -> Dataset[dict[str, Any]]:  # fmt: skip
     """Returns a dataset of the messages of your own :class:`mrcore.StreamSource`: one row for each.
 
     The other arguments are those of :func:`mrcore.read_kafka`. ``metadata`` adds the source's ``metadata_columns``.
+    For Avro, the source's ``name`` takes the place of the topic in the subject ``TOPIC-value``.
 
     Raises:
         UsageError: an argument is invalid.
@@ -120,7 +128,7 @@ def read_source(
         raise UsageError(f"{type(source).__name__} has the name {source.name!r}: set its attribute name to some text")
     format_name = "jsonl" if format == "json" else format
     if format_name not in FORMATS:
-        remedy = did_you_mean(str(format), FORMATS, "write 'jsonl', 'csv' or 'text', or pass a function as decode=")
+        remedy = did_you_mean(str(format), FORMATS, "write 'jsonl', 'csv', 'text' or 'avro', or pass decode=")
         raise UsageError(f"format={format!r}{remedy}")
     if decode is not None and format_name != "jsonl":
         raise UsageError(f"decode= takes the place of format={format!r}: remove one of them")
@@ -128,5 +136,12 @@ def read_source(
         raise UsageError(f"metadata={metadata!r}: write True, or a prefix for the names of its columns")
     if metadata and not source.metadata_columns:
         raise UsageError(f"{type(source).__name__} has no metadata_columns: remove metadata=")
+    if format_name == "avro":
+        from mrcore.connectors.kafka.registry import Registry
+        from mrcore.dataflow.readers.avro_tables import AvroTable
+
+        return AvroTable(source, Registry(registry), metadata).dataset(schema, types, follow=follow)
+    if registry is not None:
+        raise UsageError("registry= is only for Avro: add format='avro', or remove it")
     function = None if decode is None else function_of("decode", decode)
     return MessageTable(source, format_name, function, metadata, delimiter).dataset(schema, types, follow=follow)
