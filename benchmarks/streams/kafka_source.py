@@ -2,6 +2,7 @@
 """Times streams that read Kafka, against a bare consumer, Bytewax and Quix Streams. It starts one broker.
 
 ``count``: a one-minute tumbling count by user. ``totals``: a running total by user, emitted now and then.
+``avro``: the count from Avro messages, against a loop that also decodes each with fastavro. The peers are left out.
 
 Messages are 46 bytes of JSON, a millisecond apart, of 1,000 users in four partitions. A user stays in one partition.
 The loop calls ``consume(1000)``, checks each message's error and takes its value. Its settings of librdkafka are
@@ -23,6 +24,7 @@ from __future__ import annotations
 
 import argparse
 import collections
+import io
 import json
 import os
 import random
@@ -30,21 +32,23 @@ import statistics
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from kafka_source_job import TOTAL_DIVISOR, WINDOW_MS, Topic
+import fastavro
+from kafka_source_job import AVRO_SCHEMA, TOTAL_DIVISOR, WINDOW_MS, Topic
 from paired_runs import HERE, MEASURABLE_S_MIN, Program, RunSettings, Workload, part_files, run_checked
 
 from mrcore.bench.measure import interleaved
 
 sys.path.insert(0, str(HERE.parents[1]))
 from tests.stores.kafka_server import Kafka, kafka
+from tests.stores.schema_registry import SchemaRegistry
 
-CASES = ("count", "totals")
+CASES = ("count", "totals", "avro")
 USERS = 1000
 PARTITIONS = 4
 STARTUP_MESSAGES = 2 * USERS
@@ -61,9 +65,10 @@ class Entrant(NamedTuple):
 
 
 class Topics:
-    """Fills a topic for each number of messages, once."""
+    """Fills a topic for each format and number of messages, once."""
 
-    def __init__(self, broker: Kafka, scratch: Path) -> None:
+    def __init__(self, broker: Kafka, registry: SchemaRegistry, scratch: Path) -> None:
+        self._registry = registry
         self._broker = broker
         self._scratch = scratch
         self._workloads: dict[tuple[str, int], Workload] = {}
@@ -71,26 +76,43 @@ class Topics:
     def workload(self, case: str, message_count: int) -> Workload:
         """Returns the input of a program, with the check of its answer."""
         if (case, message_count) not in self._workloads:
-            folder = self._scratch / f"topic-{message_count}"
+            is_avro = case.endswith("avro")
+            folder = self._scratch / f"{'avro' if is_avro else 'json'}-{message_count}"
             if not folder.exists():
                 folder.mkdir()
-                Topic(self._broker.brokers, self._fill(message_count), PARTITIONS, message_count).write(folder)
+                name = self._fill(message_count, is_avro)
+                Topic(self._broker.brokers, name, PARTITIONS, message_count, self._registry.url).write(folder)
             answer = collections.Counter(_answer(case, message_count))
             self._workloads[case, message_count] = Workload(folder, partial(_difference, answer))
         return self._workloads[case, message_count]
 
-    def _fill(self, message_count: int) -> str:
+    def _fill(self, message_count: int, is_avro: bool) -> str:
         name = self._broker.new_topic(PARTITIONS)
         producer = self._broker.producer({"linger.ms": 50})
+        encode = _avro_encoder(self._registry.register(f"{name}-value", AVRO_SCHEMA)) if is_avro else _as_json
         for index, (time_ms, user, amount) in enumerate(_events(message_count)):
-            value = b'{"ts":%d,"user":"u%03d","amount":%d}' % (time_ms, user, amount)
-            producer.produce(name, value, b"u%03d" % user, user % PARTITIONS)
+            producer.produce(name, encode(time_ms, user, amount), b"u%03d" % user, user % PARTITIONS)
             if index % 50_000 == 0:
                 producer.flush()
         producer.flush()
         if sum(self._broker.end_offsets(name)) != message_count:
             raise SystemExit("the broker has not taken all messages")
         return name
+
+
+def _as_json(time_ms: int, user: int, amount: int) -> bytes:
+    return b'{"ts":%d,"user":"u%03d","amount":%d}' % (time_ms, user, amount)
+
+
+def _avro_encoder(schema_id: int) -> Callable[[int, int, int], bytes]:
+    schema = fastavro.parse_schema(AVRO_SCHEMA)
+
+    def encode(time_ms: int, user: int, amount: int) -> bytes:
+        body = io.BytesIO()
+        fastavro.schemaless_writer(body, schema, {"ts": time_ms, "user": f"u{user:03}", "amount": amount})
+        return b"\0" + schema_id.to_bytes(4) + body.getvalue()
+
+    return encode
 
 
 def _events(count: int) -> Iterator[tuple[int, int, int]]:
@@ -182,13 +204,14 @@ def _consumer_settings(topics: Topics, scratch: Path) -> str:
 
 
 def _entrants(case: str, options: argparse.Namespace, consumer_settings: str) -> list[Entrant]:
-    loop = Program("loop", sys.executable, "kafka_source_loop.py", "loop", (consumer_settings,))
+    loop_case = "loop-avro" if case == "avro" else "loop"
+    loop = Program("loop", sys.executable, "kafka_source_loop.py", loop_case, (consumer_settings,))
     entrants = [
         Entrant(Program("mrcore", sys.executable, "kafka_source_mrcore.py", case), options.messages),
         Entrant(loop, options.messages),
     ]
     for name, python in (("bytewax", options.bytewax), ("quix", options.quix)):
-        if python:
+        if python and case != "avro":
             entrants.append(Entrant(Program(name, python, f"kafka_source_{name}.py", case), options.peer_messages))
     return entrants
 
@@ -206,9 +229,9 @@ def main() -> None:
     options = parser.parse_args()
     if min(options.messages, options.peer_messages) <= STARTUP_MESSAGES:
         parser.error(f"start-up is timed on {STARTUP_MESSAGES} messages: ask for more than that")
-    with tempfile.TemporaryDirectory(dir=options.scratch) as name, kafka() as broker:
+    with tempfile.TemporaryDirectory(dir=options.scratch) as name, kafka() as broker, SchemaRegistry() as registry:
         scratch = Path(name)
-        topics = Topics(broker, scratch)
+        topics = Topics(broker, registry, scratch)
         consumer_settings = _consumer_settings(topics, scratch)
         print(f"settings of both consumers: {consumer_settings}", flush=True)
         settings = RunSettings(scratch, len(os.sched_getaffinity(0)), options.pairs)

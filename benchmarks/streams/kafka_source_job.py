@@ -9,6 +9,11 @@ from typing import NamedTuple
 WINDOW_MS = 60_000
 TOTAL_DIVISOR = 100
 """A running total is emitted when it is a multiple of this."""
+AVRO_SCHEMA = {
+    "type": "record",
+    "name": "Purchase",
+    "fields": [{"name": "ts", "type": "long"}, {"name": "user", "type": "string"}, {"name": "amount", "type": "int"}],
+}
 
 
 class Topic(NamedTuple):
@@ -18,6 +23,7 @@ class Topic(NamedTuple):
     name: str
     partition_count: int
     message_count: int
+    registry: str
 
     def write(self, folder: Path) -> None:
         (folder / "topic.json").write_text(json.dumps(self))

@@ -23,7 +23,10 @@ class RunningTotal(mr.KeyedProcess):
 
 def run_case(case: str, topic: Topic, folder: Path) -> None:
     """Runs a stream until all messages are read."""
-    purchases = mr.read_kafka(topic.brokers, topic.name, schema="ts int, user string, amount int", follow=True)
+    if case == "avro":
+        purchases = mr.read_kafka(topic.brokers, topic.name, format="avro", registry=topic.registry, follow=True)
+    else:
+        purchases = mr.read_kafka(topic.brokers, topic.name, schema="ts int, user string, amount int", follow=True)
     timed = purchases.with_time("ts", unit="ms")
     if case == "totals":
         rows = timed.group_by("user").process(RunningTotal(), schema="user string, total int")
