@@ -36,7 +36,7 @@ def sink_for(sink: StreamSink, plan: Node) -> Sink:
         return Sink(end, functools.partial(ExternalSink, sink, end.format, end.columns))
     from mrcore.streaming.sinks.external_end import ExternalEnd
 
-    return Sink(end, in_memory, ExternalEnd(sink, is_updating(plan)))
+    return Sink(end, in_memory, ExternalEnd(sink, is_updating(plan), end.columns))
 
 
 def write_to(

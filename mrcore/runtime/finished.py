@@ -62,6 +62,11 @@ def find_finished(
                 sinks.main.path or b"", "it is complete, but another output of the job is missing",
                 sinks.main.spelling.overwrite,
             )  # fmt: skip
+        if getattr(sink, "is_external", False):
+            raise OutputExistsError(
+                f"cannot resume: {shown(main.path)}: it is complete, and another sink of the job may have its rows "
+                "already: check that destination, and run its sink alone if it lacks them"
+            )
         found.append(known)
     outdated = next((one for one in found if one is not None and one.outdated), None)
     if outdated is None:

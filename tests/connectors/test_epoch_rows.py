@@ -73,3 +73,13 @@ def test_each_staged_form_gives_all_others(tmp_path, form, columns):
     assert sink.dicts == sink.batches == rows.collect()
     assert sink.csv == (tmp_path / "out.csv").read_bytes().partition(b"\n")[2]
     assert sink.json_lines == (tmp_path / "out.jsonl").read_bytes()
+
+
+def test_json_lines_of_a_stream_keep_their_types_behind_a_function(tmp_path):
+    pytest.importorskip("pyarrow")
+    (tmp_path / "in").mkdir()
+    (tmp_path / "in" / "a.jsonl").write_text('{"day": "2020-01-02"}\n')
+    rows = mr.read_jsonl(tmp_path / "in", schema={"day": "date"}, follow=True).filter(lambda row: True)
+    sink = Forms("jsonl")
+    rows.submit(sink, state=tmp_path / "state").drain()
+    assert sink.dicts == [{"day": datetime.date(2020, 1, 2)}]

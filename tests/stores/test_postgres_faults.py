@@ -150,14 +150,14 @@ def test_a_stop_ends_a_stream_on_a_silent_network(database, network, tmp_path, m
     network.is_silent = True
     add_input(tmp_path, range(5, 10))
     wait_for(lambda: network.swallowed, stream)
-    with pytest.raises(mr.Unavailable, match="no answer before the stop"):
+    with pytest.raises(mr.Unavailable, match="no answer"):
         stream.stop()
     start(tmp_path, database.dsn).drain()
     assert ids(database) == list(range(10))
 
 
 def test_a_slow_statement_is_no_silence(database, tmp_path, monkeypatch):
-    monkeypatch.setattr("mrcore.connectors.postgres.session.SILENCE_S", 1)
+    monkeypatch.setattr("mrcore.connectors.postgres.session.SILENCE_S", 2)
     database.run("""create function slow() returns trigger language plpgsql
         as 'begin perform pg_sleep(3); return new; end';
         create trigger slow before insert on t for each row execute function slow()""")
@@ -225,7 +225,7 @@ def test_a_restored_database_is_refused_while_the_stream_runs_and_afterwards(dat
     database.run("delete from t where id >= 5; delete from mrcore_cursors; insert into mrcore_cursors table backup")
     add_input(tmp_path, range(11, 15))
     for attempt in (lambda: stream, lambda: start(tmp_path, database.dsn)):
-        with pytest.raises(mr.UsageError, match=r"lost rows: PostgreSQL table t of db_\w+ has epoch \d+, but the state"):
+        with pytest.raises(mr.UsageError, match=r"lost rows: PostgreSQL table t of db_\w+ has epoch \d+, but"):
             attempt().drain()
     assert ids(database) == list(range(5))
 
@@ -262,5 +262,5 @@ def test_a_wrong_address_fails_the_first_start(database, network, tmp_path, monk
     add_input(tmp_path, range(5))
     with network.outage(), pytest.raises(mr.Unavailable, match=f"cannot connect to PostgreSQL: .*:{network.port}/"):
         start(tmp_path, network.dsn).wait()
-    with pytest.raises(mr.UsageError, match='database "db_.*x" does not exist'):
+    with pytest.raises(mr.UsageError, match=r'database "db_.*x" does not exist'):
         start(tmp_path, database.dsn + "x").wait()

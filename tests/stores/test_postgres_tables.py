@@ -127,7 +127,7 @@ def test_nul_characters_fail_a_stream_until_it_may_replace_them(database, tmp_pa
         sink = rows.write_postgres(database.dsn, "t", create=True, run=False, **options)
         mr.submit(sink, state=tmp_path / "state").drain()
 
-    with pytest.raises(mr.UsageError, match="0x00.*pass invalid_text='replace'"):
+    with pytest.raises(mr.UsageError, match=r"0x00.*pass invalid_text='replace'"):
         drain()
     drain(invalid_text="replace")
     assert database.run("select s, v from t") == [("a\ufffd,\\u0000", ["\ufffd", "\\u0000"])]
@@ -159,7 +159,7 @@ def test_the_last_row_of_a_key_counts_and_null_is_a_key(database, tmp_path):
 
 def test_a_null_key_needs_an_index_that_finds_it(database, tmp_path):
     database.run("create table t (k text unique, n int)")
-    with pytest.raises(mr.UsageError, match="a key is null.*NULLS NOT DISTINCT"):
+    with pytest.raises(mr.UsageError, match=r"a key is null.*NULLS NOT DISTINCT"):
         parquet(tmp_path, k=["a", None], n=[1, 2]).write_postgres(database.dsn, "t", key="k")
     database.run("create unique index on t (k) nulls not distinct")
     for _ in range(2):
@@ -193,7 +193,7 @@ def test_a_batch_job_checks_the_privileges_before_it_reads(database, tmp_path):
         create table t (id int, x int); grant select on t to {user}""")
     rows = parquet(tmp_path, id=[0]).filter(lambda row: 1 // row["id"])
     dsn = f"host=127.0.0.1 port={database.port} dbname={database.name} user={user} password=made-up"
-    with pytest.raises(mr.UsageError, match="permission denied for table t.*grant"):
+    with pytest.raises(mr.UsageError, match=r"permission denied for table t.*grant"):
         rows.write_postgres(dsn, "t")
     assert ("error", "privileges", "missing on public.t: grant INSERT") in check_database(dsn, "t")
 
@@ -202,9 +202,9 @@ def test_a_failed_batch_job_leaves_nothing(database, tmp_path):
     rows = parquet(tmp_path, id=[1, 0], s=["a", "\0"])
     with pytest.raises(mr.UserCodeError):
         rows.filter(lambda row: 1 // row["id"]).write_postgres(database.dsn, "t", create=True)
-    sinks = [rows.write_csv(tmp_path / "out.csv", run=False), rows.write_postgres(database.dsn, "t", create=True, run=False)]
+    sink = rows.write_postgres(database.dsn, "t", create=True, run=False)
     with pytest.raises(mr.UsageError, match="line 2"):
-        mr.run(sinks)
+        mr.run([rows.write_csv(tmp_path / "out.csv", run=False), sink])
     assert tables_in(database) == []
     assert not (tmp_path / "out.csv").exists()
 
@@ -312,7 +312,7 @@ def test_the_doctor_describes_a_database(database):
     findings = check_database(database.dsn, "t")
     assert {finding.level for finding in findings} == {"ok"}
     assert ("ok", "table", "public.t: id integer; unique (id)") in findings
-    assert [one.subject for one in check_database(database.dsn, "absent.t") if one.level != "ok"] == ["table", "cursors"]
+    assert [one.subject for one in check_database(database.dsn, "no.t") if one.level != "ok"] == ["table", "cursors"]
     (refused,) = check_database(database.dsn.replace(PASSWORD, PASSWORD + "x"))
     assert "refused the login" in refused.text
     assert PASSWORD not in repr([findings, refused])

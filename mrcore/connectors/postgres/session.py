@@ -15,16 +15,19 @@ import time
 from typing import Any
 
 from mrcore.connectors.postgres.address import SilentServer, import_psycopg, one_line
+from mrcore.connectors.sinks import SinkContext
 from mrcore.errors import MrcoreError, Unavailable, UsageError, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Iterable, Iterator
 
     from mrcore.connectors.postgres.address import Address
 
 SILENCE_S = 15.0
 """How long a request may have no answer before the server is asked about it."""
+STOPPING_SILENCE_S = 2.0
+"""The same for a stream that is to stop, which still lets a working server complete its commit."""
 POLL_S = 0.25
 
 # Local to the transaction, for connection poolers. A commit that a crash of the server takes back could be behind the
@@ -35,7 +38,7 @@ set local idle_in_transaction_session_timeout = '60s'; set local jit = off;
 select set_config('synchronous_commit', 'on', true) where current_setting('synchronous_commit') = 'off'"""
 
 _IS_AT_WORK = """select count(*) from pg_stat_activity
-where pid = %s and state = 'active' and wait_event_type is distinct from 'Client'"""
+where pid = %s and state = 'active' and coalesce(wait_event_type, '') <> all(%s)"""
 
 _TRANSIENT = ("08", "40001", "40P01", "53100", "53200", "53300", "55P03", "57P0", "25006", "25P03", "25P04")
 """SQLSTATE prefixes: connections, deadlocks, resources, lock timeouts, shutdowns, and a server that is read-only."""
@@ -56,15 +59,15 @@ class Session:
 
     Args:
         place: the table, for errors.
-        should_give_up: as of :class:`mrcore.SinkContext`.
+        context: says when to wait no longer.
     """
 
-    def __init__(self, address: Address, place: str, should_give_up: Callable[[], bool] = lambda: False) -> None:
+    def __init__(self, address: Address, place: str, context: SinkContext | None = None) -> None:
         self._address = address
         self._place = place
         self._connection = address.connect()
         self.server_version: int = self._connection.info.server_version
-        self._watchdog = _Watchdog(address, self._connection, should_give_up)
+        self._watchdog = _Watchdog(address, self._connection, context or SinkContext())
 
     @contextlib.contextmanager
     def transaction(self, *, commits: bool = True) -> Iterator[None]:
@@ -135,11 +138,11 @@ class _Watchdog:
         verdict: why it has done so; empty: it has not.
     """
 
-    def __init__(self, address: Address, connection: Any, should_give_up: Callable[[], bool]) -> None:
+    def __init__(self, address: Address, connection: Any, context: SinkContext) -> None:
         self._address = address
         self.backend = connection.info.backend_pid
         self._socket = socket.socket(fileno=os.dup(connection.fileno()))  # libpq may close its own at any time
-        self._should_give_up = should_give_up
+        self._context = context
         self._since_s: float | None = None  # when the present request last made progress; None: there is none
         self._lock = threading.Lock()
         self._is_closed = threading.Event()
@@ -165,27 +168,30 @@ class _Watchdog:
             if since_s is None:
                 continue
             now_s = time.monotonic()
-            if now_s - since_s >= POLL_S and self._should_give_up():
-                self._cut("no answer before the stop")
-            elif now_s - max(since_s, probed_s) >= SILENCE_S:
+            is_stopping = self._context.should_give_up()
+            if is_stopping and self._context.is_batch:
+                self._cut("the job was cancelled")
+            elif now_s - max(since_s, probed_s) >= (STOPPING_SILENCE_S if is_stopping else SILENCE_S):
                 probed_s = now_s
                 if probe is not None and probe.is_alive():
-                    self._cut("neither this connection nor a new one has an answer")
+                    self._cut("no answer, and none on a new connection")
                     continue
-                probe = threading.Thread(target=self._probe, args=(since_s,), name="mrcore-postgres-probe", daemon=True)
+                probe = threading.Thread(target=self._probe, args=(since_s, is_stopping), daemon=True)
                 probe.start()
 
-    def _probe(self, since_s: float) -> None:
+    def _probe(self, since_s: float, is_stopping: bool) -> None:
         """Cuts the connection if the server is silent, or does not work on the request."""
+        arguments = (self.backend, ["Client", "Lock"] if is_stopping else ["Client"])
         try:
             with self._address.connect() as connection:
                 for _ in range(4):  # a slow network makes a server wait for its client now and then
-                    if connection.execute(_IS_AT_WORK, [self.backend]).fetchone()[0] or self._is_closed.wait(POLL_S):
+                    if connection.execute(_IS_AT_WORK, arguments).fetchone()[0] or self._is_closed.wait(POLL_S):
                         return
         except SilentServer:
             pass
         except (MrcoreError, import_psycopg().Error):  # such as too many connections, which says nothing of this one
-            return
+            if not is_stopping:
+                return
         if self._since_s == since_s:
             self._cut(f"no answer for {time.monotonic() - since_s:.0f} s")
 

@@ -6,7 +6,7 @@ main result means that all are complete. Until then it can take back each result
 prove it is ours. Nothing brings back what datasets and stores replace, so they come after the other sinks, and a commit
 that has reached a prefix of a store can only go forward. Datasets even follow a main directory, when the parts of all
 of them are on the workers: no job that writes a dataset can be resumed. So does a database, which would get its rows
-twice if a resumed job repeated the commit.
+twice if a job were resumed between its commit and the directory's.
 """
 
 from __future__ import annotations

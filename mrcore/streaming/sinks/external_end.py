@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.connectors.sinks import StreamSink
+    from mrcore.formats.row_form import Column
     from mrcore.storage.epochs.epoch_records import Output
     from mrcore.streaming.sinks.epoch_sinks import SinkPlace
 
@@ -55,11 +56,13 @@ class ExternalEnd(NamedTuple):
 
     Attributes:
         is_updating: as of :class:`mrcore.SinkContext`.
+        columns: of the rows, for files of JSON lines that do not state any.
         is_external: whether the stream syncs each epoch, and makes them longer.
     """
 
     sink: StreamSink
     is_updating: bool = False
+    columns: tuple[Column, ...] = ()
     is_external: bool = True
 
     @property
@@ -104,8 +107,8 @@ class ExternalSink(NotedSink):
         self._has_left = threading.Event()
         self._refresher: threading.Thread | None = None
         self._refresh_error: BaseException | None = None
-        columns = place.files.columns
-        context = SinkContext(columns, end.is_updating, False, place.check_held, lambda: outages.has_given_up)
+        self._columns = place.files.columns or end.columns
+        context = SinkContext(self._columns, end.is_updating, False, place.check_held, lambda: outages.has_given_up)
         self._connection = SinkConnection(end.sink, f"{place.stream}-{place.number}", context)
         self._attempted: int | None = None  # the last epoch that this run has begun to commit; None: not open yet
         try:
@@ -141,7 +144,7 @@ class ExternalSink(NotedSink):
         start = stored.rows or 0 if stored.epoch == epoch else 0
         staged = self._place.files
         form = staged.form if staged.table is None else staged.table.form
-        rows = EpochRows(files, form, staged.columns, self._checksums[epoch], start)
+        rows = EpochRows(files, form, self._columns, self._checksums[epoch], start)
         if self._is_due(epoch):
             self._attempted = epoch
             self._connection.call(f"epoch {epoch}", lambda: self._sink.commit(epoch, stored.epoch, rows))

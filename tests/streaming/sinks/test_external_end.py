@@ -110,7 +110,8 @@ def test_a_restored_database_is_refused_and_the_remedy_works(tmp_path):
     with pytest.raises(mr.UsageError, match=r"lost rows: sqlite has epoch \d+, but .* after \d+") as raised:
         start(tmp_path).drain()
     found = re.search(r"cursor of (\S+) to epoch (\d+) and checksum (\w+)", str(raised.value))
-    query(tmp_path / "db", f"update cursors set epoch = {found[2]}, checksum = '{found[3]}' where stream = '{found[1]}'")
+    statement = f"update cursors set epoch = {found[2]}, checksum = '{found[3]}' where stream = '{found[1]}'"
+    query(tmp_path / "db", statement)
     run(tmp_path, range(10, 12))
     assert stored_ids(tmp_path / "db") == [*range(5), 10, 11]
 
@@ -236,7 +237,7 @@ def test_each_sink_of_a_stream_has_its_own_id(tmp_path):
 def test_a_single_sink_needs_no_list(tmp_path):
     add_input(tmp_path, range(3))
     sink = followed(tmp_path).submit(SqliteSink(tmp_path / "db"), run=False)
-    with pytest.raises(mr.UsageError, match="unbounded: run it with mr.submit"):
+    with pytest.raises(mr.UsageError, match=r"unbounded: run it with mr.submit"):
         mr.run(sink)
     mr.submit(sink, state=tmp_path / "state").drain()
     assert stored_ids(tmp_path / "db") == [0, 1, 2]
@@ -261,6 +262,17 @@ def test_a_batch_job_commits_once(tmp_path, event, part_rows):
     mr.run([mr.read_csv(tmp_path / "in").submit(sink, run=False)])
     assert stored_ids(tmp_path / "db") == list(range(10))
     assert query(tmp_path / "db", "select * from cursors") == []
+
+
+def test_a_job_that_is_resumed_after_its_end_writes_nothing_twice(tmp_path):
+    add_input(tmp_path, range(3))
+    rows = mr.read_csv(tmp_path / "in")
+    sink = rows.submit(SqliteSink(tmp_path / "db"), run=False)
+    sinks = [rows.write_csv(tmp_path / "out", resume=True, run=False), sink]
+    mr.run(sinks)
+    with pytest.raises(mr.OutputExistsError, match="may have its rows already"):
+        mr.run(sinks)
+    assert stored_ids(tmp_path / "db") == [0, 1, 2]
 
 
 def test_a_failed_commit_of_a_batch_job_takes_back_its_other_outputs(tmp_path):
