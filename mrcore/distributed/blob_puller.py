@@ -6,7 +6,7 @@ import contextlib
 from typing import NamedTuple
 
 from mrcore.errors import CorruptionError, InputError, MrcoreError
-from mrcore.storage.inputs.blobs import read_piece
+from mrcore.storage.inputs.blobs import UNWRITTEN, name_of_bytes, read_piece
 from mrcore.wire.blob_messages import PIECE_BYTES, AskPiece, BlobPiece
 
 TYPE_CHECKING = False
@@ -44,15 +44,24 @@ class BlobPuller:
 
     def want(self, name: str, size: int, told: Callable[[MrcoreError | None], None]) -> None:
         """Calls ``told`` as soon as the store has a blob: at once if it has it. With an error, it will not get it."""
-        if name in self._store:
+        if name in self._store or self._store.unwritten(name):
             told(None)
             return
         self._wanted.setdefault(name, _Wanted(size, [])).told.append(told)
         self._go_on()
 
     def take(self, piece: BlobPiece) -> None:
-        """Takes a piece. One that was not asked for, as on a connection before this one, is ignored."""
+        """Takes a piece. One that was not asked for, as on a connection before this one, is ignored.
+
+        An unwritten blob need not be asked for.
+        """
         writer = self._writer
+        if not piece.offset and piece.data.startswith(UNWRITTEN) and name_of_bytes(piece.data) == piece.blob:
+            self._store.keep_unwritten(piece.blob, piece.data)
+            if writer is not None and writer.name == piece.blob:
+                self._end(writer, None)
+                self._go_on()
+            return
         if writer is None or (piece.blob, piece.offset) != (writer.name, writer.written):
             return
         try:
@@ -126,7 +135,7 @@ def _changed() -> InputError:
 
 def piece_of(store: BlobStore, ask: AskPiece) -> BlobPiece:
     """Returns the answer of a process that has a store."""
-    data = b""
+    data = store.unwritten(ask.blob)
     with contextlib.suppress(KeyError, OSError):  # it is gone
         data = read_piece(store.path(ask.blob), ask.offset, PIECE_BYTES)
     return BlobPiece(ask.blob, ask.offset, data)

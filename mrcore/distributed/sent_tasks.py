@@ -74,6 +74,7 @@ class StepContext(msgspec.Struct, frozen=True):
         trace: of the job, if it has one.
         attachments: the blob with the job's variables and data files, and its size.
         values: to which the specs refer (:mod:`mrcore.distributed.shared_values`).
+        sources: the unwritten blob with the job's sources of messages, and its size.
     """
 
     job: str
@@ -85,6 +86,7 @@ class StepContext(msgspec.Struct, frozen=True):
     trace: Trace | None = None
     attachments: tuple[str, int] | None = None
     values: tuple[bytes, ...] = ()
+    sources: tuple[str, int] | None = None
 
 
 class SentTask(msgspec.Struct, frozen=True, array_like=True):

@@ -313,6 +313,9 @@ class JobScope:
         if stored is not None and (reached.verify_tasks or reached.proves):
             what = f"a job with verified results cannot write parts to a store: {shown(stored)}"
             raise UsageError(f"{what}: write them to a local directory")
+        if reached.proves and self._snapshots.messages is not None:
+            what = "coordinators that check each other cannot run a job on a source of messages"
+            raise UsageError(f"{what}: write its rows to files first, with another executor")
         place, task = self._place(0, streams=False), self._options.task
         executor = ClusterExecutor(
             reached, place, self._options.retries, self._history, memory_bytes=task.memory or 0,

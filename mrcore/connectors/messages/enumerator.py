@@ -236,7 +236,7 @@ class MessageEnumerator(PartitionEnumerator):
         for url, encoded in positions:
             if (position := offset_position(encoded)) is None:
                 continue
-            start = getattr(position, "start", self._starts.get(url, 0))
+            start = position.start
             if (now := self._listed.get(url)) is not None and now.log_id == position.log_id:
                 start = max(start, now.first)  # like files that were deleted, expired messages are not part of a cut
             name = url.removeprefix(self._source.prefix)

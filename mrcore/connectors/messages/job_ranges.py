@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import functools
 import threading
 from typing import TypeVar
@@ -51,6 +52,7 @@ class JobRanges:
         self._earlier = earlier
         self._is_for_job = is_for_job
         self._keys: list[tuple[MessageInput, bytes]] = []
+        self._sources: list[StreamSource] = []
         self.fixed: list[SourceRanges] = []
 
     def inputs_of(self, messages: MessageInput, cut: bytes) -> list[Input]:
@@ -63,15 +65,19 @@ class JobRanges:
             MrcoreError: the source cannot be read.
         """
         if (messages, cut) not in self._keys:
-            with contextlib.closing(messages.source):
-                self.fixed.append(self._fix(messages.source, cut))
+            # A stream or another job may use the user's object meanwhile, and a source gets one call at a time.
+            source = call_source(messages.source, "__getstate__", lambda: copy.deepcopy(messages.source))
+            with contextlib.closing(source):
+                self.fixed.append(self._fix(source, cut))
             self._keys.append((messages, cut))
+            self._sources.append(source)
         ranges = self.fixed[self._keys.index((messages, cut))].ranges
         return [Input((messages.source.prefix + one.name).encode(), one.size, True, messages=one) for one in ranges]
 
     def for_tasks(self) -> list[JobSource]:
         """Returns what tasks need of each source."""
-        return [JobSource(RangeReader(messages.source, outages.BATCH_S), messages.format) for messages, _ in self._keys]
+        pairs = zip(self._sources, self._keys, strict=True)
+        return [JobSource(RangeReader(source, outages.BATCH_S), messages.format) for source, (messages, _) in pairs]
 
     def check(self, *, waits: bool) -> None:
         """Checks that no log was replaced during the job. A reader does not notice that if the new log is long enough.
@@ -82,8 +88,7 @@ class JobRanges:
         Raises:
             InputError: one was, or its server does not answer.
         """
-        for (messages, _), fixed in zip(self._keys, self.fixed, strict=True):
-            source = messages.source
+        for source, fixed in zip(self._sources, self.fixed, strict=True):
             filled = {source.prefix + one.name: one for one in fixed.ranges if one.size}
             if not filled:
                 continue
@@ -115,8 +120,7 @@ class JobRanges:
         return SourceRanges(inputs, tuple([replace(one, offset_bytes=offset_bytes) for one in ranges]), tuple(sample))
 
     def _present_ranges(self, number: int, source: StreamSource, listed: Listing) -> list[MessageRange]:
-        ask = getattr(source, "stable_ends", dict)
-        stable_ends = _patiently(source, lambda: call_source(source, "stable_ends", ask))
+        stable_ends = _patiently(source, lambda: call_source(source, "stable_ends", source.stable_ends))
         ranges = []
         for url, partition in listed.items():
             start = _start_of(partition)

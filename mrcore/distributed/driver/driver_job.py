@@ -28,7 +28,7 @@ from mrcore.ids import AttemptId, FailureClass, LossReason
 from mrcore.scheduler.ledger import JobLedger, Ledger, decode_ledger
 from mrcore.scheduler.records import AnswerGiven, AttemptCommitted, OutputLost, WorkerEvicted, decode_record
 from mrcore.scheduler.spec import NO_BUILD
-from mrcore.storage.inputs.blobs import read_piece
+from mrcore.storage.inputs.blobs import name_of_bytes, read_piece
 from mrcore.wire import cluster_messages as said
 from mrcore.wire import driver_messages as wire
 from mrcore.wire.blob_messages import PIECE_BYTES, AskPiece, BlobPiece
@@ -122,6 +122,7 @@ class DriverJob:
         self._faulty: set[str] = set()  # workers of whose local faults the user was told
         self._latest: dict[tuple[str, int, int], AttemptId] = {}  # by task, the attempt that began last
         self._blobs: dict[str, bytes] = {}  # by name, the path of the file
+        self._unwritten = b""
         self._wanted: dict[AttemptId, list[Callable[[], None]]] = {}  # outputs, and who waits for them
         self._lost: dict[tuple[str, int], list[Callable[[], None]]] = {}  # by step and task, of outputs made again
         self._arriving = ArrivingOutputs(folder, loop, self, cluster.tls, sync=sync, hedge=cluster.hedge)
@@ -140,9 +141,15 @@ class DriverJob:
         """How many bytes of outputs have gone from workers to workers, and to this process. Any thread may ask."""
         return {"network_between_workers": self._fetched_by_workers, "network_to_driver": self._arriving.fetched_bytes}
 
-    def offer(self, blobs: dict[str, bytes]) -> None:
-        """Names files that the coordinator may ask for."""
+    def offer(self, blobs: dict[str, bytes], unwritten: bytes = b"") -> None:
+        """Names files that the coordinator may ask for, and sends it the job's unwritten blob, if there is one."""
         self._blobs.update(blobs)
+        self._unwritten = unwritten
+        self._send_unwritten()
+
+    def _send_unwritten(self) -> None:
+        if self._unwritten:
+            self._link.say(BlobPiece(name_of_bytes(self._unwritten), 0, self._unwritten))
 
     def submit(self, tasks: StepTasks, submission: Submission, *, stays: bool) -> None:
         """Has the tasks of a step run. Their results come to the inbox of ``tasks``."""
@@ -238,6 +245,7 @@ class DriverJob:
                 self._opened.put(message)
                 self._note_wait("", "")
                 self._outdated = dict.fromkeys(self._steps)
+                self._send_unwritten()
                 for step in self._steps.values():
                     self._link.submit(step.tasks.name, step.submission)
                 for output in self._wanted:

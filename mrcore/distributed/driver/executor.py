@@ -217,7 +217,7 @@ class ClusterExecutor:
             check_targets(step.tasks)
         stays = step.stays or is_checked  # unverified outputs must not reach the driver's folder
         stage, payload, files = self._packer.pack(step.tasks, runs, run_count, stays=stays)
-        self._loop.call(lambda: self._job.offer(files))
+        self._loop.call(lambda: self._job.offer(files, self._packer.unwritten))
         return self._submit(name, step, Submission((stage,), self._options(stays=step.stays), payload), watcher)
 
     def _take_over(self, name: str, label: str, tasks: int, watcher: Watcher, *, stays: bool) -> StepTasks | None:

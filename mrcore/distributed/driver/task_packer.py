@@ -20,7 +20,8 @@ from mrcore.formats.discovery.growing import FILES_MAX
 from mrcore.ids import parse_attempt
 from mrcore.scheduler.spec import StageSpec
 from mrcore.storage.filesystem.files import reading
-from mrcore.storage.inputs.blobs import name_of_file, write_blob
+from mrcore.storage.inputs.attachments import SOURCES_VARIABLE
+from mrcore.storage.inputs.blobs import name_of_bytes, name_of_file, unwritten_blob, write_blob
 from mrcore.storage.inputs.mapped import SAMPLED_BYTES, open_input, prefix_checksum, state_of
 from mrcore.storage.inputs.remote_files import find_remote, is_object
 from mrcore.storage.inputs.standard_input import name_for_all
@@ -55,12 +56,18 @@ class TaskPacker:
 
     Attributes:
         here: names of outputs that the driver has fetched, so that they are files of its own.
+        unwritten: the blob with the job's sources of messages; empty: it has none.
     """
 
     def __init__(
         self, job: str, folder: bytes, memory_bytes: int, cpu_milli: int, *, hedge: bool, trace: Trace | None = None,
         attachments: Attachments | None = None, urls: Sequence[str] = (),
     ) -> None:  # fmt: skip
+        self.unwritten = b""
+        if attachments is not None and SOURCES_VARIABLE in attachments.env:
+            env = dict(attachments.env)
+            self.unwritten = unwritten_blob(env.pop(SOURCES_VARIABLE).encode())
+            attachments = attachments._replace(env=env) if env or attachments.files else None
         self._attachments, self._packed = attachments, b""  # and the file with their blob
         self._urls, self._stores = urls, dict[str, str]()
         self._job, self._folder, self._trace = job, folder, trace
@@ -97,6 +104,7 @@ class TaskPacker:
         context = StepContext(
             self._job, os.uname().nodename, tuple(files), self._inputs(specs), modules, folder, self._trace,
             None if attached is None else (attached.name, attached.size), shared_values,
+            (name_of_bytes(self.unwritten), len(self.unwritten)) if self.unwritten else None,
         )  # fmt: skip
         context_blob, context_path = self._write(encode_context(context))
         sent = [

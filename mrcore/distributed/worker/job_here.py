@@ -24,13 +24,14 @@ from mrcore.distributed.worker.waiting_attempt import WaitingAttempt, missing_in
 from mrcore.engine.environment import name_apart, slice_name, traceparent_of
 from mrcore.engine.needs import inputs_of, with_inputs, with_modules
 from mrcore.engine.spec import encode_spec
-from mrcore.errors import MrcoreError, class_name
+from mrcore.errors import InputUnavailableError, MrcoreError, class_name, local_fault
 from mrcore.executors.attempt_runner import class_of, is_local_fault
 from mrcore.executors.local.pool import ProcessEnvironment
 from mrcore.executors.worker_process import environment
 from mrcore.ids import AttemptId, FailureClass, parse_attempt
 from mrcore.storage.filesystem.files import link_or_copy, writing
-from mrcore.storage.inputs.attachments import unpack
+from mrcore.storage.inputs.attachments import SOURCES_VARIABLE, unpack
+from mrcore.storage.inputs.blobs import data_of_unwritten
 from mrcore.storage.intermediate.work_files import remove_output
 from mrcore.transfer.fetch_events import Input, ReportLost, input_of
 from mrcore.transfer.fetcher import Fetched, Fetcher
@@ -72,6 +73,8 @@ class JobHere:
         self._idle_since = time.monotonic()
         self._variables = environment()  # of the worker, and then those of the job
         self._unpacked = ""  # the blob with these, and with the job's data files
+        self._sources: dict[str, str] = {}  # the variable with the job's sources of messages
+        self._sources_blob = ""
         self._waiting: dict[AttemptId, WaitingAttempt] = {}
         self._times: dict[AttemptId, AttemptTimes] = {}  # of all that have not ended
         self._contexts: dict[AttemptId, IndexedStepContext] = {}
@@ -219,9 +222,23 @@ class JobHere:
         for name, blob, size in wanted:
             take = functools.partial(self._take_blob, name=name, blob=blob)
             self._place.puller.want(blob, size, functools.partial(self._go_on, attempt, take))
+        if context.sources and context.sources[0] != self._sources_blob:
+            waiting.blobs += 1
+            self._place.blobs.pin(os.fsdecode(self.folder), context.sources[:1])
+            take_sources = functools.partial(self._take_sources, attempt, context.sources[0])
+            self._place.puller.want(*context.sources, take_sources)
         remote = [one.remote for one in read if one and one.remote]
         go_on = functools.partial(self._go_on, attempt, functools.partial(self._take_blob, name=b"", blob=""))
         go_on() if self._place.parts is None else self._place.parts.seek(remote, go_on)
+
+    def _take_sources(self, attempt: AttemptId, blob: str, error: MrcoreError | None) -> None:
+        if data := self._place.blobs.unwritten(blob):
+            self._sources = {SOURCES_VARIABLE: os.fsdecode(data_of_unwritten(data))}
+            self._sources_blob = blob
+        else:
+            what = "the coordinator has lost the job's sources of messages, which it keeps in memory alone"
+            error = local_fault(InputUnavailableError(f"{what}: keep the job's program running"))
+        self._go_on(attempt, functools.partial(self._take_blob, name=b"", blob=""), error)
 
     def _take_blob(self, attempt: AttemptId, *, name: bytes, blob: str) -> None:
         if name:
@@ -321,6 +338,7 @@ class JobHere:
             if context.attachments and context.attachments[0] != self._unpacked:
                 self._variables = environment() | unpack(self._place.blobs.path(context.attachments[0]), self.folder)
                 self._unpacked = context.attachments[0]
+            self._variables = self._variables | self._sources
         except MrcoreError as error:
             self._end_waiting(attempt, error)
             return

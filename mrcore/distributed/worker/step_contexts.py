@@ -19,7 +19,7 @@ class IndexedStepContext:
     """What a context says: see :class:`mrcore.distributed.sent_tasks.StepContext`.
 
     Attributes:
-        host, folder, trace, modules, attachments, values: as there.
+        host, folder, trace, modules, attachments, values, sources: as there.
         files: by the last part of their names.
         inputs: by their paths in spans.
     """
@@ -27,6 +27,7 @@ class IndexedStepContext:
     def __init__(self, context: StepContext) -> None:
         self.host, self.folder, self.trace = context.host, context.folder, context.trace
         self.attachments = context.attachments
+        self.sources = context.sources
         self.values = context.values
         self.modules: tuple[SentModule, ...] = context.modules
         self.files: dict[bytes, SentFile] = {os.path.basename(one.name): one for one in context.files}

@@ -2,7 +2,7 @@
 
 A source, or a function that decodes its messages, may hold a password. So a spec has only the number of a source, and
 workers get the pickled sources in a variable, as they get the settings of stores. Tasks in the job's own process use
-the objects themselves.
+the objects themselves. To other machines the variable travels in memory alone (:mod:`mrcore.storage.inputs.blobs`).
 """
 
 from __future__ import annotations

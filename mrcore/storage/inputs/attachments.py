@@ -38,7 +38,7 @@ FILES_VARIABLE = "MRCORE_FILES"
 STORES_VARIABLE = "MRCORE_STORES"
 """Has the settings of stores (:mod:`mrcore.storage.stores.settings`)."""
 SOURCES_VARIABLE = "MRCORE_SOURCES"
-"""Has the sources of messages (:mod:`mrcore.engine.scan.job_sources`)."""
+"""Has the sources of messages (:mod:`mrcore.engine.scan.job_sources`). It travels in a blob that is never written."""
 _NAME_BYTES_MAX, _SALT_BYTES, _PIECE_BYTES = 200, 16, 1 << 20
 _environment_lock = threading.RLock()
 
@@ -114,13 +114,13 @@ def unpack(blob: bytes, folder: bytes) -> dict[str, str]:
     with reading(blob), open(blob, "rb", opener=own_opener) as file:
         length = int.from_bytes(file.read(len(PRIVATE) + _SALT_BYTES + 4)[-4:], "little")
         try:
-            header = file.read(min(length, 4 * VARIABLES_BYTES_MAX))
+            header = file.read(min(length, 2 * VARIABLES_BYTES_MAX))
             env, sizes = msgspec.msgpack.decode(header, type=tuple[dict[bytes, bytes], list[tuple[bytes, int]]])
         except msgspec.DecodeError:  # whose text may quote a value
             raise CorruptionError(f"corrupt file: {shown(blob)}: cannot decode the job's variables and files") from None
         given = {os.fsdecode(name): os.fsdecode(value) for name, value in env.items()}
-        own = {name: given.pop(name) for name in (STORES_VARIABLE, SOURCES_VARIABLE) if name in given}
-        variables = variables_of(given) | own
+        stores = {STORES_VARIABLE: given.pop(STORES_VARIABLE)} if STORES_VARIABLE in given else {}
+        variables = variables_of(given) | stores
         names = {_checked_name(os.fsdecode(name)): size for name, size in sizes[:FILES_MAX]}
         copies = {name: _write(folder, name, _pieces(file, size, name)) for name, size in names.items()}
     return Attachments(variables, copies).variables()

@@ -4,6 +4,11 @@ What tasks on other machines need of a driver (programs, documents, specs) is se
 of all drivers, and each worker those that its tasks have needed, so the same bytes are sent to a machine once. A blob
 appears when it is complete and durable. If there is no room for a new one, the store removes those that were not used
 for the longest time, but none that a job has pinned.
+
+An *unwritten* blob is kept in memory alone, because it may hold a password. No step lists it, so no coordinator depends
+on having it after a restart. A driver sends it unasked, as one piece, before each step and after each reconnection::
+
+    blob := UNWRITTEN salt:16 data
 """
 
 from __future__ import annotations
@@ -31,6 +36,10 @@ if TYPE_CHECKING:
 _NAME = re.compile(r"[0-9a-f]{64}")
 PRIVATE = b"\0mrcore private\0"
 """Begins a blob that may hold secrets, and is not kept for later jobs."""
+UNWRITTEN = b"\0mrcore unwritten\0"
+UNWRITTEN_MAX = 256
+"""How many such blobs a store keeps: those that came last."""
+_SALT_BYTES = 16  # which keep the name of a blob from giving a password away
 _PART = ".part-"  # between the name of a blob that is being written, and a number
 
 
@@ -60,6 +69,16 @@ def read_piece(path: bytes, offset: int, size: int) -> bytes:
         return os.pread(fd, size, offset)
 
 
+def unwritten_blob(data: bytes) -> bytes:
+    """Returns a blob with some data, which stores keep in memory alone."""
+    return UNWRITTEN + os.urandom(_SALT_BYTES) + data
+
+
+def data_of_unwritten(blob: bytes) -> bytes:
+    """Returns what :func:`unwritten_blob` was given."""
+    return blob[len(UNWRITTEN) + _SALT_BYTES :]
+
+
 def write_blob(folder: bytes, data: bytes) -> tuple[str, bytes]:
     """Writes a blob into a folder that is no store, from where it will be sent; returns its name and its path."""
     name = name_of_bytes(data)
@@ -83,6 +102,7 @@ class BlobStore:
         self._lock = threading.RLock()
         self._sizes: dict[str, int] = {}  # the blob that was not used for the longest time is in front
         self._pins: dict[str, set[str]] = {}  # by owner
+        self._unwritten: dict[str, bytes] = {}  # the oldest is in front
         self._written = 0  # number of blobs that were begun
         self._arrived = 0  # bytes of those that are not complete
         found = []
@@ -133,6 +153,18 @@ class BlobStore:
         with reading(path), open(path, "rb", opener=own_opener) as file:
             return map_read_only(file.fileno()) if self._sizes[name] else b""
 
+    def keep_unwritten(self, name: str, blob: bytes) -> None:
+        """Keeps a blob in memory. Only :meth:`unwritten` finds it."""
+        with self._lock:
+            self._unwritten.pop(name, None)
+            self._unwritten[name] = blob
+            if len(self._unwritten) > UNWRITTEN_MAX:
+                del self._unwritten[next(iter(self._unwritten))]
+
+    def unwritten(self, name: str) -> bytes:
+        """Returns a blob that is kept in memory; no bytes if there is none."""
+        return self._unwritten.get(name, b"")
+
     def pin(self, owner: str, names: Iterable[str]) -> None:
         """Keeps blobs, also such that will come, until their owner is done."""
         with self._lock:
@@ -144,7 +176,10 @@ class BlobStore:
         An unknown owner is no error.
         """
         with self._lock:
-            for name in sorted(self._pins.pop(owner, set()) & self._sizes.keys()):
+            names = self._pins.pop(owner, set())
+            for name in sorted(names & self._unwritten.keys()):
+                del self._unwritten[name]
+            for name in sorted(names & self._sizes.keys()):
                 with contextlib.suppress(OSError):  # then it stays until its room is needed
                     if read_piece(self._path(name), 0, len(PRIVATE)) == PRIVATE and name not in self.pinned:
                         os.unlink(self._path(name))
