@@ -6,9 +6,11 @@ import functools
 from typing import Any
 
 from mrcore.connectors.sinks import check_sink
+from mrcore.dataflow.executors import options_of
 from mrcore.dataflow.sink import Sink, in_memory
 from mrcore.errors import UsageError
 from mrcore.plan.nodes import Changes, InSessions, InWindows, Write, walk
+from mrcore.plan.options import parse_split
 from mrcore.plan.properties import columns_of, element_type
 
 TYPE_CHECKING = False
@@ -44,9 +46,20 @@ def write_to(
     run: bool,
 ) -> JobResult | Sink | StreamResult:  # fmt: skip
     """Does what a ``write_`` method does: runs the job or the stream; without ``run``, returns the end."""
-    from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.starting import run_now
+    from mrcore.dataflow.streams import note_unused, stream_to, with_options
+    from mrcore.plan.physical.lower import graph_of
 
-    return Dataset[Any](plan)._write(sink_for(sink, plan), executor, split, how, run=run)
+    end = sink_for(sink, plan)
+    if not run and (executor is not None or split is not None):
+        raise UsageError("executor= and split= cannot be combined with run=False: pass them to mr.run()")
+    if not run:
+        return with_options(end, how)
+    if how or not plan.is_bounded:
+        note_unused([] if split is None else ["split"])
+        return stream_to(end, executor, how).wait()
+    options = options_of(executor, parse_split(split))
+    return run_now((graph_of(end.end, "", options.memory, options.attachments), options, [end.place()]))[0]
 
 
 def staged_write(plan: Node, form: SinkFormat) -> Write:

@@ -1,5 +1,6 @@
 """write_postgres() stores the right values in the right rows, or says what is wrong with the table."""
 
+import contextlib
 import datetime
 import math
 import uuid
@@ -11,6 +12,7 @@ from sqlite_sink import add_input, followed, wait_for
 import mrcore as mr
 from mrcore.connectors.postgres.doctor import check_database
 from tests.stores.postgres_server import PASSWORD
+from tests.stores.test_executors import Cluster
 
 UTC = datetime.UTC
 
@@ -225,6 +227,18 @@ def test_a_batch_job_writes_beside_other_sinks(database, tmp_path, executor):
     assert database.run("select * from mrcore_cursors") == []
 
 
+def test_a_job_on_a_cluster_keeps_the_password_from_its_workers(database, shell, tmp_path):
+    add_input(tmp_path, range(20_000))
+    (tmp_path / "cluster").mkdir()
+    with contextlib.ExitStack() as stack:
+        cluster = Cluster(shell, tmp_path / "cluster", stack)
+        cluster.add_worker({})
+        executor = mr.Cluster(cluster.words[3], cluster.words[5], tmp=str(tmp_path))
+        mr.read_csv(tmp_path / "in").write_postgres(database.dsn, "t", create=True, executor=executor, split="64KiB")
+    assert column(database, "id") == list(range(20_000))
+    assert not [path for path in tmp_path.rglob("*") if path.is_file() and PASSWORD.encode() in path.read_bytes()]
+
+
 def test_word_counts_are_rows(database, tmp_path):
     (tmp_path / "a.txt").write_text("a b a\n")
     mr.read_text(tmp_path / "a.txt").words().count().write_postgres(database.dsn, "t", create=True)
@@ -277,6 +291,16 @@ def test_merged_sessions_are_deleted(database, tmp_path, key):
     found = database.run("""select window_start at time zone 'UTC', window_end at time zone 'UTC', "user", n from t""")
     expected = sessions(clicks(tmp_path, follow=False)).select("window_start", "window_end", "user", "n").collect()
     assert sorted(found, key=repr) == sorted([tuple(row.values()) for row in expected], key=repr)
+
+
+@pytest.mark.parametrize("window", [mr.Tumbling("10s"), mr.Sessions("10s")], ids=["tumbling", "sessions"])
+def test_updated_windows_may_have_lists(database, tmp_path, window):
+    (tmp_path / "in").mkdir()
+    (tmp_path / "in" / "a.csv").write_text("ts,user\n100,a\n101,a\n")
+    rows = clicks(tmp_path, follow=True).window(window, early="10ms").group_by("user").agg(times=mr.collect("ts"))
+    sink = rows.write_postgres(database.dsn, "t", key=["window_start", "user"], create=True, run=False)
+    mr.submit(sink, state=tmp_path / "state").drain()
+    assert database.run("select times, pane is not null from t") == [([100, 101], True)]
 
 
 def test_updated_results_need_a_key(database, tmp_path):
