@@ -60,8 +60,8 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
 
     from mrcore.cli.printing.tables import table
     from mrcore.storage.filesystem.files import reading
+    from mrcore.storage.job_history.stream_caches import url_of_cache
     from mrcore.storage.job_history.stream_records import RUNNING, list_records
-    from mrcore.streaming.failover.cache import url_of_cache
 
     check_open()
     with reading(b"the history of streams"):

@@ -11,9 +11,9 @@ from mrcore.cli.printing.output import write_out
 from mrcore.cli.streams.stream_lines import status_lines
 from mrcore.errors import UsageError, shown
 from mrcore.storage.epochs.epoch_records import Snapshot
+from mrcore.storage.job_history.stream_caches import url_of_cache
 from mrcore.storage.job_history.stream_records import is_stream_running
 from mrcore.storage.stores.lease import last_lease
-from mrcore.streaming.failover.cache import url_of_cache
 from mrcore.streaming.failover.entries import LEASES, SKIPPED
 from mrcore.streaming.failover.holder import owner_of
 from mrcore.streaming.failover.looking import read_contents

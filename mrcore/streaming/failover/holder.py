@@ -18,10 +18,10 @@ from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.storage.filesystem.small_files import replace_file
 from mrcore.storage.intermediate.workdir import choose_tmp, temporary
+from mrcore.storage.job_history.stream_caches import mark_cache
 from mrcore.storage.job_history.stream_records import forget_record
 from mrcore.storage.stores import access
 from mrcore.storage.stores.lease import PermanentLease, Turn
-from mrcore.streaming.failover.cache import mark_cache
 from mrcore.streaming.failover.entries import ANSWER_NAME, LEASES, NOTE_BYTES_MAX, SKIPPED, Letters, StoredFile
 from mrcore.streaming.failover.journal import StoreJournal
 from mrcore.streaming.failover.objects import NAME, StateObjects

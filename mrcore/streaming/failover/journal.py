@@ -13,6 +13,7 @@ its deletion, the entry lies below the last whole state, where nobody reads.
 
 from __future__ import annotations
 
+import contextlib
 import re
 import threading
 from typing import Protocol
@@ -34,7 +35,7 @@ from mrcore.streaming.failover.entries import (
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
 
 class Objects(Protocol):
@@ -123,7 +124,7 @@ class StoreJournal:
         self._last = 0
         self._base = 0
         self._keys: list[str] = []  # of the files that the entries from the base on name
-        self._has_failed = False  # if so, the next entry may exist, or the last one is not published
+        self._failure: BaseException | None = None
         self.contents = Contents()
 
     def take_over(self) -> None:
@@ -134,7 +135,6 @@ class StoreJournal:
                 self._check_lease()
                 raise damaged(self._objects.url + JOURNAL, f"it is empty, although there is {shown(left[0])}")
             self._check_lease()  # or this entry could come in the middle of a successor's
-            self._has_failed = False
             try:
                 self._write(contents, is_whole=True)
                 break
@@ -154,34 +154,39 @@ class StoreJournal:
         Args:
             then: publishes what no later entry will name.
         """
-        with self._lock:
+        with self._writing():
             self._write(added, is_whole=False)
-            self._has_failed = True
             then()
-            self._has_failed = False
 
     def replace(self, change: Callable[[Contents], Contents]) -> None:
         """Replaces the whole state with what a function makes of it, and deletes what is no longer needed."""
-        with self._lock:
+        with self._writing():
             entries = range(self._base, self._last + 1)
             before = self._keys
             self._write(change(self.contents), is_whole=True)
             kept = set(self._keys)
         self._objects.delete([*map(entry_name, entries), *[FILES + key for key in before if key not in kept]])
 
+    @contextlib.contextmanager
+    def _writing(self) -> Iterator[None]:
+        """Allows one write at a time, and none after a failure: its entry may exist, and may not be published."""
+        with self._lock:
+            if self._failure is not None:
+                raise self._failure
+            try:
+                yield
+            except BaseException as error:
+                self._failure = error
+                raise
+
     def _write(self, contents: Contents, *, is_whole: bool) -> None:
         number = self._last + 1
         base = number if is_whole else self._base
-        if self._has_failed:
-            self._check_lease()
-            raise MrcoreError(f"an earlier write has failed: {shown(self._objects.url)}: start the stream again")
-        self._has_failed = True
         is_ours = self._objects.create(entry_name(number), encode_entry(Entry(number, base, self._token, contents)))
         self._check_created()
         if not is_ours:
             url = shown(self._objects.url + entry_name(number))
             raise JournalChangedError(f"another process has written the state: {url}: start the stream again")
-        self._has_failed = False
         files = [*contents.files, *([] if contents.letters is None else [contents.letters.file])]
         self._keys = [*([] if is_whole else self._keys), *[file.key for file in files]]
         self._last = number

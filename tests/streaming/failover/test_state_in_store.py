@@ -104,6 +104,18 @@ def test_a_standby_takes_over_at_a_stop_and_ends_after_a_drain(tmp_path, state):
     assert found_counts(tmp_path) == expected_counts(tmp_path)
 
 
+def test_a_standby_publishes_the_last_epoch_of_a_holder_that_has_failed_in_its_drain(tmp_path, state, monkeypatch):
+    def fail(*_):
+        raise mr.MrcoreError("crashed")
+
+    Log(tmp_path).send_clicks(50)
+    with monkeypatch.context() as patch, pytest.raises(mr.MrcoreError, match="crashed"):
+        patch.setattr(Chain, "commit", fail)
+        submit(tmp_path, state=state).drain()
+    assert submit(tmp_path, state=state, standby=True).wait().is_drained
+    assert found_counts(tmp_path) == expected_counts(tmp_path)
+
+
 def test_a_standby_of_files_ends_after_a_drain(tmp_path):
     (tmp_path / "in.csv").write_text("a\n1\n")
     sinks = [mr.read_csv(tmp_path / "in.csv", follow=True).write_csv(tmp_path / "out", run=False)]
