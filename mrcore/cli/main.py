@@ -55,6 +55,34 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
     Args:
         closed: the standard descriptors that were closed when the process began.
     """
+    has_urls = any(":/" in word for word in arguments.command)
+    if has_urls or "kafka_config" in arguments:
+        from mrcore.cli.arguments.server_options import may_use_servers
+
+        if may_use_servers(arguments):
+            return _perform_with_servers(arguments, closed)
+    return _perform(arguments, closed)
+
+
+def _perform_with_servers(arguments: argparse.Namespace, closed: set[int]) -> int:
+    from mrcore.cli.arguments.server_options import names_server
+    from mrcore.cli.servers.usage import check_servers
+
+    check_servers(arguments.parser, arguments)
+    if getattr(arguments, "kafka_config", None) is not None and arguments.verb != "submit":
+        from mrcore.cli.servers.datasets import use_kafka_config
+
+        use_kafka_config(arguments.kafka_config)
+    inputs = () if "job_arguments" in arguments else getattr(arguments, "paths", ())  # which the user's code reads
+    if not names_server(*inputs, getattr(arguments, "output", None)):
+        return _perform(arguments, closed)
+    from mrcore.cli.servers.flags import naming_flags
+
+    with naming_flags(arguments):
+        return _perform(arguments, closed)
+
+
+def _perform(arguments: argparse.Namespace, closed: set[int]) -> int:
     if has_urls := any(":/" in word for word in arguments.command):
         from mrcore.cli.arguments.store_urls import check_urls
 

@@ -14,6 +14,7 @@ import threading
 import time
 
 from mrcore.cli.stop_requests import Requests
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -31,6 +32,8 @@ class ServedStream:
     def __init__(self, folder: StreamFolder, order: StreamOrder) -> None:
         self._folder, self._order = folder, order
         self._error: BaseException | None = None
+        self._has_held_store = False
+        self._is_drained = False  # a state in a store leaves no record that would say so
 
     def run(self, requests: Requests) -> int:
         """Returns the exit status."""
@@ -38,7 +41,7 @@ class ServedStream:
         from mrcore.storage.outputs.output_owners import Submitter, act_for
 
         act_for(Submitter(self._order.owner, self._order.is_admin))
-        threading.Thread(target=self._shorten_log, name="mrcore-log", daemon=True).start()
+        threading.Thread(target=self._keep_up, name="mrcore-log", daemon=True).start()
         status = main(self._order.words, requests, self._perform)
         with contextlib.suppress(OSError):  # then its record says how it has ended
             self._folder.write_end(self._end(status, is_asked=bool(requests.number)))
@@ -49,8 +52,13 @@ class ServedStream:
 
         arguments.is_distrusted = self._order.submission.bundle is None  # as for a job
         try:
-            self._confine(arguments.paths, all_files=getattr(arguments, "all_files", False))
-            return perform(arguments, closed)
+            files = [path for path in arguments.paths if not is_url(path)]
+            self._confine(files, all_files=getattr(arguments, "all_files", False))
+            self._guard_store(claims=False)
+            status = perform(arguments, closed)
+            self._guard_store(claims=True)
+            self._is_drained = getattr(arguments, "is_drained", False)
+            return status
         except BaseException as error:
             self._error = error
             raise
@@ -76,11 +84,27 @@ class ServedStream:
                 if os.path.realpath(one) != one and (file := open_file(one)) is not None:
                     file.close()
 
-    def _shorten_log(self) -> None:
+    def _guard_store(self, *, claims: bool) -> None:
+        """Refuses a state in a store that is another submitter's; with ``claims``, records its owner."""
+        from mrcore.storage.outputs.output_guard import guard_url
+
+        if is_url(self._order.state) and not self._has_held_store:
+            guard_url(self._order.state.encode(), claims=claims)
+            self._has_held_store = claims
+
+    def _keep_up(self) -> None:
+        """Shortens the log, and claims a state in a store when the stream has begun."""
+        from mrcore.errors import MrcoreError
+        from mrcore.service.stream_states import record_of
+
         while True:
             time.sleep(LOOK_S)
-            with contextlib.suppress(OSError):  # the next look tries it again
+            with contextlib.suppress(OSError, MrcoreError):  # the next look tries it again
                 self._folder.shorten_log()
+                if is_url(self._order.state) and not self._has_held_store:
+                    record = record_of(self._folder.id, self._order.state)
+                    if record is not None and record.pid == os.getpid():
+                        self._guard_store(claims=True)
 
     def _end(self, status: int, *, is_asked: bool) -> StreamEnd:
         from mrcore.errors import MrcoreError, plain_text
@@ -89,11 +113,11 @@ class ServedStream:
 
         error, record = self._error, record_by_id(self._folder.id)
         if not status or (is_asked and not isinstance(error, Exception)):
-            is_drained = record is not None and record.outcome == "drained"
+            is_drained = self._is_drained or (record is not None and record.outcome == "drained")
             return StreamEnd("drained") if is_drained else StreamEnd("stopped", is_signalled=is_asked)
         text = str(error) if isinstance(error, MrcoreError) else f"it ended with status {status}: see its log"
         trace = getattr(error, "user_traceback", "")
-        has_run = self._order.restarts > 0 or (record is not None and record.pid == os.getpid())
+        has_run = self._order.restarts > 0 or self._has_held_store or (record is not None and record.pid == os.getpid())
         is_permanent = not has_run or _is_permanent(error)  # who has just started it is there to see the error
         return StreamEnd("failed", plain_text(text[:TEXT_MAX]), plain_text(trace[-TEXT_MAX:]), is_permanent)
 

@@ -1,6 +1,7 @@
 """Which paths a job of the service may name: those under a root, after all links, and none of the service's own.
 
-A root is a folder or a URL prefix. The service asks no store, so it judges a URL by its text.
+A root is a folder or a URL prefix. The service asks no store, so it judges a URL by its text. Roots of
+servers give no access to any path; see :mod:`mrcore.service.allowed_servers`.
 """
 
 from __future__ import annotations
@@ -11,6 +12,8 @@ import stat
 from urllib.parse import unquote
 
 from mrcore.errors import UsageError, shown
+from mrcore.server_urls import refuse_password, server_kind
+from mrcore.service.allowed_servers import AllowedServers, is_server_root, server_root
 from mrcore.service.refusal import Refusal, bad_request
 from mrcore.storage.job_history.history_files import jobs_folder
 from mrcore.urls import (
@@ -36,13 +39,15 @@ class Allowed:
     Args:
         roots: absolute folders without links, and what :func:`allowed_prefix` returns. A relative path counts from the
             first folder.
-        takes_urls: false for streams, which refuse all URLs.
+        takes_urls: false for streams, whose files are local.
     """
 
     def __init__(self, roots: Sequence[str], *, takes_urls: bool = True) -> None:
-        self.roots, self._takes_urls = tuple(roots), takes_urls
+        self.servers = AllowedServers(roots)
+        self.roots = tuple([root for root in roots if not is_server_root(root)])
+        self._takes_urls = takes_urls
         self.folders = [root for root in roots if not is_url(root)]
-        self.prefixes = [root for root in roots if is_url(root)]
+        self.prefixes = [root for root in self.roots if is_url(root)]
         self._own = os.path.realpath(os.fsdecode(os.path.dirname(jobs_folder())))
 
     def resolve(self, given: str) -> str:
@@ -54,8 +59,11 @@ class Allowed:
         if "\0" in given:
             raise bad_request(f"invalid path: {given}: it contains a NUL")
         try:
+            if server_kind(given):
+                refuse_password(given)
+                raise UsageError(f"a topic or a database can only be an input or the output: {given}: name a path")
             if not self._takes_urls:
-                refuse_url(given, "the input, output or state of a stream")
+                refuse_url(given, "a file or folder of a stream")
             if is_url(given):
                 return self._resolve_url(_plain_url(given))
             refuse_folded(given)
@@ -116,6 +124,8 @@ def allowed_prefix(given: str) -> str:
     Raises:
         UsageError: it is invalid, a pattern, or a whole scheme, with which a submitter could name any host.
     """
+    if is_server_root(given):
+        return server_root(given)
     prefix = _plain_url(given).rstrip("/")
     if not is_url(prefix) or re.search(r"[*?[]", split_url(prefix)[1]) or "*" in prefix:
         raise UsageError(f"--allow takes no pattern, and no whole scheme: {shown(given)}: write a prefix: s3://b/data")

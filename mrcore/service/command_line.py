@@ -10,6 +10,7 @@ import re
 
 from mrcore.config import parse_size, show_size
 from mrcore.errors import UsageError, did_you_mean
+from mrcore.server_urls import server_kind
 from mrcore.service.allowed import Allowed, is_under
 from mrcore.service.output_checks import check_place
 from mrcore.service.refusal import Refusal, bad_request
@@ -37,6 +38,8 @@ _OF_STORES = re.compile(
     r"|(XDG_CONFIG_)?HOME"
 )
 """Variables that may tell the client of a store where to send the service's credentials."""
+_OF_SERVERS = re.compile(r"(?i)PG.*|MRCORE_KAFKA_CONFIG|KRB5.*|(OPEN)?SSL_.*|.*_(PROXY|CA_BUNDLE)|HOME")
+"""The same for the clients of brokers, registries and databases."""
 _OWN_KEYS = re.compile(r".*_(KEY|KEY_ID|TOKEN)")
 
 
@@ -83,12 +86,16 @@ class CommandLines:
         return memory
 
     def _options(self, options: Mapping[str, Value], known: Mapping[str, Option]) -> Iterator[str]:
+        if options.get("format") == "avro" and "registry" not in options:  # the job would use that of its settings
+            raise UsageError("the format avro needs a schema registry: name an allowed one as the option registry")
         for given, value in options.items():
             name = given.replace("_", "-")
             if name in FIELDS:
                 raise UsageError(f"{name} is not an option here: use the field {FIELDS[name]}")
-            if name == "store":
-                raise UsageError("a submission cannot configure stores: remove it, and ask for 'mrcore serve --store'")
+            if name in ("store", "kafka-config"):
+                what = "stores" if name == "store" else "Kafka's clients"
+                remedy = f"remove it, and ask for 'mrcore serve --{name}'"
+                raise UsageError(f"a submission cannot configure {what}: {remedy}")
             if name not in known:
                 raise UsageError(f"no option {given!r}{did_you_mean(name, known) or ': see /api/v1/verbs'}")
             flag, kind = known[name].flag, known[name].kind
@@ -99,6 +106,10 @@ class CommandLines:
                 yield from [flag] if value else []
             elif kind == "path":
                 yield f"{flag}={self._path_or_text(name, str(value))}"
+            elif name == "registry":
+                yield f"{flag}={self.allowed.servers.registry(str(value))}"
+            elif name == "group":
+                yield f"{flag}={self.allowed.servers.group(str(value))}"
             elif flag and name != "executor":
                 yield from [f"{flag}={one}" for one in (value if isinstance(value, list) else [value])]
 
@@ -123,6 +134,8 @@ class CommandLines:
             yield "--combiner=off"
 
     def _output(self, job: Submission, who: Submitter, given: str, *, is_local: bool) -> str:
+        if server_kind(given):
+            return self.allowed.servers.output(given, job.options.get("table"))
         replaces = bool(job.options.get("overwrite") or job.options.get("resume"))
         if not is_local and _DATASET.fullmatch(given):
             if replaces:  # else only the cluster knows whether the name is free
@@ -154,20 +167,25 @@ class CommandLines:
             raise UsageError("cwd requires a bundle, and must not contain a NUL: omit it")
         if job.verb != "run" and not job.inputs:
             raise UsageError("no input: name files or folders as inputs")
-        inputs = [one if not is_local and _DATASET.fullmatch(one) else self.allowed.resolve(one) for one in job.inputs]
+        inputs = [one if not is_local and _DATASET.fullmatch(one) else self._input(one) for one in job.inputs]
         if job.verb != "run":
             return [*words, *inputs]
         file = self.job_file(job)
         return [*self._attachments(job), file, *inputs, "--", *job.arguments]
 
+    def _input(self, given: str) -> str:
+        return self.allowed.servers.topic(given) if server_kind(given) else self.allowed.resolve(given)
+
     def _attachments(self, job: Submission) -> list[str]:
         """Returns the options for the variables and data files of a job in Python."""
         if job.env:
             self.check_bundles()  # variables such as LD_PRELOAD would run any code
-        for name in job.env if self.allowed.prefixes else ():
-            if _OF_STORES.fullmatch(name) and not _OWN_KEYS.fullmatch(name):
-                how = "remove it, or give the value to your code under another name"
+        how = "remove it, or give the value to your code under another name"
+        for name in job.env:
+            if self.allowed.prefixes and _OF_STORES.fullmatch(name) and not _OWN_KEYS.fullmatch(name):
                 raise UsageError(f"the variable {name} could change how the service reaches its stores: {how}")
+            if self.allowed.servers.roots and _OF_SERVERS.fullmatch(name):
+                raise UsageError(f"the variable {name} could change how the service reaches its servers: {how}")
         paths = []
         for name in job.files:
             folder = os.path.realpath(self._bundle_folder(job))

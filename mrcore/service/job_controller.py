@@ -13,6 +13,7 @@ import msgspec
 
 from mrcore.errors import MrcoreError
 from mrcore.kernels.system.process import signal_if
+from mrcore.server_urls import server_kind
 from mrcore.service.access import audit
 from mrcore.service.job_index import decode_job, drop_job, put_job
 from mrcore.service.job_order import JobOrder
@@ -173,6 +174,9 @@ class JobController:
             raise Refusal(409, "not_resumable", f"job {identity} is {state}: there is nothing to resume")
         if (order := order_of(record)) is None:
             raise Refusal(409, "not_served", f"job {identity} was not submitted here: run it again with --resume")
+        if server_kind(order.submission.output):
+            remedy = "check whether its rows have arrived, and submit it again if not"
+            raise Refusal(409, "not_resumable", f"job {identity} writes to a topic or a database: {remedy}")
         try:
             again = msgspec.structs.replace(order.submission, env=load_variables(order.variables))
         except MrcoreError as error:

@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from mrcore.server_urls import server_kind
 from mrcore.service.job_order import JobOrder
 from mrcore.service.messages import Job, JobDetail, PhaseCount, PlanStage, SlowRecord
 from mrcore.service.times import time_of_record
@@ -85,6 +86,8 @@ def output_of(record: StoredJob) -> str | None:
     # A job of the service whose output was complete has not been planned, so only its words say where that is.
     words: list[str] = _field(about, "argv", list[str], []) if "served" in about else []
     named = next((word.removeprefix("--output=") for word in words if word.startswith("--output=")), None)
+    if server_kind(named):  # which is no path, so the job's own record has none
+        return named
     output = _field(about, "output", str, named if "cwd" not in about else None)
     if output is None or output.startswith("cluster:") or is_url(output):
         return output

@@ -40,8 +40,10 @@ class Submission(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=
 
     Attributes:
         verb: of the command, such as ``wordcount``; ``run`` for a job in Python.
-        inputs: files, folders, patterns or URLs under an allowed root. A relative path starts at the first folder.
-        output: a folder or URL for part files; without it, the service keeps what the command prints.
+        inputs: files, folders, patterns or URLs under an allowed root, or allowed topics: ``kafka://HOST:PORT/TOPIC``.
+            A relative path starts at the first folder.
+        output: a folder or URL for part files, an allowed topic, or ``postgresql://HOST:PORT/DATABASE`` with the option
+            ``table``. Without it, the service keeps what the command prints.
         options: long options of the verb without their dashes, as in ``{"lower": true, "agg": ["count"]}``.
         file: for ``run``, ``JOB.py`` or ``JOB.py:NAME``, in the bundle or else under ``--jobs-dir``.
         bundle: a blob with a zip of this file and its modules, or with the file alone.

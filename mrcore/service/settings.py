@@ -57,7 +57,7 @@ class Settings(NamedTuple):
     """See the module.
 
     Attributes:
-        roots: where jobs may read and write: folders without links, and behind them URL prefixes.
+        roots: where jobs may read and write: folders without links, and behind them URL prefixes and servers.
         jobs_dir: has files of jobs that need no bundle; empty: there is none.
         takes_bundles: whether submitters may send code.
         cluster: the options with which a command reaches the cluster; empty: jobs run on this machine.

@@ -24,9 +24,11 @@ from mrcore.service.stream_lines import StreamLines
 from mrcore.service.stream_messages import ALIVE, NewStream, Stream, StreamDetail
 from mrcore.service.stream_reading import all_streams, brief, find_stream, mark_of
 from mrcore.service.stream_restarts import StreamRestarts
+from mrcore.service.stream_states import record_of
 from mrcore.service.times import time_text
-from mrcore.storage.job_history.stream_records import find_record, forget_record, record_by_id, stream_id
+from mrcore.storage.job_history.stream_records import find_record, forget_record, stream_id
 from mrcore.storage.outputs.output_owners import Submitter
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -133,7 +135,7 @@ class StreamController:
             os.close(log)
 
     def _state_of(self, new: NewStream, again: str | None) -> str:
-        state = self._lines.allowed.resolve_output(new.state)
+        state = self._lines.state_of(new)
         if again not in (None, stream_id(os.fsencode(state))):
             raise Refusal(409, "state_moved", f"{new.state} now resolves to another folder: start a new stream with it")
         return state
@@ -184,7 +186,7 @@ class StreamController:
                 folder.send(signal.SIGTERM)
                 with contextlib.suppress(OSError):  # the signal may come before the process handles it
                     await asyncio.to_thread(folder.write_end, StreamEnd("stopped"))
-            elif (record := record_by_id(identity)) is not None and not record.outcome:
+            elif (record := await asyncio.to_thread(record_of, identity)) is not None and not record.outcome:
                 self._ask(identity, action, record.state)
             with contextlib.suppress(Refusal):  # to end a stream is how one makes room on a full disk
                 await self._database.write(lambda db: audit(db, who, _AUDITED[action], identity))
@@ -210,7 +212,8 @@ class StreamController:
 
 
 def _mark(state: str) -> str:
-    return mark_of(find_record(os.fsencode(state)))
+    path = os.fsencode(state)
+    return mark_of(record_of(stream_id(path), state) if is_url(state) else find_record(path))
 
 
 def _is_restarting(folder: StreamFolder) -> bool:
@@ -219,7 +222,7 @@ def _is_restarting(folder: StreamFolder) -> bool:
 
 
 def _forget(identity: str) -> None:
-    if (record := record_by_id(identity)) is not None:
+    if (record := record_of(identity)) is not None:
         forget_record(os.fsencode(record.state))
     StreamFolder(identity).remove()
 

@@ -7,11 +7,13 @@ import os
 
 from mrcore.config import parse_size, show_size
 from mrcore.errors import UsageError
-from mrcore.service.allowed import is_under
+from mrcore.server_urls import server_kind
+from mrcore.service.allowed import Allowed, is_under
 from mrcore.service.command_line import WORDS_BYTES_MAX, CommandLines, refuse_secrets
 from mrcore.service.messages import Submission
 from mrcore.service.output_checks import check_place
 from mrcore.service.refusal import Refusal, bad_request
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -26,11 +28,16 @@ class StreamLines(CommandLines):
 
     takes_urls = False
 
+    def state_of(self, new: NewStream) -> str:
+        """Returns the path of a stream's state, or its URL with a slash at the end, as the stream itself names it."""
+        state = Allowed(self._settings.roots).resolve_output(new.state)
+        return state.removesuffix("/") + "/" if is_url(state) else state
+
     def of_stream(self, new: NewStream, state: str, who: Submitter) -> list[str]:
         """Returns the words of a stream's command.
 
         Args:
-            state: its path, which is allowed.
+            state: from :meth:`state_of`.
         """
         grammar = self._settings.grammar
         refuse_secrets([new.file, *new.arguments, *new.options.values()])
@@ -41,21 +48,25 @@ class StreamLines(CommandLines):
             if any("\0" in word for word in words) or sum(map(len, words)) > WORDS_BYTES_MAX:
                 raise UsageError("the command contains a NUL or exceeds 1 MiB: name a folder instead of its files")
             grammar.check(words)
-            check_place(who, state, "state")
-            if new.output is not None:
+            if not is_url(state):  # only the stream can ask the store what is there, and so whether it has an owner
+                check_place(who, state, "state")
+            if new.output is not None and not server_kind(new.output):
                 check_place(who, self.allowed.resolve_output(new.output), "output")
         except UsageError as error:
             raise bad_request(str(error)) from error
         return words
 
     def _stream_fields(self, new: NewStream, state: str) -> Iterator[str]:
-        if new.output is not None:
+        if new.output is not None and server_kind(new.output):
+            yield f"--output={self.allowed.servers.output(new.output, new.options.get('table'))}"
+        elif new.output is not None:
             output = self.allowed.resolve_output(new.output)
             if is_under(state, output) or is_under(output, state):
                 raise UsageError(f"state and output overlap: {new.state}: name two separate folders")
             yield f"--output={output}"
         elif new.verb != "run":
-            raise UsageError("no output for the counts: name a folder as output")
+            what = "counts" if new.verb == "wordcount" else "rows"
+            raise UsageError(f"no output for the {what}: name a folder, a topic or a database as output")
         if new.resources.workers is not None:
             yield f"--workers={new.resources.workers}"
         if (asked := new.resources.memory) is not None:
@@ -68,6 +79,8 @@ class StreamLines(CommandLines):
 
         The stream checks where it leads whenever it opens it.
         """
+        if server_kind(given):
+            return self.allowed.servers.topic(given)
         path, (folder, name) = self.allowed.resolve(given), os.path.split(given)
         with contextlib.suppress(Refusal):
             if os.path.islink(link := os.path.join(self.allowed.resolve(folder), name)) and not os.path.isdir(path):

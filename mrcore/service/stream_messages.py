@@ -24,10 +24,11 @@ class NewStream(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=T
     """A stream to be started.
 
     Attributes:
-        state: a folder under an allowed root. If it holds a stream's state, that stream resumes.
-        verb: ``run`` for ``mrcore stream run``, or ``wordcount`` for ``mrcore wordcount --follow``.
-        inputs: files, folders or patterns to follow, under an allowed root.
-        output: a folder for the rows, unless the function says where they go.
+        state: a folder or a URL under an allowed root. If it holds a stream's state, that stream resumes.
+        verb: ``run`` for ``mrcore stream run``, or ``wordcount`` or ``convert`` for that command with ``--follow``.
+        inputs: files, folders or patterns under an allowed root, or allowed topics: ``kafka://HOST:PORT/TOPIC``.
+        output: a folder for the rows, an allowed topic, or ``postgresql://HOST:PORT/DATABASE`` with the option
+            ``table``; unless the function says where they go.
         options: long options of the verb without their dashes, as in ``{"snapshot": "30s"}``.
         file: for ``run``, ``JOB.py`` or ``JOB.py:NAME``, in the bundle or else under ``--jobs-dir``.
         bundle: a blob with a zip of this file and its modules, or with the file alone.
@@ -39,7 +40,7 @@ class NewStream(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=T
     """
 
     state: Path
-    verb: Literal["run", "wordcount"] = "run"
+    verb: Literal["run", "wordcount", "convert"] = "run"
     inputs: Annotated[list[Path], Meta(max_length=1000)] = []
     output: Path | None = None
     options: Annotated[dict[Text, Value], Meta(max_length=100)] = {}
@@ -98,7 +99,9 @@ class Stream(Struct, kw_only=True):
         updated: when it reported the figures below; null: never.
         error: one line.
         rows_per_s: rows that it reads, over the last ten seconds; as ``bytes_per_s`` and ``rows_out_per_s``.
-        lag_bytes: unread bytes of its current files; null: unknown.
+        lag_bytes: unread bytes of its current files; null: unknown, or it reads messages.
+        lag_messages: how many offsets of its topics it has not read yet; null: it reads none, or does not run.
+        outages: the error of each server for which it waits.
         watermark: event time up to which windows have closed, without a zone; empty at first, ``end`` once drained.
         watermark_lag_s: how far that was behind the clock, if event time is UTC.
         late_rows: that came when their window had closed, since the state began.
@@ -140,6 +143,8 @@ class Stream(Struct, kw_only=True):
     last_error: str | None = None
     counters: dict[str, int] = {}
     graph: list[StreamOperator] = []
+    lag_messages: int | None = None
+    outages: list[str] = []
 
 
 class StreamSample(Struct, frozen=True):
@@ -150,6 +155,7 @@ class StreamSample(Struct, frozen=True):
     bytes_per_s: float
     rows_out_per_s: float
     lag_bytes: int | None
+    lag_messages: int | None = None
 
 
 class OperatorLoad(Struct, frozen=True):
@@ -179,10 +185,12 @@ class ProcessLoad(Struct, frozen=True):
 
 
 class StreamPartition(Struct, frozen=True):
-    """How far a followed file was read. ``path`` differs from ``name`` if the file was rotated.
+    """How far a followed file or a partition of a topic was read. ``path`` differs from ``name`` after a rotation.
 
     Attributes:
+        offset: the bytes of a file that were read, or the offset of the next message.
         source: the name of the operator that reads it.
+        lag_messages: how many offsets lie behind ``offset``; null: it is a file, or the stream does not run.
     """
 
     name: str
@@ -193,6 +201,7 @@ class StreamPartition(Struct, frozen=True):
     offset: int
     lag_bytes: int | None
     source: str = "source"
+    lag_messages: int | None = None
 
 
 class StreamDetail(Stream, kw_only=True):

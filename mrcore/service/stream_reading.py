@@ -26,15 +26,9 @@ from mrcore.service.stream_messages import (
     StreamSample,
     StreamState,
 )
+from mrcore.service.stream_states import record_of, state_of
 from mrcore.service.times import time_of_record, time_text
-from mrcore.storage.job_history.stream_records import (
-    RUNNING,
-    StreamRecord,
-    list_records,
-    read_status,
-    record_by_id,
-    stream_id,
-)
+from mrcore.storage.job_history.stream_records import RUNNING, StreamRecord, list_records, read_status, stream_id
 from mrcore.telemetry.metrics import SERIES_MAX, Metric
 
 BUSY = 0.8
@@ -45,6 +39,8 @@ _COUNTED = {
     "rows_future": "Rows that were dated too far ahead of the clock to move the watermark",
     "records_skipped": "Malformed rows that were skipped",
     "files_lost": "Files that were gone before they were read",
+    "tombstones_skipped": "Messages without a value that were skipped",
+    "gaps_skipped": "Ranges of messages that were gone before they were read",
 }
 _Time = Annotated[float, msgspec.Meta(ge=0, le=1e11)]
 _STATES: dict[str, StreamState] = {one: one for one in get_args(StreamState)}
@@ -62,6 +58,7 @@ class _Sample(msgspec.Struct, frozen=True):
     bytes_per_s: float
     rows_out_per_s: float
     lag_bytes: int | None
+    lag_messages: int | None = None
 
 
 class _Brief(msgspec.Struct, frozen=True):
@@ -81,6 +78,8 @@ class _Brief(msgspec.Struct, frozen=True):
     operators: list[OperatorLoad]
     processes: list[ProcessLoad]
     graph: list[StreamOperator] = []  # a stream of 0.10.0 or earlier tells none
+    lag_messages: int | None = None
+    outages: list[str] = []
 
 
 class _Whole(_Brief, frozen=True, kw_only=True):
@@ -104,10 +103,13 @@ def find_stream(identity: str, *, is_whole: bool = True) -> StreamDetail | None:
     folder = StreamFolder(identity)
     while True:  # the files of one run belong together, so no start and no end may lie between them
         is_wanted, is_alive = folder.is_wanted, folder.is_alive
-        order, record, end = folder.order(), record_by_id(identity), folder.end()
+        order = folder.order()
+        state = "" if order is None else order.state
+        record = record_of(identity, state)
+        end = folder.end()
         if (stream := _stream_of(folder, order, record, end, is_alive=is_alive, is_wanted=is_wanted)) is None:
             return None
-        if (folder.is_alive, folder.order(), record_by_id(identity)) == (is_alive, order, record):
+        if (folder.is_alive, folder.order(), record_of(identity, state)) == (is_alive, order, record):
             break
     status = None if record is None else read_status(os.fsencode(record.state), _Whole if is_whole else _Brief)
     if record is not None and status is not None and status.pid == record.pid:
@@ -117,7 +119,7 @@ def find_stream(identity: str, *, is_whole: bool = True) -> StreamDetail | None:
 
 def all_streams() -> list[Stream]:
     """Returns all streams: those that run, then the newest first."""
-    identities = dict.fromkeys([*served_ids(), *[stream_id(os.fsencode(one.state)) for one in list_records()]])
+    identities = dict.fromkeys([*served_ids(), *[stream_id(os.fsencode(state_of(one))) for one in list_records()]])
     found = [brief(stream) for one in identities if (stream := find_stream(one, is_whole=False)) is not None]
     return sorted(found, key=lambda one: (one.state in ALIVE, one.started or "", one.id), reverse=True)
 
@@ -142,13 +144,15 @@ def metrics_of(streams: list[Stream]) -> list[Metric]:
     behind = max([one.watermark_lag_s or 0.0 for one in live], default=0.0)
     gauges = (
         ("lag_bytes", "Input that running streams have not read yet.", sum([one.lag_bytes or 0 for one in live])),
+        ("lag_messages", "Messages that running streams have not read.", sum([one.lag_messages or 0 for one in live])),
         ("watermark_lag_seconds", "How far the oldest watermark of a running stream is behind the clock.", behind),
         ("late_rows", "Late rows of running streams, over all runs.", sum([one.late_rows for one in live])),
         ("state_bytes", "Size of running streams' state on disk.", sum([one.state_bytes for one in live])),
         ("busy_ratio", "Utilization of the busiest process.", max([0.0, *[one.busy for one in live]])),
     )
     together = [Metric(f"mrcore_stream_{name}", about).set(value) for name, about, value in gauges]
-    return [states, *together, *_metrics_of_each(streams[:SERIES_MAX]), *_metrics_of_operators(live)]
+    of_each = _metrics_of_each(streams[:SERIES_MAX])
+    return [states, *together, *of_each, *_metrics_of_operators(live), *_metrics_of_partitions(live)]
 
 
 def _metrics_of_each(streams: list[Stream]) -> list[Metric]:
@@ -157,13 +161,30 @@ def _metrics_of_each(streams: list[Stream]) -> list[Metric]:
 
     up = metric("up", "1 if the stream runs.")
     restarts = metric("restarts_total", "Restarts by the service since the last manual start.")
+    unread = metric("unread_messages", "Offsets of all its partitions that the stream has not read yet.")
+    outages = metric("outages", "Servers for which the stream waits.")
     counters = {name: metric(f"{name}_total", f"{about}, over all runs.") for name, about in _COUNTED.items()}
     for one in streams:
         up.set(int(one.state == RUNNING), one.id, one.name)
         restarts.set(one.restarts, one.id, one.name)
+        outages.set(len(one.outages), one.id, one.name)
+        if one.lag_messages is not None:
+            unread.set(one.lag_messages, one.id, one.name)
         for name, counter in counters.items() if one.updated else ():  # a zero would look like a reset
             counter.set(one.counters.get(name, 0), one.id, one.name)
-    return [up, restarts, *counters.values()]
+    return [up, restarts, unread, outages, *counters.values()]
+
+
+def _metrics_of_partitions(streams: list[Stream]) -> list[Metric]:
+    labels = ("stream", "name", "source", "partition")
+    offsets = Metric("mrcore_stream_partition_offset", "The offset of the next message that is read.", *labels)
+    lags = Metric("mrcore_stream_partition_lag_messages", "Offsets of the partition that were not read yet.", *labels)
+    details = filter(None, [find_stream(one.id) for one in streams if one.lag_messages is not None])
+    partitions = [(stream, one) for stream in details for one in stream.partitions if one.lag_messages is not None]
+    for stream, one in partitions[:SERIES_MAX]:
+        offsets.set(one.offset, stream.id, stream.name, one.source, one.name)
+        lags.set(one.lag_messages or 0, stream.id, stream.name, one.source, one.name)
+    return [offsets, lags]
 
 
 def _metrics_of_operators(streams: list[Stream]) -> list[Metric]:
@@ -224,9 +245,9 @@ def _stream_of(
 
 
 def _of_record(identity: str, record: StreamRecord) -> StreamDetail:
-    state, path = record.outcome or record.status, plain_text(record.state)
+    state, path = record.outcome or record.status, plain_text(state_of(record))
     return StreamDetail(
-        id=identity, state=_STATES.get(state, "failed"), name=os.path.basename(path), state_path=path,
+        id=identity, state=_STATES.get(state, "failed"), name=os.path.basename(path.rstrip("/")), state_path=path,
         output=plain_text(record.output), started=time_of_record(record.started),
         error=plain_text(record.error) or None, pid=record.pid if state == RUNNING else None,
     )  # fmt: skip
@@ -244,12 +265,16 @@ def _add_status(stream: StreamDetail, status: _Brief) -> None:
     if isinstance(status, _Whole):
         stream.rows_in, stream.bytes_in, stream.rows_out = status.rows_in, status.bytes_in, status.rows
         stream.partitions, stream.partition_count = status.partitions, status.partition_count
+        if stream.state not in ALIVE:  # a topic grows meanwhile
+            stream.partitions = [msgspec.structs.replace(one, lag_messages=None) for one in status.partitions]
         stream.series = [StreamSample(time_text(one.at), *msgspec.structs.astuple(one)[1:]) for one in status.series]
     if stream.state in ALIVE and stream.state != "starting":
         stream.rows_per_s, stream.bytes_per_s = status.rows_per_s, status.bytes_per_s
         stream.rows_out_per_s, stream.watermark_lag_s = status.rows_out_per_s, _behind(status)
         stream.operators, stream.processes = status.operators, status.processes
         stream.graph = status.graph
+        stream.lag_messages = status.lag_messages
+        stream.outages = status.outages
         waits = [one.shares.get("idle", 0.0) + one.shares.get("blocked", 0.0) for one in status.processes]
         stream.busy = round(max(0.0, 1 - min(waits, default=1.0)), 4)
         if stream.busy > BUSY and status.operators:

@@ -11,7 +11,7 @@ from source_tree import Breach, Rule, Tree, breaches, imports, module_name, pyth
 LAYERS = {
     "errors": 0, "notes": 0, "ids": 0, "version": 0, "config": 0, "resources": 0, "states": 0, "urls": 0,
     "terminal": 0, "skip_limit": 0, "moved": 0, "gc_pause": 0, "tuples": 0, "tracebacks": 0, "extras": 0,
-    "importing": 0,
+    "importing": 0, "server_urls": 0,
     "kernels": 1, "scheduler": 1, "cluster": 1, "wire": 1, "windowing": 1, "findings": 1,
     "storage": 2,
     "formats": 3, "telemetry": 3, "views": 3,
@@ -54,7 +54,7 @@ IMPURE = {
 }  # fmt: skip
 WIRE_KNOWS = {"errors", "ids", "tuples"}  # so that a worker's first message costs next to nothing to decode
 
-SERVICE_KNOWS = {"errors", "ids", "version", "config", "urls", "telemetry", "views", "service"}
+SERVICE_KNOWS = {"errors", "ids", "version", "config", "urls", "server_urls", "telemetry", "views", "service"}
 SERVICE_KNOWS |= {"resources"}  # the cores and the memory of its machine
 HISTORY = ("mrcore.storage.job_history.", "mrcore.storage.outputs.output_")  # and whose a place is
 PRIMITIVES = (
@@ -68,7 +68,7 @@ CORE = {"numpy", "xxhash", "lz4", "cloudpickle", "msgspec"}
 THIRD_PARTY = {  # packages that name what they use; all others may use all of CORE
     **dict.fromkeys(
         ("errors", "notes", "urls", "terminal", "ids", "version", "config", "resources", "states", "kernels",
-         "windowing"),
+         "windowing", "server_urls"),
         frozenset(),
     ),
     "cluster": frozenset({"msgspec"}),  # states that are sent and kept

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import argparse
 
+from mrcore.errors import UsageError
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.formats.discovery.paths import Paths
     from mrcore.formats.row_form import ColumnarForm
+
+_DELIMITERS = {"tab": "\t", "\\t": "\t", "\\x01": "\x01", "\\001": "\x01"}  # as they can be typed
 
 
 def add_all_files(group: argparse._ActionsContainer) -> None:
@@ -52,6 +56,22 @@ def columnar_form_of(arguments: argparse.Namespace, name: str) -> ColumnarForm:
         name, pandas_index=not arguments.no_pandas_index, clip_dates=arguments.clip_dates,
         use_statistics=not arguments.no_statistics, rebase_dates=arguments.rebase_dates,
     )  # fmt: skip
+
+
+def types_of(arguments: argparse.Namespace) -> dict[str, str]:
+    """Returns the types of ``--type`` by column."""
+    types = {}
+    for one in arguments.type:
+        name, _, kind = one.rpartition("=")
+        if not name:
+            raise UsageError(f"--type {one}: write COLUMN=TYPE, such as amount=float")
+        types[name] = kind
+    return types
+
+
+def delimiter_of(arguments: argparse.Namespace) -> str | None:
+    """Returns the character of ``--delimiter``."""
+    return _DELIMITERS.get(arguments.delimiter, arguments.delimiter)
 
 
 def input_paths(arguments: argparse.Namespace, *, is_table: bool) -> Paths:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import argparse
 import functools
 
-from mrcore.cli.arguments.input_options import columnar_form_of, input_paths
+from mrcore.cli.arguments.input_options import columnar_form_of, delimiter_of, input_paths, types_of
 from mrcore.cli.arguments.options import add_form
+from mrcore.cli.arguments.server_options import add_topic_input, names_server
 from mrcore.cli.parser import Parser
 from mrcore.errors import UsageError
 from mrcore.formats.registry import COLUMNAR
@@ -27,13 +28,13 @@ _FOR_CSV: dict[str, tuple[object, ...]] = {
     "quote": (None, '"'), "null": ([],), "encoding": ("utf-8",), "skip_lines": (None, 0), "errors": ("strict",),
 }  # fmt: skip
 """Options that other files do not have, and their values that say nothing."""
-_DELIMITERS = {"tab": "\t", "\\t": "\t", "\\x01": "\x01", "\\001": "\x01"}  # as they can be typed
 
 
 def add_rows(parser: Parser) -> argparse._ArgumentGroup:
     """Adds the paths, and the options that say how the files hold rows. Returns the group of these."""
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="CSV, JSON Lines, Parquet or Arrow files")
     add_form(parser)
+    add_topic_input(parser)
     form = parser.group("input")
     form.add_argument("--null", action="append", default=[], metavar="TEXT", help="read this text as null, such as NA")
     form.add_argument(
@@ -66,12 +67,11 @@ def rows_of(arguments: argparse.Namespace, where: Sequence[str] = ()) -> Table:
 
     if arguments.requests.is_installed:  # no command that gets here runs user functions
         NumPy.is_wanted = False
-    types = {}
-    for one in arguments.type:
-        name, _, kind = one.rpartition("=")
-        if not name:
-            raise UsageError(f"--type {one}: write COLUMN=TYPE, such as amount=float")
-        types[name] = kind
+    if names_server(*arguments.paths):
+        from mrcore.cli.servers.datasets import read_topics
+
+        return read_topics(arguments).plan  # type: ignore[return-value]  # a reader's plan is its table
+    types = types_of(arguments)
     paths = input_paths(arguments, is_table=True)
     infer = functools.partial(_table_of, arguments, types)
     if where and paths and all(map(is_url, paths)):
@@ -106,7 +106,7 @@ def _table_of(arguments: argparse.Namespace, types: Mapping[str, str], paths: Pa
     from mrcore.formats.csv.csv_dialect import CsvOptions
 
     options = CsvOptions(
-        _header_of(arguments), _DELIMITERS.get(arguments.delimiter, arguments.delimiter), arguments.quote,
+        _header_of(arguments), delimiter_of(arguments), arguments.quote,
         arguments.escape, arguments.comment, arguments.decimal, arguments.thousands, arguments.lazy_quotes,
         arguments.skip_spaces, arguments.skip_lines, nulls, arguments.encoding, arguments.fill,
         arguments.drop_empty_rows, not arguments.no_detect, arguments.errors,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 
+from mrcore.cli.arguments.server_options import names_server
 from mrcore.cli.parser import parser_of
 from mrcore.urls import is_url, refuse_folded, refuse_url
 
@@ -28,9 +29,12 @@ def check_urls(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -
     """
     is_followed = getattr(arguments, "follow", False)
     has_state_url = arguments.verb == "stream" and getattr(arguments, "action", None) in _WITH_STATE_URL
+    has_state_url |= is_followed and names_server(*arguments.paths)
     for action in parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))._actions:
         name, given = "".join(action.option_strings[-1:]) or str(action.metavar), getattr(arguments, action.dest, None)
         for path in [one for one in (given if isinstance(given, list) else [given]) if isinstance(one, str)]:
+            if names_server(path):  # which check_servers has accepted
+                continue
             if action.metavar in _LOCAL and action.dest not in (*_ANYWHERE, *["state"] * has_state_url):
                 refuse_url(path, name)
             elif is_followed and action.dest in ("paths", "output"):

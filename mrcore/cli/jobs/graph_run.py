@@ -8,6 +8,7 @@ from functools import partial
 
 from mrcore.cli.arguments.input_options import input_paths
 from mrcore.cli.arguments.options import check_streams, options_of, settle_output
+from mrcore.cli.arguments.server_options import names_server
 from mrcore.cli.printing.output import check_open, write_note, write_out
 from mrcore.errors import UsageError, shown
 from mrcore.formats.registry import COLUMNAR
@@ -19,6 +20,7 @@ from mrcore.storage.inputs.remote_files import dataset_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.dataflow.sink import Sink as DatasetSink
     from mrcore.plan.options import Options
     from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.results import JobResult
@@ -28,8 +30,17 @@ if TYPE_CHECKING:
 _KEY_COLUMNS = {"wordcount": "word", "top": "word", "ngrams": "ngram"}  # of the verbs whose pairs can be rows
 
 
-def text_of(arguments: argparse.Namespace) -> Scan:
+def text_of(arguments: argparse.Namespace) -> Node:
     """Returns the plan node that reads the lines of the verb's input."""
+    if names_server(*arguments.paths):
+        from mrcore.cli.servers.datasets import text_of_topics
+
+        return text_of_topics(arguments)
+    return text_of_files(arguments)
+
+
+def text_of_files(arguments: argparse.Namespace) -> Scan:
+    """Does the same for an input that is no topic."""
     from mrcore.cli.arguments.row_options import column_of, csv_options_in
 
     if arguments.field is not None:
@@ -56,11 +67,43 @@ def run_native(elements: Node, arguments: argparse.Namespace, closed: set[int]) 
     if arguments.output is None or arguments.json or arguments.dry_run:
         check_open()
     check_reducers(arguments.reducers)
-    sink = sink_of(arguments)
-    graph, options = graph_for(elements, arguments, sink), options_of(arguments)
+    sink, graph = sink_and_graph(elements, arguments)
+    options = options_of(arguments)
     result = None if arguments.dry_run else perform(graph, options, arguments, sink)
     report(graph, options, arguments, result)
     return 0
+
+
+def sink_and_graph(
+    elements: Node, arguments: argparse.Namespace, stdout: int = 1, name: str = "", end: DatasetSink | None = None
+) -> tuple[Sink | None, StageGraph]:
+    """Returns where the elements go, and the stages that bring them there.
+
+    Args:
+        end: an end that the user's code has made of them.
+    """
+    if end is None and not names_server(arguments.output):
+        sink = sink_of(arguments, stdout)
+        return sink, graph_for(elements, arguments, sink, name)
+    from mrcore.plan.physical.lower import graph_of
+
+    end = end or _server_end(elements, arguments)
+    arguments.single = True  # there is no folder for a list of skipped records
+    return end.place(), graph_of(end.end, name, options_of(arguments).memory)
+
+
+def _server_end(elements: Node, arguments: argparse.Namespace) -> DatasetSink:
+    from mrcore.cli.servers.datasets import server_sink
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.plan.count_rows import CountRow
+
+    if isinstance(elements, Size):
+        raise UsageError(f"a single number is no table: {shown(arguments.output)}: add --values, or remove -o")
+    if arguments.verb == "distinct":
+        elements = _rows_of_values(elements, arguments)
+    elif arguments.verb in _KEY_COLUMNS:
+        elements = Apply(elements, "map", CountRow(_KEY_COLUMNS[arguments.verb]))
+    return server_sink(Dataset[object](elements), arguments)
 
 
 def graph_for(elements: Node, arguments: argparse.Namespace, sink: Sink | None, name: str = "") -> StageGraph:
@@ -105,11 +148,15 @@ def _of_values(values: Node, arguments: argparse.Namespace, target: Target) -> t
     """Returns what is written of distinct values, and its format: lines, unless a format of rows is asked for."""
     if not (form := arguments.to or target.format):
         return values, "text"
+    return _rows_of_values(values, arguments), form
+
+
+def _rows_of_values(values: Node, arguments: argparse.Namespace) -> Node:
     from mrcore.engine.functions.row_makers import Named
     from mrcore.formats.row_form import Column
 
     name = arguments.field or ("line" if arguments.of == "lines" else "word")
-    return Apply(values, "map", Named((Column(name, "string"),))), form
+    return Apply(values, "map", Named((Column(name, "string"),)))
 
 
 def _of_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:

@@ -10,6 +10,7 @@ import sys
 
 from mrcore.cli.arguments.input_options import input_paths
 from mrcore.cli.arguments.options import add_common, add_verb, check_streams, options_of, settle_output
+from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands
 from mrcore.cli.printing.output import check_open
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from typing import Any, TypeVar
 
     from mrcore.cli.stop_requests import Requests
+    from mrcore.dataflow.sink import Sink
     from mrcore.plan.nodes import Node
     from mrcore.plan.options import TaskResources
 
@@ -36,6 +38,8 @@ _NOTES = """\
 NAME is a subclass of mrcore.MapReduce, or a function that takes the input paths and returns a dataset. It is optional
 if the file has one such class. Arguments after -- are passed as strings to the class, or to the function after the
 paths. The job can import modules from its own directory.
+
+In place of a dataset, the function may return write_kafka(..., run=False) or write_postgres(..., run=False).
 """
 
 
@@ -54,6 +58,7 @@ def add_parser(verbs: Commands) -> None:
     code.add_argument("--verify", action="store_true", help="check on the data that combiners are associative")
     code.add_argument("--combiner", choices=("on", "off"), default="on", help="off: shuffle all values uncombined")
     add_common(parser)
+    add_server_output(parser)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
@@ -63,7 +68,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.requests.is_installed:
         own_process(arguments)
     _start_workers(arguments)
-    from mrcore.cli.jobs.graph_run import graph_for, perform, report, sink_of
+    from mrcore.cli.jobs.graph_run import perform, report, sink_and_graph
     from mrcore.plan.reader_flags import naming_arguments
     from mrcore.storage.inputs.attachments import attachments_of, variables_set
 
@@ -75,9 +80,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     with prints_are_notes() as stdout, naming_arguments():
         with variables_set({} if attachments is None else attachments.variables()):
             job = load_job(arguments)
-        sink = sink_of(arguments, stdout)
+        sink, graph = sink_and_graph(job.plan, arguments, stdout, job.name, job.end)
         options = options_of(arguments)._replace(task=job.resources, attachments=attachments)
-        graph = graph_for(job.plan, arguments, sink, job.name)
         result = None if arguments.dry_run else perform(graph, options, arguments, sink, may_log=True)
     with naming_arguments():
         report(graph, options, arguments, result)
@@ -145,11 +149,12 @@ def _job_and_name(arguments: argparse.Namespace) -> tuple[str, str]:
 
 
 class LoadedJob(NamedTuple):
-    """What was loaded from a job's file."""
+    """What was loaded from a job's file. ``end`` is the sink that its function has returned, if any."""
 
     plan: Node
     name: str
     resources: TaskResources
+    end: Sink | None = None
 
 
 def load_job(arguments: argparse.Namespace) -> LoadedJob:
@@ -168,7 +173,12 @@ def load_job(arguments: argparse.Namespace) -> LoadedJob:
 
     paths = input_paths(arguments, is_table=False)
     job = make_job(arguments, is_default, lambda made, name: _job_of(made, name, paths))
-    if (kind := element_type(job.plan)) in ("bytes", "str"):
+    if not job.plan.is_bounded:
+        raise UsageError(f"{job.name} reads with follow=True: remove that, or use 'mrcore stream run'")
+    if job.end is not None:
+        _check_own_sink(job.name, arguments)
+        return job
+    if (kind := element_type(job.plan)) in ("bytes", "str") and not names_server(getattr(arguments, "output", None)):
         raise UsageError(
             f"{job.name} produces {kind}, but 'mrcore run' writes pairs: return a dataset of pairs (key, value)"
         )
@@ -181,12 +191,28 @@ def load_job(arguments: argparse.Namespace) -> LoadedJob:
     return job._replace(plan=Verify(plan) if arguments.verify else plan)
 
 
+def _check_own_sink(name: str, arguments: argparse.Namespace) -> None:
+    flags = {
+        "-o": getattr(arguments, "output", None), "--to": getattr(arguments, "to", None), "--verify": arguments.verify,
+        "--combiner": arguments.combiner == "off", "--compression": arguments.compression == "none",
+        "--all-files": getattr(arguments, "all_files", False),
+    }  # fmt: skip
+    if flag := next((flag for flag, value in flags.items() if value), None):
+        raise UsageError(f"{name} returns a sink, to which {flag} does not apply: remove it, or return a dataset")
+
+
 def _job_of(made: object, name: str, inputs: tuple[str | bytes, ...]) -> LoadedJob:
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.mapreduce import MapReduce, plan_of, resources_of
+    from mrcore.dataflow.sink import Sink
+    from mrcore.dataflow.unbounded.deferred import resolved
     from mrcore.plan.options import TaskResources
 
+    if isinstance(made, Sink) and getattr((end := resolved(made)).stream_end or end.place(), "is_external", False):
+        return LoadedJob(end.end, name, TaskResources(), end)
     if isinstance(made, MapReduce):
+        if names_server(*map(os.fsdecode, inputs)):
+            raise UsageError(f"a MapReduce class cannot read a topic: replace {name} with a function and read_kafka()")
         return LoadedJob(plan_of(made, inputs), type(made).__name__, resources_of(made))
     if isinstance(made, Dataset):
         return LoadedJob(made.plan, name, TaskResources())

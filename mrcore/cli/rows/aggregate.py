@@ -6,6 +6,7 @@ import argparse
 
 from mrcore.cli.arguments.options import add_common, add_verb
 from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
+from mrcore.cli.arguments.server_options import add_server_output
 from mrcore.cli.parser import Commands
 from mrcore.errors import UsageError, did_you_mean
 
@@ -75,6 +76,7 @@ def add_parser(verbs: Commands) -> None:
     add_rows(parser)
     add_folders(parser)
     add_common(parser)
+    add_server_output(parser)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

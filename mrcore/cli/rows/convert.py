@@ -7,13 +7,17 @@ import os
 
 from mrcore.cli.arguments.options import add_common, add_verb
 from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
+from mrcore.cli.arguments.server_options import add_server_output
 from mrcore.cli.parser import Commands
+from mrcore.cli.text.follow import add_follow, check_follows, run_stream
 from mrcore.errors import InputError, shown
 
 _EXAMPLES = """\
 mrcore convert -o sales.parquet sales.csv
 mrcore convert events.jsonl.gz > events.csv
 mrcore convert --to parquet -o by-country/ --partition-by country sales.csv
+mrcore convert --follow --state copy.state kafka://localhost:9092/clicks \\
+  -o postgresql://app@localhost/shop --table clicks --create
 """
 
 
@@ -25,6 +29,8 @@ def add_parser(verbs: Commands) -> None:
     add_rows(parser)
     add_folders(parser)
     add_common(parser)
+    add_server_output(parser)
+    add_follow(parser, counts=False)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
@@ -33,6 +39,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
     from mrcore.cli.jobs.graph_run import run_native
 
+    if check_follows(arguments):
+        from mrcore.cli.rows.convert_follow import check_copy, copy_sink
+
+        check_copy(arguments)
+        return run_stream(arguments, lambda spool: copy_sink(arguments))
     *inputs, last = arguments.paths
     if inputs and arguments.output is None and _is_new_name(last) and not _is_new_name(inputs[0]):
         command = shlex.join(["mrcore", "convert", "-o", last, *inputs[:3]]) + " ..." * (len(inputs) > 3)

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 _EXAMPLES = """\
 mrcore head events.jsonl.gz
 mrcore head -n 3 --type year=string sales.csv
+mrcore head --metadata kafka://localhost:9092/clicks
 """
 
 

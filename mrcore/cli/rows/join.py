@@ -8,6 +8,7 @@ import io
 
 from mrcore.cli.arguments.options import add_common, add_verb
 from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
+from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands
 from mrcore.errors import UsageError, did_you_mean
 
@@ -42,6 +43,7 @@ def add_parser(verbs: Commands) -> None:
     what.add_argument("--suffix", default="_right", metavar="TEXT", help="for duplicate column names (default: _right)")
     add_folders(parser)
     add_common(parser)
+    add_server_output(parser)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
@@ -70,6 +72,8 @@ def _tables(arguments: argparse.Namespace) -> list[Table]:
     found, named = [], dict[str, None]()
     for path in arguments.paths:
         side = argparse.Namespace(**{**vars(arguments), "paths": [path], "type": []})
+        if side.format in ("text", "avro") and not names_server(path):  # it is that of the other side, a topic
+            side.format = None
         with contextlib.redirect_stderr(io.StringIO()) if arguments.type else contextlib.nullcontext():
             table = rows_of(side)  # with types, its notes come of the second look
         names = [column.name for column in (*table.columns, *table.inner)]

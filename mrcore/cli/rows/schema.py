@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 _EXAMPLES = """\
 mrcore schema events.jsonl.gz
 mrcore schema --json sales/
+mrcore schema kafka://localhost:9092/clicks
 """
 _NOTES = """\
 A column of type json may hold any value. Nested fields are named by path, such as user.name. A last line shows the CSV

@@ -8,6 +8,7 @@ import os
 import sys
 
 from mrcore.cli.arguments.input_options import add_store
+from mrcore.cli.arguments.server_options import add_kafka_config
 from mrcore.cli.daemon import serve
 from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.printing.output import write_out
@@ -29,6 +30,12 @@ Unless --no-bundles is given, anyone who may submit a job can run any code as th
 'mrcore token new --scope SCOPE'.
 
 Jobs reach the URLs under an --allow with the credentials in the service's environment, and with its --store settings.
+
+servers for --allow:
+  kafka://HOST:PORT[,HOST:PORT]          all topics, but for internal ones
+  kafka://HOST:PORT[,HOST:PORT]/TOPIC    one topic
+  registry+https://HOST:PORT             a schema registry
+  postgresql://USER@HOST:PORT/DATABASE   all tables; add /TABLE for one
 """
 _EXAMPLES = """\
 mrcore serve --allow /data --allow s3://logs/2026
@@ -48,6 +55,7 @@ def add_parser(verbs: Commands) -> None:
         "--allow", action="append", default=[], metavar="DIR|URL", help="jobs may read and write here (default: .)"
     )
     add_store(what)
+    add_kafka_config(what)
     common.add_argument("--listen", default="127.0.0.1", metavar="HOST[:PORT]", help="default: 127.0.0.1:7463")
     common.add_argument(
         "--views", action="append", default=[], metavar="DIR",
@@ -184,7 +192,8 @@ def _check_border(settings: Settings, arguments: argparse.Namespace) -> None:
         "--jobs-dir": [settings.jobs_dir], "mrcore": mrcore.__path__, "Python": [sys.prefix, sys.base_prefix],
         "a folder of Python's modules": [one or "." for one in sys.path], "the home folder": [os.path.expanduser("~")],
         "a file of tokens": [arguments.token_file, os.environ.get(FILE_VARIABLE), os.fsdecode(usual_file())],
-        "--tls-key": [arguments.tls_key],
+        "--tls-key": [arguments.tls_key], "Kafka's settings": [os.environ.get("MRCORE_KAFKA_CONFIG")],
+        "a file of libpq": [os.environ.get(name) for name in ("PGPASSFILE", "PGSERVICEFILE", "PGSSLKEY")],
     }  # fmt: skip
     for root, (what, paths) in itertools.product(settings.roots, places.items()):
         for path in map(os.path.realpath, filter(None, paths)):

@@ -116,7 +116,7 @@ def _options_of(arguments: argparse.Namespace, *, is_local: bool) -> dict[str, o
         if value == action.default or name in (*FIELDS, *_OURS, *_ADDED):
             continue
         if name in NOT_SUBMITTED:
-            more = ", and give it to 'mrcore serve'" * (name == "store")
+            more = ", and give it to 'mrcore serve'" * (name in ("store", "kafka-config"))
             raise UsageError(f"--{name} cannot be used with a submitted job: remove it{more}")
         is_path = is_local and action.metavar in ("PATH", "DIR", "FILE") and not is_text(name, str(value), str(value))
         options[name] = os.path.abspath(str(value)) if is_path and not is_url(str(value)) else value

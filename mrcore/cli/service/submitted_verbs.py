@@ -7,7 +7,7 @@ import importlib
 
 from mrcore.cli.arguments.store_urls import check_urls
 from mrcore.cli.parser import Commands, Parser, below
-from mrcore.cli.text.follow import FOLLOW_ONLY, USELESS
+from mrcore.cli.text.follow import FOLLOW_ONLY, USELESS, check_follows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ MODULES = (
 """Those whose verbs run one job."""
 NOT_SUBMITTED = (
     "help", "json", "dry-run", "progress", "quiet", "verbose", "coordinator", "token-file", "detach", "follow", "every",
-    "state", "store", *FOLLOW_ONLY,
+    "state", "store", "kafka-config", "drain", "group", *FOLLOW_ONLY,
 )  # fmt: skip
 """Options about the terminal, and those that the service sets or has other operations for."""
 FIELDS = ("output", "reducers", "combiner", "workers", "memory", "paths", "job", "env", "file")
@@ -51,6 +51,7 @@ def named_actions(parser: argparse.ArgumentParser) -> Iterator[tuple[str, argpar
 
 def grammar() -> Grammar:
     """Returns what the service needs to know of the command."""
+    from mrcore.cli.servers.usage import check_servers
     from mrcore.cli.streams.stream_run import add_run
     from mrcore.service.settings import Grammar
 
@@ -62,14 +63,19 @@ def grammar() -> Grammar:
     }
     add_run(actions := under.add_parser("stream").add_commands())
     left_out = {*NOT_SUBMITTED, *FIELDS, *[name.replace("_", "-") for name in USELESS], "tmp"}
-    left_out -= {"every", *FOLLOW_ONLY}
+    left_out -= {"every", "drain", "group", "field", "to", *FOLLOW_ONLY}
+    parsers = {"run": actions.choices["run"], **{verb: under.choices[verb] for verb in ("wordcount", "convert")}}
     streams = {
         verb: {name: _option(verb, name, one) for name, one in named_actions(its) if name not in left_out}
-        for verb, its in (("run", actions.choices["run"]), ("wordcount", under.choices["wordcount"]))
+        for verb, its in parsers.items()
     }
 
     def check(words: list[str]) -> None:
-        check_urls(parser, parser.parse_known_args(words[: words.index("--")] if "--" in words else words)[0])
+        arguments = parser.parse_known_args(words[: words.index("--")] if "--" in words else words)[0]
+        check_servers(parser, arguments)
+        check_urls(parser, arguments)
+        if getattr(arguments, "follow", False):
+            check_follows(arguments)
 
     return Grammar(verbs, check, streams)
 

@@ -59,6 +59,7 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
     import msgspec
 
     from mrcore.cli.printing.tables import table
+    from mrcore.cli.streams.stream_lag import lag_of
     from mrcore.storage.filesystem.files import reading
     from mrcore.storage.job_history.stream_caches import url_of_cache
     from mrcore.storage.job_history.stream_records import RUNNING, list_records
@@ -70,16 +71,24 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
         (msgspec.structs.replace(record, state=url_of_cache(os.fsencode(record.state)) or record.state), record.status)
         for record in records
     ]
+    lags = [lag_of(record) for record in records]
     if arguments.json:
         from mrcore.cli.printing.json_output import write_json
 
-        write_json([msgspec.to_builtins(record) | {"status": status} for record, status in found])
+        write_json([
+            msgspec.to_builtins(record) | {"status": status} | msgspec.to_builtins(lag)
+            for (record, status), lag in zip(found, lags, strict=True)
+        ])  # fmt: skip
     elif found:
         rows = [
             (status, one.started[:19], str(one.pid) if status == RUNNING else "-", shown(one.state), shown(one.output))
             for one, status in found
         ]
-        write_out(*table(("STATUS", "STARTED", "PROCESS", "STATE", "OUTPUT"), rows))
+        head = ("STATUS", "STARTED", "PROCESS", "STATE", "OUTPUT")
+        if any(lag.text for lag in lags):
+            write_out(*table((*head, "LAG"), [(*row, lag.text or "-") for row, lag in zip(rows, lags, strict=True)]))
+        else:
+            write_out(*table(head, rows))
     else:
         write_note("mrcore: no streams: none was started here, or their state directories were deleted")
     return 0

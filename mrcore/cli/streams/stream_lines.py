@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from mrcore.storage.epochs.epoch_records import Epoch, PartitionCut, Snapshot
     from mrcore.streaming.runner.operator_status import OperatorStatus
-    from mrcore.streaming.runner.status import StreamStatus
+    from mrcore.streaming.runner.status import PartitionStatus, StreamStatus
     from mrcore.streaming.runner.stored import StoredStream
 
 PLACES_SHOWN = 3
@@ -37,6 +37,8 @@ def progress_text(status: StreamStatus) -> str:
     parts = [f"epoch {status.epoch:,}", counted(status.rows, "row")]
     parts += [f"{status.counters[name]:,} {word}" for name, word in _WARNINGS.items() if status.counters.get(name)]
     parts += [f"{status.lag_bytes / 1e6:,.1f} MB to read"] if status.lag_bytes else []
+    parts += [f"{counted(status.lag_messages, 'message')} to read"] if status.lag_messages else []
+    parts += [f"waiting for {counted(len(status.outages), 'server')}"] if status.outages else []
     parts += [f"up to {status.watermark}"] if status.watermark not in ("", "end") else []
     parts += [f"waiting for {shown(one.name)}" for one in status.graph if one.silent_s is not None]
     return ", ".join(parts)
@@ -53,7 +55,7 @@ def status_lines(stream: StoredStream, status: StreamStatus) -> list[str]:
             f"reads {status.rows_per_s:,.0f} rows/s, {status.bytes_per_s / 1e6:,.1f} MB/s; "
             f"publishes {status.rows_out_per_s:,.0f} rows/s"
         )
-    facts |= {"watermark": status.watermark or "-", "lag": _bytes(status.lag_bytes)}
+    facts |= {"watermark": status.watermark or "-", "lag": lag_text(status)}
     facts["state"] = f"{status.state_bytes:,} B"
     if (last := status.checkpoint) is not None:
         at = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(last.at))
@@ -63,6 +65,7 @@ def status_lines(stream: StoredStream, status: StreamStatus) -> list[str]:
         facts["dead letters"] = os.fsdecode(path_of_letters(os.fsencode(stream.path)))
     lines = [f"stream {shown(stream.path)}: {status.state}, epoch {status.epoch:,}"]
     lines += [f"  {name:<12}  {shown(str(value))}" for name, value in facts.items()]
+    lines += [f"  {'waiting for':<12}  {shown(outage)}" for outage in status.outages]
     if status.graph:
         lines += ["", *_graph_lines(status.graph, is_running=bool(status.pid)), *_silence_lines(stream, status)]
     if status.operators:
@@ -72,13 +75,18 @@ def status_lines(stream: StoredStream, status: StreamStatus) -> list[str]:
         head = ("source", "partition", "state", "watermark", "rows", "offset", "lag")
         rows = [
             (one.source, shown(one.name), one.state, one.watermark or "-", f"{one.rows:,}", f"{one.offset:,}",
-             _bytes(one.lag_bytes))
+             lag_text(one))
             for one in status.partitions
         ]  # fmt: skip
         first = 0 if len(stream.identity.sources) > 1 else 1
         lines += ["", *table(head[first:], [row[first:] for row in rows])]
     left_out = status.partition_count - len(status.partitions)
     return lines + ([f"and {left_out:,} more, which are further ahead"] if left_out else [])
+
+
+def lag_text(status: StreamStatus | PartitionStatus) -> str:
+    """Returns how much a stream or a partition has not read yet."""
+    return _bytes(status.lag_bytes) if status.lag_messages is None else counted(status.lag_messages, "message")
 
 
 def _graph_lines(graph: tuple[OperatorStatus, ...], *, is_running: bool) -> list[str]:

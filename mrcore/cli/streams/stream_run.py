@@ -9,6 +9,7 @@ import sys
 
 from mrcore.cli.arguments.input_options import add_store
 from mrcore.cli.arguments.output_options import OUTPUT_FORMATS, add_escape_formulas, add_output_compression
+from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.printing.output import write_note
 from mrcore.cli.streams.stream_options import add_stream_options, stream_options_of
@@ -46,7 +47,7 @@ def add_run(actions: Commands) -> None:
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="files, directories or patterns to follow")
     common, output = parser.common, parser.group("output")
     common.add_argument("--state", metavar="DIR", required=True, help="checkpoint directory or URL, to resume from")
-    common.add_argument("-o", "--output", metavar="DIR", help="output directory, unless the function returns a sink")
+    common.add_argument("-o", "--output", metavar="DIR", help="directory, topic or database, unless NAME returns a sink")
     common.add_argument("--drain", action="store_true", help="read existing input, close all windows, end permanently")
     common.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: 1)")
     common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: 256 MiB)")
@@ -57,6 +58,7 @@ def add_run(actions: Commands) -> None:
     add_output_compression(output)
     add_stream_options(streaming := parser.group("streaming"))
     add_store(streaming)
+    add_server_output(parser, "--format")
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
@@ -74,6 +76,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         if handle.workers < (arguments.workers or 1) and not arguments.quiet:
             write_note("mrcore: using one worker: this kind of stream cannot run in parallel")
         result = _attend(handle, arguments)
+    arguments.is_drained = result.is_drained  # for the service
     if not arguments.quiet:
         from mrcore.cli.streams.stream_lines import counted
 
@@ -115,6 +118,10 @@ def _end_of(made: object, name: str, arguments: argparse.Namespace) -> Sink:
         raise UsageError(f"{what}: return a dataset, or a sink created with run=False")
     elif arguments.output in (None, "", "-"):
         raise UsageError("the stream has no output: name a directory with -o")
+    elif names_server(arguments.output):
+        from mrcore.cli.servers.datasets import server_sink
+
+        made = server_sink(made, arguments)
     else:
         form = arguments.format or ("tsv" if columns_of(made.plan) is None else "csv")
         compression, escapes = arguments.output_compression, arguments.escape_formulas

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 
 from mrcore.cli.arguments.options import add_common, add_keys, add_verb, keys_of
+from mrcore.cli.arguments.server_options import add_server_output, add_topic_input
 from mrcore.cli.parser import Commands
 from mrcore.errors import UsageError
 
@@ -27,6 +28,8 @@ def add_parser(verbs: Commands) -> None:
     what.add_argument("--approx", action="store_true", help="estimate the number with HyperLogLog (error 0.81%%)")
     add_keys(parser)
     add_common(parser, parts=False)
+    add_topic_input(parser)
+    add_server_output(parser)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

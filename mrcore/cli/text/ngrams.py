@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 
 from mrcore.cli.arguments.options import add_common, add_keys, add_selection, add_verb, keys_of
+from mrcore.cli.arguments.server_options import add_server_output, add_topic_input
 from mrcore.cli.parser import Commands
 from mrcore.errors import UsageError
 
@@ -23,6 +24,8 @@ def add_parser(verbs: Commands) -> None:
     parser.common.add_argument("--cross-lines", action="store_true", help="let n-grams span lines, but not files")
     add_selection(add_keys(parser))
     add_common(parser)
+    add_topic_input(parser)
+    add_server_output(parser)
 
 
 def parse_range(text: str) -> tuple[int, int]:

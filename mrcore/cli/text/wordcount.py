@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 
 from mrcore.cli.arguments.options import add_common, add_keys, add_selection, add_verb, keys_of
+from mrcore.cli.arguments.server_options import add_server_output, add_topic_input
 from mrcore.cli.parser import Commands
 from mrcore.cli.text.follow import add_follow, check_follows, follow
 
@@ -27,6 +28,8 @@ def add_parser(verbs: Commands) -> None:
     parser.set_defaults(run=run)
     add_selection(add_keys(parser))
     add_common(parser)
+    add_topic_input(parser)
+    add_server_output(parser)
     add_follow(parser)
     best = add_verb(
         verbs, "top [options] K [PATH ...]", "print the most frequent words", "mrcore top 20 book.txt",
@@ -36,6 +39,8 @@ def add_parser(verbs: Commands) -> None:
     best.add_argument("top", type=int, metavar="K", help="number of words")
     add_keys(best)
     add_common(best, parts=False)
+    add_topic_input(best)
+    add_server_output(best)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

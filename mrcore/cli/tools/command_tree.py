@@ -24,8 +24,9 @@ KINDS = {
     **dict.fromkeys(("HOST", "A,B,C", "HOST[:PORT]", "PORT", "PIN", "KEY", "NAME[:PORT]", "URL", "WORDS"), OTHER),
     **dict.fromkeys(("COLUMN", "CHAR", "TEXT", "AGGREGATE", "NAME", "NAMES", "COLUMN=TYPE"), OTHER),
     **dict.fromkeys(("CONDITION", "COLUMN[:desc]", "LIST", "NAME=COMMAND", "RULE=LIMIT", "TOKEN"), OTHER),
+    "START": OTHER,
 }  # fmt: skip
-WORDS = {"SIZE|file": ("file",)}  # fixed words among the values of kind OTHER
+WORDS = {"SIZE|file": ("file",), "START": ("earliest", "latest")}  # fixed words among the values of kind OTHER
 
 
 class Value(NamedTuple):

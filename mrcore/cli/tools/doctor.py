@@ -8,10 +8,11 @@ import os
 import sys
 
 from mrcore.cli.arguments.input_options import add_store
+from mrcore.cli.arguments.server_options import add_kafka_config, names_server
 from mrcore.cli.parser import Commands, add_command
 from mrcore.cli.printing.colour import GREEN, RED, YELLOW, painted
 from mrcore.cli.printing.output import write_out
-from mrcore.errors import MrcoreError, shown
+from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.urls import is_url, without_secrets
 
 TYPE_CHECKING = False
@@ -29,6 +30,10 @@ _OPTIONAL_MODULES = {
 _NOTES = """\
 For a URL, it shows the store's settings and the source of its credentials, and tries to list, to read, and to create an
 object, which it deletes again. With nothing but URLs, the installation is not checked.
+
+For kafka://HOST:PORT[/TOPIC], it checks the login, the addresses that the brokers advertise, the topic and its
+retention, and transactions. For postgresql://USER@HOST:PORT/DATABASE, it checks the login, the server, the privileges
+and --table. It writes no message and no row.
 """
 CORPUS = b"to be or not to be"
 ANSWER = [(b"be", 2), (b"not", 1), (b"or", 1), (b"to", 2)]
@@ -38,11 +43,14 @@ def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     parser = add_command(
         verbs, "doctor [options] [DIR|URL ...]", "check the installation",
-        "mrcore doctor\nmrcore doctor out/ s3://logs/\nmrcore doctor --cluster --coordinator 10.0.0.1", _NOTES,
+        "mrcore doctor\nmrcore doctor out/ s3://logs/\nmrcore doctor kafka://localhost:9092/clicks\n"
+        "mrcore doctor --cluster --coordinator 10.0.0.1", _NOTES,
         about="Check the installation, resource limits and file systems. The exit status is 1 if a check fails.",
     )
     parser.add_argument("folders", nargs="*", metavar="DIR|URL", help="check this directory, or access to this URL")
     add_store(parser)
+    add_kafka_config(parser)
+    parser.add_argument("--table", metavar="NAME", help="also check this table of a postgresql:// URL")
     parser.add_argument("--cluster", action="store_true", help="also check a cluster from this machine")
     parser.add_argument("--coordinator", metavar="HOST[:PORT]", help="cluster address (default: $MRCORE_COORDINATOR)")
     parser.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
@@ -53,14 +61,21 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints one line per check. Returns 1 if any check failed."""
     import platform
 
+    from mrcore.server_urls import DATABASE_FORM, POSTGRES, server_kind
     from mrcore.version import __version__
 
+    if arguments.table is not None and POSTGRES not in map(server_kind, arguments.folders):
+        raise UsageError(f"--table applies only to a database: add {DATABASE_FORM}, or remove it")
     write_out(f"mrcore {__version__}, Python {platform.python_version()}, {platform.platform()}")
     urls = [path for path in arguments.folders if is_url(path)]
     failed = 0
     if arguments.cluster or not urls or urls != arguments.folders:
         failed += _report(_checks_of_installation(arguments), "coordinator")
-    if urls:
+    for url in filter(names_server, urls):
+        from mrcore.cli.tools.doctor_server import report_server
+
+        failed += report_server(url, arguments.table)
+    if urls := [url for url in urls if not names_server(url)]:
         from mrcore.cli.tools.doctor_store import StoreChecks
 
         for store in [StoreChecks(url) for url in urls]:  # all settings are noted before a check changes them

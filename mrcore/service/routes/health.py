@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import platform
 from typing import get_args
@@ -57,7 +58,7 @@ async def show_metrics(call: Call) -> Response:
     counts = await service.database.read(count_jobs)
     for state in get_args(State):
         jobs.set(counts.get(state, 0), state)
-    streams = metrics_of(await service.streams.all())
+    streams = await asyncio.to_thread(metrics_of, await service.streams.all())
     metrics, cluster = [jobs, *service.meters.metrics(), *streams, service.requests], b""
     if service.settings.cluster:
         with contextlib.suppress(Refusal):  # the service's own metrics matter most when the cluster is away

@@ -51,7 +51,8 @@ class Verbs(msgspec.Struct):
     Attributes:
         verbs: the options of each.
         stream_verbs: the same for streams.
-        roots: folders and URL prefixes in which jobs may read and write.
+        roots: folders and URL prefixes in which jobs may read and write, and the brokers or topics, databases or
+            tables, and schema registries (``registry+URL``) that they may use.
         takes_bundles: whether a submitter may send code.
     """
 

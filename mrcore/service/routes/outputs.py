@@ -10,6 +10,7 @@ import msgspec
 from starlette.responses import Response
 
 from mrcore.errors import reason
+from mrcore.server_urls import server_kind
 from mrcore.service.job_reading import output_of
 from mrcore.service.messages import Output, Part
 from mrcore.service.operations import API, BYTES, JSON, TEXT, Call, Operation
@@ -81,6 +82,8 @@ def _output(call: Call) -> tuple[StoredJob, Output]:
     path = output_of(record)
     if path is not None and path.startswith("cluster:"):
         raise Refusal(409, "on_cluster", f"the output is on the disks of workers: {path}: submit a job that reads it")
+    if server_kind(path):
+        raise Refusal(409, "in_store", f"the output is in a topic or a database: {path}: read it there")
     if path is not None and is_url(path):
         how = "read it there with your own credentials, or submit a job that reads it"
         raise Refusal(409, "in_store", f"the output is in a store: {path}: {how}")

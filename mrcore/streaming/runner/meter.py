@@ -33,6 +33,7 @@ class Sample(msgspec.Struct, frozen=True):
     bytes_per_s: float
     rows_out_per_s: float
     lag_bytes: int | None
+    lag_messages: int | None = None
 
 
 class OperatorLoad(msgspec.Struct, frozen=True):
@@ -182,10 +183,11 @@ class Meter:
         """The last samples, the oldest first."""
         return tuple(self._series)
 
-    def sample(self, rows_out: int, lag_bytes: int | None) -> None:
+    def sample(self, rows_out: int, lag_bytes: int | None, lag_messages: int | None = None) -> None:
         """Notes the time since the last call."""
         now = self.totals(rows_out)
-        self._series.append(Sample(round(time.time(), 3), *now.rates_since(self._totals[-1]), lag_bytes))
+        rates = now.rates_since(self._totals[-1])
+        self._series.append(Sample(round(time.time(), 3), *rates, lag_bytes, lag_messages))
         if now.flows_at_s != self._totals[-1].flows_at_s:
             self._before_epoch = self._totals[-1]
         self._totals.append(now)

@@ -42,7 +42,7 @@ class Publisher:
         loop = self._loop
         with contextlib.suppress(OSError):  # no stream depends on this
             status = status_of_loop(loop)
-            loop.meter.sample(loop.rows_out, status.lag_bytes)
+            loop.meter.sample(loop.rows_out, status.lag_bytes, status.lag_messages)
             status = msgspec.structs.replace(status, series=loop.meter.series)
             write_status(loop.state.path, msgspec.json.encode(status))
 

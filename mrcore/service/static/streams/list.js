@@ -4,19 +4,23 @@ import { html } from "../vendor/htm-preact.js";
 import { useAnswer } from "../shared/answers.js";
 import { Answered, Badge, Empty, Table, When } from "../shared/parts.js";
 import { hrefOf, useTitle } from "../shared/route.js";
-import { NONE, count, percent, size } from "../shared/words.js";
+import { NONE, count, percent, plural, size } from "../shared/words.js";
 
 export const isAlive = (stream) => ["starting", "running", "stopping", "draining"].includes(stream.state);
 
 /** Event time has no zone, so it is shown as it is, down to seconds. */
 export const eventTime = (text) => text.replace("T", " ").replace(/\.\d+$/, "") || NONE;
 
+/** What a stream or a partition has not read yet. */
+export const lag = (one) => (one.lag_messages == null ? size(one.lag_bytes) : plural(one.lag_messages, "message"));
+
 const COLUMNS = [
-  ["State", (one) => html`<${Badge} state=${one.state} />`],
+  ["State", (one) => html`<${Badge} state=${one.state} />
+    ${one.outages.length > 0 && html` <${Badge} tone="warn" state="waiting for a server" />`}`],
   ["Stream", (one) => html`<a href=${hrefOf("streams", one.id)}>${one.name}</a>
     <div class="small ${one.error ? "bad" : "soft"}">${one.error ?? one.state_path}</div>`, "prose"],
   ["Rows per second", (one) => (isAlive(one) ? count(one.rows_per_s) : NONE), "number"],
-  ["Lag", (one) => size(one.lag_bytes), "number"],
+  ["Lag", lag, "number"],
   ["Watermark", (one) => eventTime(one.watermark), "number"],
   ["Late rows", (one) => count(one.late_rows), "number"],
   ["State size", (one) => size(one.state_bytes), "number"],

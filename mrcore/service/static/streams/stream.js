@@ -1,4 +1,4 @@
-// One stream: whether it keeps up, which operator holds it back, how far each file is read, and what it has printed.
+// One stream: whether it keeps up, which operator holds it back, how far each input is read, and what it has printed.
 
 import { html, useEffect, useState } from "../vendor/htm-preact.js";
 import { useAnswer } from "../shared/answers.js";
@@ -9,15 +9,23 @@ import {
 } from "../shared/parts.js";
 import { useTitle } from "../shared/route.js";
 import { NONE, count, duration, moment, percent, size } from "../shared/words.js";
-import { eventTime, isAlive } from "./list.js";
+import { eventTime, isAlive, lag } from "./list.js";
 
 const [LOG_MS, SPAN_MS] = [3000, 120000];
-const PARTITIONS = [
+const FILES = [
   ["File", (one) => one.path || one.name, "prose"],
   ["State", (one) => one.state],
   ["Rows", (one) => count(one.rows), "number"],
   ["Read", (one) => size(one.offset), "number"],
   ["Lag", (one) => size(one.lag_bytes), "number"],
+  ["Watermark", (one) => eventTime(one.watermark), "number"],
+];
+const PARTITIONS = [
+  ["Partition", (one) => one.name, "prose"],
+  ["State", (one) => one.state],
+  ["Rows", (one) => count(one.rows), "number"],
+  ["Offset", (one) => count(one.offset), "number"],
+  ["Lag", lag, "number"],
   ["Watermark", (one) => eventTime(one.watermark), "number"],
 ];
 const SOURCE = ["Source", (one) => one.source];
@@ -36,6 +44,7 @@ const COUNTERS = [["Counter", ([name]) => name, "prose mono"], ["Value", ([, val
 
 const rate = (rows) => (rows > 0 && rows < 1 ? rows.toFixed(1) : count(rows));
 const aboutOperator = ({ kind, inputs }) => inputs.length > 0 && `${kind} of ${inputs.join(", ")}`;
+const hasMessages = (partition) => /^[a-z]+:\/\//.test(partition.name);
 const hasSeveralSources = (stream) => stream.graph.filter((one) => one.kind === "source").length > 1;
 
 export function StreamPage({ id, me }) {
@@ -50,6 +59,8 @@ export function StreamPage({ id, me }) {
   return html`<${Answered} answer=${answer}>${(stream) => html`
     <${Heading} stream=${stream} path=${path} me=${me} changed=${answer.again} />
     ${stream.error && html`<${Notice} tone="bad">${stream.error}<//>`}
+    ${stream.outages.map((outage) => html`<${Notice} tone="warn">
+      <strong>Waiting for a server:</strong> ${outage}<//>`)}
     ${stream.restart_at && html`<${Notice} tone="warn">
       The service restarts it at <${When} at=${stream.restart_at} />.<//>`}
     ${stream.graph.filter((one) => one.silent_s != null).map((one) => html`<${Notice} tone="warn">
@@ -61,17 +72,26 @@ export function StreamPage({ id, me }) {
       <${Recent} title="Rows in per second" series=${stream.series} name="rows_per_s" show=${count} tone="map" />
       <${Recent} title="Rows out per second" series=${stream.series} name="rows_out_per_s" show=${count} tone="reduce" />
       ${stream.series.some((one) => one.lag_bytes)
-        && html`<${Recent} title="Lag" series=${stream.series} name="lag_bytes" show=${size} tone="twin" />`}</div>`}
+        && html`<${Recent} title="Lag" series=${stream.series} name="lag_bytes" show=${size} tone="twin" />`}
+      ${stream.series.some((one) => one.lag_messages) && html`<${Recent} title="Lag in messages"
+        series=${stream.series} name="lag_messages" show=${count} tone="twin" />`}</div>`}
     <${Listing} title="Operators" columns=${OPERATORS} rows=${stream.graph}
       tools=${html`<span class="soft">as of the last epoch</span>`} />
     <div class="halves"><${Stages} stream=${stream} />
       <${Listing} title="Counters" columns=${COUNTERS}
         rows=${Object.entries(stream.counters).filter(([name, value]) => value && name !== "rows_late")} /></div>
     <${Processes} processes=${stream.processes} />
-    <${Listing} title="Files" columns=${hasSeveralSources(stream) ? [SOURCE, ...PARTITIONS] : PARTITIONS}
-      rows=${stream.partitions} tools=${html`<span class="soft">
-        ${stream.partitions.length} of ${count(stream.partition_count)}, as of the last epoch</span>`} />
+    <${Inputs} title="Partitions" columns=${PARTITIONS} stream=${stream}
+      rows=${stream.partitions.filter(hasMessages)} />
+    <${Inputs} title="Files" columns=${FILES} stream=${stream}
+      rows=${stream.partitions.filter((one) => !hasMessages(one))} />
     <${Log} url=${address(`${path}/log`)} state=${stream.state} follows=${isAlive(stream)} />`}<//>`;
+}
+
+function Inputs({ title, columns, rows, stream }) {
+  return html`<${Listing} title=${title} columns=${hasSeveralSources(stream) ? [SOURCE, ...columns] : columns}
+    rows=${rows} tools=${html`<span class="soft">
+      ${rows.length} of ${count(stream.partition_count)}, as of the last epoch</span>`} />`;
 }
 
 /** One figure over the last two minutes. */
@@ -110,7 +130,7 @@ function Summary({ stream }) {
   const { checkpoint, watermark_lag_s: behind } = stream;
   const large = {
     "Rows per second": isAlive(stream) && count(stream.rows_per_s),
-    Lag: stream.lag_bytes != null && size(stream.lag_bytes),
+    Lag: (stream.lag_messages ?? stream.lag_bytes) != null && lag(stream),
     Watermark: stream.watermark && eventTime(stream.watermark),
     "Watermark lag": isAlive(stream) && behind != null && duration(behind),
     "Late rows": (stream.watermark || stream.late_rows > 0) && count(stream.late_rows),

@@ -1,0 +1,58 @@
+"""``mrcore convert --follow``: copies the messages of topics as they arrive, until somebody ends it."""
+
+from __future__ import annotations
+
+import argparse
+
+from mrcore.cli.arguments.server_options import names_server
+from mrcore.cli.printing.output import check_open
+from mrcore.errors import UsageError
+from mrcore.notes import note
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.dataflow.sink import Sink
+
+_NAMES_SHOWN = 20
+
+
+def check_copy(arguments: argparse.Namespace) -> None:
+    """Refuses what only a batch job of ``convert`` can do."""
+    if not names_server(*arguments.paths):
+        remedy = "name one as kafka://HOST:PORT/TOPIC; to follow files, use 'mrcore stream run'"
+        raise UsageError(f"convert --follow reads only topics: {remedy}")
+    if arguments.partition_by:
+        raise UsageError("--partition-by cannot be used with --follow: remove it")
+    if arguments.output in (None, "-") and (arguments.to not in (None, "jsonl") or arguments.escape_formulas):
+        raise UsageError("--follow prints only JSON Lines: remove the options of other formats, or add -o DIR")
+    if arguments.output in (None, "-") and arguments.output_compression not in ("auto", "none"):
+        raise UsageError("--output-compression with --follow requires part files: add -o DIR")
+    if arguments.escape_formulas and arguments.to not in (None, "csv", "tsv"):
+        raise UsageError(f"--escape-formulas applies only to CSV and TSV, not {arguments.to}: remove it")
+
+
+def copy_sink(arguments: argparse.Namespace) -> Sink:
+    """Returns the end of the stream."""
+    from mrcore.cli.servers.datasets import read_topics, server_sink
+    from mrcore.dataflow.external_sinks import staged_write
+    from mrcore.dataflow.sink import Sink, in_memory
+    from mrcore.plan.properties import columns_of
+    from mrcore.streaming.sinks.printed import PrintedEnd
+
+    rows = read_topics(arguments)
+    names = [column.name for column in columns_of(rows.plan) or ()]
+    if arguments.schema is None and arguments.format != "text" and not arguments.quiet:
+        listed = ", ".join(names[:_NAMES_SHOWN]) + ", ..." * (len(names) > _NAMES_SHOWN)
+        note(f"only the inferred columns are copied: {listed}: name any that later messages add with --schema")
+    rows = rows.select(*names)
+    if names_server(arguments.output):
+        return server_sink(rows, arguments)
+    if arguments.output is None:
+        check_open()
+        return Sink(staged_write(rows.plan, "jsonl"), in_memory, PrintedEnd(is_raw=arguments.raw_control_chars))
+    compression = arguments.output_compression
+    if arguments.to in (None, "csv", "tsv"):
+        write = rows.write_tsv if arguments.to == "tsv" else rows.write_csv
+        return write(arguments.output, run=False, compression=compression, escape_formulas=arguments.escape_formulas)
+    end: Sink = rows.write_files(arguments.output, format=arguments.to, run=False, compression=compression)
+    return end

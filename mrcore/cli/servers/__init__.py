@@ -1,0 +1,1 @@
+"""Kafka topics and PostgreSQL tables as the inputs and outputs of commands."""

@@ -1,0 +1,68 @@
+"""Rewrites the messages of Kafka's and PostgreSQL's connectors for commands: ``create=True`` becomes ``--create``."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import re
+
+from mrcore.errors import MrcoreError, UserCodeError
+from mrcore.notes import rewritten_notes
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+_OF_OUTPUTS = {
+    r"write_(?:kafka|postgres)\(\) has no column": "the result has no column",
+    r"write_kafka\(format='text'\)": "the format text",
+    r": select\(\) it$": ": choose another format",
+    r"\bkey=\[([^]]*)\](?![,)])": lambda found: "--output-key " + re.sub(r"['\s]", "", found[1]),
+    r"(?<![\w(])key=(?![\w'\[])": "--output-key",
+    r"(?<!\S)create=True": "--create",
+    r"(?<!\S)invalid_text='(\w+)'": r"--invalid-text \1",
+    r"(?<!\S)delivery='(\w+)'(?!\))": lambda found: "--delivery " + found[1].replace("_", "-"),
+    r"(?<!\S)config=(?!\S)": "--kafka-config",
+    r"\bcheck the user and password$": "check the user, and the password in PGPASSWORD or ~/.pgpass",
+    r"\bUSER:PASSWORD@(HOST:PORT/DATABASE, with special characters percent-encoded), or '.*'$": r"USER@\1",
+    r", or \('schema', 'table'\) if a name has a dot": "",
+}
+_OF_INPUTS = {
+    r"schema=\{'ts': int, 'user': str\}": "--schema 'ts int, user string'",
+    r"types=\{'([^']*)': '([^']*)'\}": r"--type \1=\2",
+    r"\bpass registry='([^']*)'": r"add --registry \1",
+    r"metadata='(\w+)'": r"--metadata-prefix \1",
+    r"(?<!\S)metadata=True": "--metadata",
+    r"(?<!\S)follow=True": "--follow",
+    r"(?<=--skip-bad) \(skip_bad=\)": "",
+    r",? or pass a function as decode=": "",
+    r"\. If the reader has a schema=, state the type there": "",
+    r"\bthe reader's format\b": "--format",
+    r"(?<!\S)types=(?=[,:]?(?:\s|$))": "--type",
+    r"(?<!\S)(format|schema|start|partitions|registry|group|delimiter)=(?:'([^']*)'|(?=[,:]?(?:\s|$)))": (
+        lambda found: f"--{found[1]} {found[2] or ''}".rstrip()
+    ),
+}
+
+
+def as_flags(text: str, *, of_inputs: bool = True) -> str:
+    """Returns a message with flags in place of the arguments of writers, and with ``of_inputs`` of readers too."""
+    for pattern, flag in (_OF_OUTPUTS | _OF_INPUTS if of_inputs else _OF_OUTPUTS).items():
+        text = re.sub(pattern, flag, text)  # type: ignore[call-overload]
+    return text
+
+
+@contextlib.contextmanager
+def naming_flags(arguments: argparse.Namespace) -> Iterator[None]:
+    """Applies :func:`as_flags` to the notes and errors of a command. A user's own code keeps its readers' arguments."""
+
+    def rewrite(text: str) -> str:
+        return as_flags(text, of_inputs="job_arguments" not in arguments)
+
+    try:
+        with rewritten_notes(rewrite):
+            yield
+    except MrcoreError as error:
+        if error.args and isinstance(error.args[0], str) and not isinstance(error, UserCodeError):
+            error.args = (rewrite(error.args[0]), *error.args[1:])
+        raise

@@ -1,0 +1,169 @@
+"""Checks that the topics, databases and options of a command line fit together. It connects to nothing."""
+
+from __future__ import annotations
+
+import argparse
+import re
+
+from mrcore.cli.arguments.server_options import MESSAGE_FORMATS, SERVER_OUTPUT, TOPIC_INPUT, given_flags
+from mrcore.cli.parser import parser_of
+from mrcore.errors import UsageError, shown
+from mrcore.server_urls import (
+    DATABASE_FORM,
+    KAFKA,
+    POSTGRES,
+    TOPIC_FORM,
+    check_registry,
+    database_url,
+    refuse_password,
+    server_kind,
+    topic_url,
+)
+
+PARTITIONS_MAX = 1 << 20
+_PLACES = ("PATH", "FILE", "DIR", "STATE", "VIEW", "DIR|URL", "JOB.py[:NAME]", "PATH=WEIGHT", "FILE|NAME")  # metavars
+_OF_FILE_INPUTS: dict[str, object] = {
+    **dict.fromkeys(("quote", "escape", "comment", "decimal", "thousands", "header", "skip_lines")),
+    **dict.fromkeys(("lazy_quotes", "skip_spaces")),
+    **dict.fromkeys(("has_header", "drop_empty_rows", "fill", "all_files", "no_statistics"), False),
+    **dict.fromkeys(("no_pandas_index", "clip_dates"), False),
+    **dict.fromkeys(("hive_partitioning", "rebase_dates", "compression"), "auto"),
+    "null": [], "encoding": "utf-8", "errors": "strict", "duplicates": "error",
+}  # fmt: skip
+"""Options that topics do not have, and their defaults."""
+_OF_FILE_OUTPUTS: dict[str, object] = {
+    **dict.fromkeys(("overwrite", "resume", "single", "plain_types", "escape_formulas", "detach"), False),
+    "reducers": None, "partition_by": [], "output_compression": "auto", "compact": None,
+}  # fmt: skip
+_ONLY_FOR = {KAFKA: ("delivery",), POSTGRES: ("table", "create", "invalid_text")}
+_FORMS = {KAFKA: TOPIC_FORM, POSTGRES: DATABASE_FORM}
+_NOUNS = {KAFKA: "a topic", POSTGRES: "a database"}
+
+
+def check_servers(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> None:
+    """Raises UsageError if they do not, or if an argument has a password.
+
+    Args:
+        parser: of the whole command line.
+    """
+    own = parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))
+    places = [
+        (action, str(value))
+        for action in own._actions
+        for given in [getattr(arguments, action.dest, None)]
+        for value in (given if isinstance(given, list) else [given])
+        if server_kind(value) and action.metavar in _PLACES
+    ]
+    for _, url in places:  # first, because other messages show the URL
+        refuse_password(url)
+    if getattr(arguments, "registry", None) is not None:
+        check_registry(arguments.registry)
+    for action, url in places:
+        _check_place(own.prog, action, url, arguments)
+    if "metadata_prefix" in arguments:
+        _check_input(arguments)
+    if "format_flag" in arguments:
+        _check_output(arguments)
+
+
+def _check_place(command: str, action: argparse.Action, url: str, arguments: argparse.Namespace) -> None:
+    kind = server_kind(url)
+    if action.metavar == "DIR|URL" or (action.dest == "output" and "format_flag" in arguments):
+        return
+    if "--output" in action.option_strings:
+        remedy = f"write files, and send them with 'mrcore convert -o {_FORMS[kind]}'"
+        raise UsageError(f"'{command}' cannot write to {_NOUNS[kind]}: {shown(url)}: {remedy}")
+    if action.dest != "paths":
+        name = "".join(action.option_strings[-1:]) or action.metavar
+        raise UsageError(f"{name} cannot be {_NOUNS[kind]}: {shown(url)}: name a path")
+    if kind == POSTGRES:
+        remedy = "to write there, put -o before it; to read a table, export it with psql's \\copy"
+        raise UsageError(f"a database can only be an output: {shown(url)}: {remedy}")
+    if "metadata_prefix" not in arguments and "format_flag" not in arguments:
+        remedy = f"copy it to a file first, with 'mrcore convert -o FILE {shown(url)}'"
+        raise UsageError(f"'{command}' cannot read a topic: {remedy}")
+    topic_url(url)
+
+
+def _check_input(arguments: argparse.Namespace) -> None:
+    topics = [topic_url(path) for path in arguments.paths if server_kind(path)]
+    if not topics:
+        formats = [f"--format {arguments.format}"] * (arguments.format in MESSAGE_FORMATS)
+        if flags := [*given_flags(arguments, TOPIC_INPUT), *formats]:
+            raise UsageError(f"{flags[0]} applies only to a topic, such as {TOPIC_FORM}: remove it")
+        return
+    if "left_on" not in arguments:  # a join has two inputs, and gives the options of files to the one that is a file
+        if len(topics) < len(arguments.paths):
+            raise UsageError("a topic and files cannot be one input: run a command for each, or use union() in Python")
+        if other := next((one for one in topics if sorted(one.brokers) != sorted(topics[0].brokers)), None):
+            raise UsageError(f"the topics of one input need the same brokers: {topics[0]} and {other}: correct one")
+    if len(topics) == len(arguments.paths):
+        _check_format(arguments)
+    if arguments.registry is not None and arguments.format not in (None, "avro"):
+        raise UsageError(f"--registry applies only to Avro, but the format is {arguments.format}: remove one of them")
+    if getattr(arguments, "group", None) is not None and not arguments.follow:
+        raise UsageError("--group applies only to streams, since a batch job commits no offsets: add --follow")
+    partition_numbers(arguments.partitions)
+
+
+def _check_format(arguments: argparse.Namespace) -> None:
+    if flag := _changed(arguments, _OF_FILE_INPUTS):
+        remedy = "name the columns with --schema" if flag == "--header" else "remove it"
+        raise UsageError(f"{flag} applies only to files, not to a topic: {remedy}")
+    if arguments.format not in (None, "jsonl", "csv", *MESSAGE_FORMATS):
+        raise UsageError(f"--format {arguments.format} applies only to files: write jsonl, csv, text or avro")
+    if arguments.delimiter is not None and arguments.format != "csv":
+        raise UsageError("--delimiter applies only to CSV: add --format csv, or remove it")
+
+
+def _check_output(arguments: argparse.Namespace) -> None:
+    kind = server_kind(arguments.output)
+    form = output_format(arguments)
+    for other, names in _ONLY_FOR.items():
+        if kind != other and (flags := given_flags(arguments, names)):
+            raise UsageError(f"{flags[0]} applies only to -o {_FORMS[other]}: remove it")
+    if not kind:
+        if flags := [*given_flags(arguments, SERVER_OUTPUT), *[f"{arguments.format_flag} text"] * (form == "text")]:
+            forms = TOPIC_FORM + f" or {DATABASE_FORM}" * (flags[0] == "--output-key")
+            raise UsageError(f"{flags[0]} applies only to -o {forms}: remove it")
+        return
+    if flag := _changed(arguments, _OF_FILE_OUTPUTS):
+        raise UsageError(f"{flag} applies only to files, not to {_NOUNS[kind]}: remove it")
+    if kind == KAFKA:
+        topic_url(arguments.output)
+        if form not in (None, "jsonl", "csv", "text"):
+            raise UsageError(f"{arguments.format_flag} {form} applies only to files: write jsonl, csv or text")
+        is_stream = getattr(arguments, "state", None) is not None or getattr(arguments, "follow", False)
+        if arguments.delivery == "exactly-once" and not is_stream:
+            raise UsageError("a batch job writes to a topic at least once: remove --delivery, or run a stream")
+        return
+    if database_url(arguments.output).below or arguments.table is None:
+        raise UsageError(f"a database needs the name of a table: write -o {DATABASE_FORM} --table NAME")
+    if form is not None:
+        raise UsageError(f"{arguments.format_flag} does not apply to a database: remove it")
+
+
+def _changed(arguments: argparse.Namespace, defaults: dict[str, object]) -> str:
+    """Returns the flag of the first of these options that the user has given; empty if there is none."""
+    name = next((name for name, usual in defaults.items() if getattr(arguments, name, usual) != usual), "")
+    return name and f"--{name.replace('_', '-')}"
+
+
+def output_format(arguments: argparse.Namespace) -> str | None:
+    """Returns the format that the user has chosen for the output."""
+    form: str | None = getattr(arguments, arguments.format_flag.removeprefix("--"))
+    return form
+
+
+def partition_numbers(text: str | None) -> list[int] | None:
+    """Returns the numbers of ``--partitions``, or raises UsageError."""
+    if text is None:
+        return None
+    numbers: list[int] = []
+    for part in text.split(","):
+        found = re.fullmatch(r"\s*([0-9]{1,7})(?:-([0-9]{1,7}))?\s*", part)
+        span = range(int(found[1]), int(found[2] or found[1]) + 1) if found else range(0)
+        if not 0 < len(span) <= PARTITIONS_MAX - len(numbers):
+            raise UsageError(f"invalid --partitions {shown(text)}: write numbers and ranges, such as 0,4-7")
+        numbers += span
+    return numbers

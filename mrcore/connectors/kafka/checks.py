@@ -1,0 +1,185 @@
+"""Checks whether a Kafka cluster and a topic can serve a stream, for ``mrcore doctor``. It writes no message."""
+
+from __future__ import annotations
+
+import socket
+import threading
+import time
+from typing import Any, Literal, NamedTuple
+
+from mrcore.connectors.kafka.source import KafkaSource, split_name
+from mrcore.errors import AuthenticationError, MrcoreError, Unavailable, reason
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    from mrcore.connectors.kafka.clients import Brokers, Client
+
+CONNECT_S = 3.0
+ANSWER_S = 4.0
+TRANSACTIONAL_ID = "mrcore-doctor"
+"""Begins like those of streams, so that the same ACL covers it."""
+RETENTION_MIN_MS = 86_400_000
+COMPACTION_LAG_MIN_MS = 3_600_000
+_DEFAULT_PORT = 9092
+_OF_SETTINGS = (AuthenticationError, Unavailable)
+
+
+class BrokerFinding(NamedTuple):
+    """The result of one check. Unless ``level`` is ``ok``, ``text`` ends with what to do."""
+
+    level: Literal["ok", "warning", "error"]
+    subject: str
+    text: str
+
+
+def check_brokers(brokers: Brokers, topic: str = "") -> Iterator[BrokerFinding]:
+    """Yields findings on the cluster, and on a topic if there is one. It ends where the rest would fail as well."""
+    addresses = brokers.address.split(",")
+    failures = _unreachable(addresses)
+    for address, why in failures.items():
+        level: Literal["warning", "error"] = "error" if len(failures) == len(addresses) else "warning"
+        yield BrokerFinding(level, "connection", f"{address}: {why}: check the address, and that the broker runs")
+    if len(failures) == len(addresses):
+        return
+    yield BrokerFinding("ok", "connection", ", ".join([one for one in addresses if one not in failures]))
+    try:
+        admin = brokers.open("AdminClient", {}, {})
+        admin.timeout_s = ANSWER_S
+        with admin.errors("listing the brokers"):
+            cluster = admin.raw.list_topics(topic or None, timeout=ANSWER_S)
+    except MrcoreError as error:
+        remedy = "; such settings go into the file of --kafka-config" * isinstance(error, _OF_SETTINGS)
+        yield BrokerFinding("error", "login", f"{error}{remedy}")
+        return
+    yield BrokerFinding("ok", "login", f"cluster {cluster.cluster_id} has {_counted(len(cluster.brokers), 'broker')}")
+    advertised = [f"[{one.host}]:{one.port}" if ":" in one.host else f"{one.host}:{one.port}"
+                  for one in cluster.brokers.values()]  # fmt: skip
+    failures = _unreachable(advertised)
+    for address, why in failures.items():
+        remedy = "clients go to the addresses that brokers advertise: correct advertised.listeners, or DNS and firewall"
+        yield BrokerFinding("error", "advertised addresses", f"{address}: {why}: {remedy}")
+    if failures:
+        return
+    yield BrokerFinding("ok", "advertised addresses", ", ".join(advertised))
+    if topic:
+        found = list(_guarded("topic", "error", lambda: _check_topic(brokers, topic, cluster.topics[topic])))
+        yield from found
+        if found[0].level == "ok":
+            yield from _guarded("retention", "warning", lambda: _check_retention(admin, topic))
+    yield from _guarded("transactions", "warning", lambda: _check_transactions(brokers, admin, list(cluster.brokers)))
+
+
+def _guarded(
+    subject: str, level: Literal["warning", "error"], check: Callable[[], Iterable[BrokerFinding]]
+) -> Iterator[BrokerFinding]:
+    try:
+        yield from check()
+    except MrcoreError as error:
+        yield BrokerFinding(level, subject, str(error))
+
+
+def _unreachable(addresses: Sequence[str]) -> dict[str, str]:
+    """Returns why no connection can be made, by address. All are tried at once, since a lookup has no time limit."""
+    reasons = dict.fromkeys(addresses, f"no answer within {CONNECT_S:g} s")
+
+    def connect(address: str) -> None:
+        host, _, port = address.rpartition(":") if address.rpartition(":")[2].isdigit() else (address, "", "")
+        try:
+            socket.create_connection((host.strip("[]"), int(port or _DEFAULT_PORT)), 2 * CONNECT_S).close()
+            reasons[address] = ""
+        except (OSError, UnicodeError) as error:
+            reasons[address] = reason(error) if isinstance(error, OSError) else "invalid host name"
+
+    threads = [threading.Thread(target=connect, args=(one,), name="mrcore-doctor", daemon=True) for one in reasons]
+    for thread in threads:
+        thread.start()
+    until_s = time.monotonic() + CONNECT_S
+    for thread in threads:
+        thread.join(max(0.0, until_s - time.monotonic()))
+    return {address: why for address, why in reasons.items() if why}
+
+
+def _check_topic(brokers: Brokers, topic: str, metadata: Any) -> Iterator[BrokerFinding]:
+    partitions = list(metadata.partitions.values())
+    if leaderless := sorted([one.id for one in partitions if one.leader < 0]):
+        yield BrokerFinding("error", "topic", f"partitions {leaderless} of {topic} have no leader: start their brokers")
+        return
+    source = KafkaSource(brokers, [topic])
+    try:
+        logs = source.partitions()
+    finally:
+        source.close()
+    replicas = min([len(one.replicas) for one in partitions], default=0)
+    count = sum([log.end - log.first for log in logs])
+    sizes = f"{_counted(len(logs), 'partition')}, {_counted(replicas, 'replica')}, up to {_counted(count, 'message')}"
+    yield BrokerFinding("ok", "topic", f"{topic}: {sizes}")
+    if behind := sorted([one.id for one in partitions if len(one.isrs) < len(one.replicas)]):
+        yield BrokerFinding("warning", "partitions", f"{behind} have replicas that are out of sync: check the brokers")
+    if count and (empty := [split_name(log.name)[1] for log in logs if log.end == log.first]):
+        remedy = "set idle= in with_time(), or leave them out with --partitions"
+        yield BrokerFinding("warning", "partitions", f"{empty} are empty, and hold back a stream's watermark: {remedy}")
+
+
+def _settings_of(admin: Client, kind: str, name: str) -> dict[str, str]:
+    resource = admin.kafka.admin.ConfigResource(kind, name)
+    with admin.errors(f"reading the settings of {kind} {name}"):
+        (future,) = admin.raw.describe_configs([resource], request_timeout=ANSWER_S).values()
+        return {entry.name: entry.value for entry in future.result().values() if entry.value is not None}
+
+
+def _check_retention(admin: Client, topic: str) -> Iterator[BrokerFinding]:
+    settings = _settings_of(admin, "topic", topic)
+    policy = settings.get("cleanup.policy", "delete")
+    kept_ms = int(settings.get("retention.ms", -1)) if "delete" in policy else -1
+    kept_bytes = int(settings.get("retention.bytes", -1)) if "delete" in policy else -1
+    lag_ms = int(settings.get("min.compaction.lag.ms", 0))
+    yield BrokerFinding("ok", "retention", f"cleanup.policy={policy}, " + (
+        "no time limit" if kept_ms < 0 else f"messages are kept for {_duration(kept_ms)}"
+    ))  # fmt: skip
+    if 0 <= kept_ms < RETENTION_MIN_MS:
+        what = f"a stream that is down for {_duration(kept_ms)} loses messages, and cannot resume"
+        yield BrokerFinding("warning", "retention", f"{what}: raise retention.ms above the longest outage")
+    if kept_bytes >= 0:
+        what = f"a stream that falls {kept_bytes:,} bytes behind in a partition loses messages"
+        yield BrokerFinding("warning", "retention", f"{what}: raise retention.bytes, or watch the lag")
+    if "compact" in policy and lag_ms < COMPACTION_LAG_MIN_MS:
+        what = f"compaction may remove messages after {_duration(lag_ms)}, which a stream reads again after a crash"
+        yield BrokerFinding("warning", "retention", f"{what}: raise min.compaction.lag.ms above the longest outage")
+
+
+def _check_transactions(brokers: Brokers, admin: Client, broker_ids: Sequence[int]) -> Iterator[BrokerFinding]:
+    """A failure is only a warning, since readers and batch jobs need no transactions."""
+    producer = brokers.open("Producer", {}, {"transactional.id": TRANSACTIONAL_ID})
+    try:
+        with producer.errors(f"starting transactions as {TRANSACTIONAL_ID}"):
+            producer.raw.init_transactions(ANSWER_S)
+    except MrcoreError as error:
+        text = _too_few_brokers(admin, broker_ids) or str(error)
+        yield BrokerFinding("warning", "transactions", f"{text}; or write with --delivery at-least-once")
+    else:
+        yield BrokerFinding("ok", "transactions", "available, so streams can write exactly once")
+
+
+def _too_few_brokers(admin: Client, broker_ids: Sequence[int]) -> str:
+    """Returns the usual reason for which a small cluster has no transactions; empty if it does not apply."""
+    name = "transaction.state.log.replication.factor"
+    try:
+        needed = int(_settings_of(admin, "broker", str(broker_ids[0])).get(name, 0))
+    except MrcoreError:
+        return ""
+    if needed <= len(broker_ids):
+        return ""
+    what = f"{name} is {needed}, but the cluster has {_counted(len(broker_ids), 'broker')}"
+    return f"{what}: lower it, and transaction.state.log.min.isr"
+
+
+def _counted(count: int, noun: str) -> str:
+    return f"{count:,} {noun}{'s' * (count != 1)}"
+
+
+def _duration(milliseconds: int) -> str:
+    units = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000))
+    unit, size = next((one for one in units if milliseconds >= one[1]), ("ms", 1))
+    return f"{round(milliseconds / size, 1):,g} {unit}"

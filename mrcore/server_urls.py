@@ -1,0 +1,122 @@
+"""The URLs by which commands and the service name Kafka topics and PostgreSQL databases. They hold no password."""
+
+from __future__ import annotations
+
+import re
+
+from mrcore.errors import UsageError, shown
+from mrcore.tuples import NamedTuple
+
+KAFKA, POSTGRES = "kafka", "postgresql"
+TOPIC_FORM = "kafka://HOST:PORT/TOPIC"
+DATABASE_FORM = "postgresql://USER@HOST:PORT/DATABASE"
+IN_KAFKA_CONFIG = "into a file, and name that with --kafka-config or MRCORE_KAFKA_CONFIG"
+
+_SCHEMES = {"kafka": KAFKA, "postgres": POSTGRES, "postgresql": POSTGRES}
+_HOST = r"([A-Za-z0-9_.-]+|\[[0-9a-fA-F:.]+\])(?::([0-9]{1,5}))?"
+_TOPIC = r"(?!\.\.?\Z)[A-Za-z0-9._-]{1,249}"
+_KAFKA_PORT = 9092
+
+
+def server_kind(path: object) -> str:
+    """Returns ``KAFKA`` or ``POSTGRES`` for the URL of such a server, and an empty text for anything else."""
+    if not isinstance(path, str) or "://" not in path:
+        return ""
+    return _SCHEMES.get(path.partition("://")[0].lower(), "")
+
+
+def refuse_password(url: str) -> None:
+    """Raises UsageError if the URL of a server has a password. The message has no part of the URL."""
+    from urllib.parse import unquote
+
+    rest = url.partition("://")[2]
+    if server_kind(url) == KAFKA and ("@" in rest or "?" in rest):
+        raise UsageError(
+            "a kafka:// URL takes no user, password or settings, because others can see a command's arguments: put "
+            f"lines such as sasl.password=... {IN_KAFKA_CONFIG}"
+        )
+    # A password may have any character, so all that precedes the last @ counts.
+    has_password = ":" in rest.rpartition("@")[0] or re.search(r"(?i)[?&]\w*(password|secret|_key)=", unquote(rest))
+    if server_kind(url) == POSTGRES and has_password:
+        raise UsageError(
+            "the postgresql:// URL has a password, which others can see in a command's arguments: remove it, and set "
+            "PGPASSWORD, or add it to ~/.pgpass; write any other @ as %40"
+        )
+
+
+def check_registry(url: str) -> None:
+    """Raises UsageError unless a text is the URL of a schema registry without a login."""
+    if "@" in url or "?" in url:
+        raise UsageError(
+            "the URL of a registry takes no user, password or query, because others can see a command's arguments: put "
+            f"schema.registry.url=URL and basic.auth.user.info=USER:PASSWORD {IN_KAFKA_CONFIG}"
+        )
+    if not re.fullmatch(rf"https?://{_HOST}(/[\w./~-]*)?", url, re.ASCII):
+        raise UsageError(f"invalid URL of a registry: {shown(url)}: write one such as http://localhost:8081")
+
+
+class TopicUrl(NamedTuple):
+    """``kafka://HOST:PORT[,HOST:PORT]/TOPIC``.
+
+    Attributes:
+        brokers: each as ``host:port``, in lower case.
+        topic: empty if the URL names only the cluster.
+    """
+
+    brokers: tuple[str, ...]
+    topic: str
+
+    def __str__(self) -> str:
+        return f"kafka://{','.join(self.brokers)}/{self.topic}".removesuffix("/")
+
+
+def topic_url(url: str, *, needs_topic: bool = True) -> TopicUrl:
+    """Parses a ``kafka://`` URL, or raises UsageError."""
+    refuse_password(url)
+    hosts, _, topic = url.partition("://")[2].partition("/")
+    brokers = []
+    for host in hosts.split(","):
+        found = re.fullmatch(_HOST, host)
+        if found is None or not 0 < (port := int(found[2] or _KAFKA_PORT)) < 1 << 16:
+            raise UsageError(f"invalid address of a broker: {shown(url)}: write {TOPIC_FORM}")
+        brokers.append(f"{found[1].lower()}:{port}")
+    if not topic and needs_topic:
+        raise UsageError(f"the URL names no topic: {shown(url)}: write {TOPIC_FORM}")
+    if topic and not re.fullmatch(_TOPIC, topic):
+        raise UsageError(f"invalid name of a topic: {shown(url)}: write up to 249 letters, digits, '.', '_' and '-'")
+    return TopicUrl(tuple(dict.fromkeys(brokers)), topic)
+
+
+class DatabaseUrl(NamedTuple):
+    """A URL of libpq. Its parts are not decoded, and any may be empty.
+
+    Attributes:
+        hosts: all between the user and the database.
+        below: what follows the database after a slash.
+        query: the parameters.
+    """
+
+    user: str
+    hosts: str
+    database: str
+    below: str = ""
+    query: str = ""
+
+    @property
+    def dsn(self) -> str:
+        """The URL without ``below``."""
+        user = f"{self.user}@" if self.user else ""
+        query = f"?{self.query}" if self.query else ""
+        return f"postgresql://{user}{self.hosts}/{self.database}{query}"
+
+
+def database_url(url: str) -> DatabaseUrl:
+    """Parses a ``postgresql://`` URL, or raises UsageError."""
+    refuse_password(url)
+    place, _, query = url.partition("://")[2].partition("?")
+    authority, _, path = place.partition("/")
+    user, _, hosts = authority.rpartition("@")
+    database, _, below = path.partition("/")
+    if "@" in user + path + query or not url.isprintable():
+        raise UsageError(f"invalid URL of a database: write {DATABASE_FORM}, with special characters percent-encoded")
+    return DatabaseUrl(user, hosts, database, below, query)
