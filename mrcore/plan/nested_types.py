@@ -156,16 +156,17 @@ def _of_arrow(arrow_type: Any) -> Shape:
 def _of_json_files(table: Node) -> Shape:
     """Returns the shape of the first rows. Whoever reads the files reports what is wrong with them."""
     from mrcore.formats.csv.csv_schema import FILES_MAX
-    from mrcore.formats.discovery.inputs import find_inputs, sampled
+    from mrcore.formats.discovery.inputs import sampled
     from mrcore.formats.json.json_schema import first_lines
     from mrcore.formats.json.json_text import json_decoder
+    from mrcore.plan.message_samples import inputs_to_sample
 
     assert isinstance(table, nodes.Table) and isinstance(table.form, JsonLines)
     decode = json_decoder(table.form.nulls)
     rows: list[Any] = []
     nested = {(column.path or (column.name,))[0] for column in table.columns if column.type == "json"}
     with suppress_unless_outage(MrcoreError):
-        inputs = sampled(find_inputs(table.paths, raw=table.raw, look=True), from_start=True)
+        inputs = sampled(inputs_to_sample(table), from_start=True)
         for source in sorted(inputs, key=lambda source: source.path)[:FILES_MAX]:
             for line in first_lines(source)[0].split(b"\n"):
                 with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError, RecursionError):

@@ -20,6 +20,7 @@ from mrcore.formats.schemas.time_formats import ORDERS, TIMES, TimeSample, type_
 from mrcore.kernels.formats.csv import is_missing
 from mrcore.kernels.values.value import read_time
 from mrcore.notes import note
+from mrcore.plan.message_samples import inputs_to_sample
 from mrcore.plan.nodes import Table, cached_in_nodes
 from mrcore.plan.properties import schema_of
 
@@ -305,7 +306,7 @@ def _files_of(table: Table) -> list[tuple[Input, Csv | JsonLines]]:
     """Returns the files of a table that can be sampled, by name. They may grow meanwhile."""
     if not isinstance(table.form, Csv | JsonLines):
         return []
-    inputs = without_incomplete_lines(sampled(find_inputs(table.paths, raw=table.raw, look=True), from_start=True))
+    inputs = without_incomplete_lines(sampled(inputs_to_sample(table), from_start=True))
     inputs.sort(key=lambda source: source.path)
     return [(source._replace(state=None), table.form) for source in inputs]
 

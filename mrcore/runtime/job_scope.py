@@ -147,7 +147,7 @@ class JobScope:
         """Returns the values of some messages, if the inputs are partitions."""
         if self._snapshots.messages is None or not inputs or inputs[0].messages is None:
             return ()
-        return self._snapshots.messages.fixed[inputs[0].messages.source].sample
+        return tuple(self._snapshots.messages.fixed[inputs[0].messages.source].sample)
 
     def __enter__(self) -> JobScope:
         try:

@@ -1,6 +1,7 @@
 """Batch jobs on a source of messages. The same rows in files, a file for each partition, say what is right."""
 
 import contextlib
+import datetime
 import json
 import os
 from pathlib import Path
@@ -87,6 +88,17 @@ def test_small_splits_have_each_message_once(logs, tmp_path, kind):
     result = getattr(mr.read_source(logs), f"write_{kind}")(tmp_path / "out", split=5000, executor=HERE)
     assert len(result.outputs) > 5 and result.counters["tombstones_skipped"] == 500
     assert getattr(mr, f"read_{kind}")(tmp_path / "out").collect(HERE) == events(0)
+
+
+def test_formats_of_times_and_types_of_items_are_inferred_from_messages(logs, tmp_path):
+    days = [f"{day:02}/01/2026" for day in range(1, 21)]
+    logs.append([{"day": day, "items": [{"n": 1}]} for day in days])
+    assert mr.read_source(logs).select("items").explode("items").unnest("items").take(1, HERE) == rows(1, 2)
+    texts = LogSource(tmp_path / "texts")
+    texts.append([day.encode() for day in days])
+    csv = mr.read_source(texts, format="csv", schema={"day": str}, metadata=True)
+    for data in mr.read_source(logs), csv, mr.read_source(texts, format="text").rename({"value": "day"}):
+        assert data.select(col("day").str.to_date()).take(2, HERE)[1] == {"day": datetime.date(2026, 1, 2)}
 
 
 def test_the_spans_of_a_range_have_each_offset_once():

@@ -15,23 +15,46 @@ import os
 import pickle
 import sys
 import zlib
-from typing import NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from mrcore.errors import MrcoreError, SerializationError, shown
 from mrcore.storage.inputs.attachments import SOURCES_VARIABLE, VARIABLES_BYTES_MAX
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 
-    from mrcore.connectors.messages.range_reader import RangeReader
     from mrcore.engine.scan.message_rows import MessageFormat
+    from mrcore.formats.discovery.message_ranges import MessageRange
+
+
+class Fetched(Protocol):
+    """See :class:`mrcore.Messages`."""
+
+    @property
+    def values(self) -> Sequence[bytes | None]: ...
+    @property
+    def offsets(self) -> Sequence[int]: ...
+    @property
+    def next_offset(self) -> int: ...
+    @property
+    def metadata(self) -> Mapping[str, Sequence[Any]]: ...
+
+
+class ReadsRanges(Protocol):
+    """See :class:`mrcore.connectors.messages.range_reader.RangeReader`."""
+
+    patience_s: float
+
+    def read(
+        self, whole: MessageRange, offsets: range, memory: int, check: Callable[[], None]
+    ) -> Generator[Fetched, None, None]: ...
 
 
 class JobSource(NamedTuple):
     """What reads the messages of a source, and how they hold rows."""
 
-    reader: RangeReader
+    reader: ReadsRanges
     format: MessageFormat
 
 

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from mrcore.engine.scan.job_sources import job_source
+from mrcore.engine.scan.joined_values import JoinedValues
 from mrcore.engine.scan.json_rows import JsonRows
 from mrcore.engine.scan.message_rows import Batch, Fault, MessageRows, error_of, letter_of, report_tombstones
 from mrcore.engine.scan.row_faults import ROW_SHARE
@@ -20,7 +21,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from mrcore.connectors.sources import Messages
+    from mrcore.engine.scan.job_sources import Fetched
     from mrcore.engine.skipped_rows import SkipLog
     from mrcore.engine.spec import RowRange, RowSource, Span
     from mrcore.kernels.values.columns import Columns
@@ -56,7 +57,7 @@ class MessageReader:
         self._parser = _Parser(source, self._format, memory)
         self._names = tuple([column.name for column in source.columns])
         self._url = ""
-        self._messages: Messages
+        self._messages: Fetched
         self._indexes: Sequence[int] = ()  # of the rows of the last batch, in these messages
         self.columns: Columns = self._parser.columns
         self.skipped = 0
@@ -97,7 +98,7 @@ class MessageReader:
             if isinstance(found, Batch) and not (self._parser.json and self._parser.json.normalize()):
                 yield self.columns
 
-    def _rows_of(self, messages: Messages) -> Iterator[Columns]:
+    def _rows_of(self, messages: Fetched) -> Iterator[Columns]:
         self._messages = messages
         self._check_sizes()
         counted = 0  # the messages before this index were looked at for tombstones
@@ -139,6 +140,8 @@ class MessageReader:
 
     def _check_sizes(self) -> None:
         values = self._messages.values
+        if isinstance(values, JoinedValues) and len(values.text) <= self._memory // ROW_SHARE:
+            return
         longest = max(filter(None, values), key=len, default=b"")
         if len(longest) > self._memory // ROW_SHARE:
             raise BudgetError(

@@ -15,6 +15,7 @@ import contextlib
 import os
 import re
 import time
+from typing import Any
 
 from mrcore.errors import InputError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, packing_of
@@ -31,7 +32,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from mrcore.connectors.messages.job_ranges import JobRanges
     from mrcore.formats.discovery.inputs import Input
 
 FILES_MAX = 1024
@@ -64,11 +64,11 @@ class Snapshots:
         is_for_job: else nobody will call :meth:`check`, and the user is told nothing.
 
     Attributes:
-        messages: does the same for sources of messages, if the job has any.
+        messages: the job's :class:`mrcore.connectors.messages.job_ranges.JobRanges`; None: it reads only files.
     """
 
     def __init__(self, earlier: Iterable[Snapshot] = (), *, is_for_job: bool = True) -> None:
-        self.messages: JobRanges | None = None
+        self.messages: Any = None
         self._is_for_job = is_for_job
         self._earlier = {one.path: one for one in earlier}
         self._taken: dict[tuple[int, int], Snapshot] = {}  # by device and inode
