@@ -6,6 +6,7 @@ import contextlib
 import itertools
 import math
 import time
+import traceback
 
 from mrcore.connectors.kafka.transactions import Transactions
 from mrcore.connectors.kafka.writer import MessageTooLarge, TopicWriter
@@ -19,13 +20,30 @@ if TYPE_CHECKING:
     from mrcore.connectors.epoch_rows import EpochRows
     from mrcore.connectors.kafka.clients import Brokers
     from mrcore.connectors.kafka.outgoing import MessageForm, Messages
-    from mrcore.connectors.sinks import SinkFormat
+    from mrcore.connectors.sinks import CursorKind, SinkFormat
 
 TRANSACTION_ROWS = 100_000
 """A transaction ends with the batch that reaches so many rows. A whole epoch might outlast its timeout every time."""
 TIMEOUT_SHARE = 0.25
 """It also ends after this share of its timeout, because rows may be large or slow to encode."""
 SHOWN_CHARACTERS = 120
+
+
+@contextlib.contextmanager
+def _releasing_clients() -> Iterator[None]:
+    """Takes the local variables from the tracebacks of an outage.
+
+    A client ends only with its last reference. One in a traceback would keep its threads and its queue until the next
+    garbage collection, for each attempt of a long outage.
+    """
+    try:
+        yield
+    except Unavailable as outage:
+        error: BaseException | None = outage
+        while error is not None:
+            traceback.clear_frames(error.__traceback__)
+            error = error.__context__
+        raise
 
 
 class KafkaSink(StreamSink):
@@ -35,7 +53,7 @@ class KafkaSink(StreamSink):
         name, staged_format: the attributes ``name`` and ``format``.
     """
 
-    cursor_kind = "none"
+    cursor_kind: CursorKind = "none"
 
     def __init__(self, brokers: Brokers, topic: str, form: MessageForm, name: str, staged_format: SinkFormat) -> None:
         self.name = name
@@ -50,16 +68,19 @@ class KafkaSink(StreamSink):
         self._writer = TopicWriter(self._brokers, self._topic, context.should_give_up)
         self._acknowledged = SinkCursor(0, "")  # so that an outage does not repeat a long epoch from its start
 
+    @_releasing_clients()
     def open(self, stream_id: str) -> SinkCursor | None:
         self._writer.open_topic()
         self._writer.open_producer()
         self.destination_id = self._writer.topic_id
         return None
 
+    @_releasing_clients()
     def commit(self, epoch: int, previous: int, rows: EpochRows) -> None:
         last = self._acknowledged
         done = last.rows or 0 if (last.epoch, last.checksum) == (epoch, rows.checksum) else 0
         with self._naming_large_rows(epoch, rows):
+            self._writer.check_topic()
             batches = _without_first(self._form.messages(rows), done)
             while sent := self._send_part(batches, math.inf):
                 self._writer.flush()
@@ -106,6 +127,7 @@ class TransactionalKafkaSink(KafkaSink):
     _transactions: Transactions | None = None
     _stored_epoch = 0
 
+    @_releasing_clients()
     def open(self, stream_id: str) -> SinkCursor | None:
         self._transactions = Transactions(self._writer, f"mrcore-{stream_id}")
         cursor = self._transactions.open(self._context.check_held)
@@ -113,6 +135,7 @@ class TransactionalKafkaSink(KafkaSink):
         self._stored_epoch = 0 if cursor is None else cursor.epoch
         return cursor
 
+    @_releasing_clients()
     def commit(self, epoch: int, previous: int, rows: EpochRows) -> None:
         assert self._transactions is not None
         if previous != self._stored_epoch:  # nobody else can have moved the cursor without fencing this producer
@@ -129,6 +152,7 @@ class TransactionalKafkaSink(KafkaSink):
                     self._transactions.commit(SinkCursor(epoch, rows.checksum, done if remaining else None))
                 self._stored_epoch = epoch
 
+    @_releasing_clients()
     def store_cursor(self, cursor: SinkCursor) -> None:
         assert self._transactions is not None
         with self._transactions.transaction():

@@ -55,7 +55,7 @@ class KafkaMethods:
         name: str | None = None, executor: Executor | None = None, **stream: Unpack[StreamOptions],
     ) -> StreamResult: ...  # fmt: skip
     def write_kafka(
-        self, brokers: Names, topic: str, *, key: Names | None = None, format: str | None = None,
+        self, brokers: Names, topic: str, *, key: Names | None = None, format: str | None = None,  # noqa: A002
         encode: Encode | None = None, config: Mapping[str, Any] | None = None, delivery: str | None = None,
         name: str | None = None, split: int | str | None = None, executor: Executor | None = None, run: bool = True,
         **stream: Any,
@@ -123,19 +123,19 @@ def _is_exactly_once(delivery: str | None, *, is_batch: bool) -> bool:
     return not is_batch and delivery != "at_least_once"
 
 
-def _checked_form(key: Names | None, format: str | None, encode: Encode | None) -> MessageForm:
+def _checked_form(key: Names | None, wanted: str | None, encode: Encode | None) -> MessageForm:
     """Returns the form that the arguments ask for, whatever the elements are."""
     from mrcore.connectors.kafka.outgoing import FORMATS, MessageForm
 
-    if format not in (None, "json", *FORMATS):
-        raise UsageError(f"write_kafka(format={format!r}): write 'jsonl', 'csv' or 'text', or pass encode=")
-    if encode is not None and format is not None:
+    if wanted not in (None, "json", *FORMATS):
+        raise UsageError(f"write_kafka(format={wanted!r}): write 'jsonl', 'csv' or 'text', or pass encode=")
+    if encode is not None and wanted is not None:
         raise UsageError("write_kafka() has both format= and encode=: remove one")
     names = () if key is None else tuple(key) if isinstance(key, list | tuple) else (key,)
     if not all(isinstance(name, str) for name in names) or len(set(names)) < len(names):
         raise UsageError(f"write_kafka(key={key!r}): name distinct columns; add computed ones with with_columns()")
     function = None if encode is None else function_of("write_kafka", encode)
-    return MessageForm(format if format in FORMATS else "jsonl", cast("tuple[str, ...]", names), None, function)
+    return MessageForm(wanted if wanted in FORMATS else "jsonl", cast("tuple[str, ...]", names), None, function)
 
 
 def _default_name(topic: str, form: MessageForm, *, is_exact: bool) -> str:
