@@ -166,12 +166,15 @@ def takeover(folder: Path, url: str, kind: str, arguments: argparse.Namespace) -
             last = decode(contents.records[-1]).epoch
             next(line for line in successor.stderr if "taking over" in line)
             lease_s = time.time() - killed_s
+            idle_s = _processor_s(successor)
             while not (new := [line for line in _tally(place / "probes") if int(line[0]) > last]):
                 _pause(successor, killed_s)
+            work_s = _processor_s(successor) - idle_s
             size = sum([file.size for file in contents.files])
             print(
-                f"{kind}: {float(new[0][2]) - killed_s:.1f} s, of which {lease_s:.1f} s for the lease; "
-                f"{size / 1e6:.0f} MB of state, {len(contents.records) - 1} epochs to replay", flush=True,
+                f"{kind}: {float(new[0][2]) - killed_s:.1f} s, of which {lease_s:.1f} s for the lease, and then "
+                f"{work_s:.1f} s of the processor; {size / 1e6:.0f} MB of state, {len(contents.records) - 1} epochs to "
+                "replay", flush=True,
             )  # fmt: skip
             holder = successor
 
@@ -193,6 +196,11 @@ def _feeding(place: Path, rate: int) -> Iterator[None]:
             yield
         finally:
             is_over.set()
+
+
+def _processor_s(process: subprocess.Popen[str]) -> float:
+    fields = Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def _set_end(place: Path, events: int) -> None:
