@@ -63,14 +63,22 @@ _FIRST_REUSED = (0, 9)  # the digests of earlier releases have no revisions
 _FIELDS_SHOWN: dict[type, int] = {Lines: 5}  # how many fields a struct that has grown had in 0.9.0
 
 
-class InputState(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
+class InputState(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The state in which one input was found."""
 
     path: bytes  # as results show it: a redirected standard input is ``-``
     size: int  # bytes; STREAM: it can be read only once
     mtime_ns: int  # since the epoch; 0 for a stream
     inode: int  # 0 for a stream
-    offsets: tuple[int, int, str] | None = None  # of a partition, in place of all these: start, end and the log's ID
+
+
+class PartitionState(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The offsets ``[start, end)`` that are read of a partition of messages."""
+
+    url: bytes
+    log_id: str
+    start: int
+    end: int
 
 
 class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -85,6 +93,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     snapshots: tuple[Snapshot, ...] = ()  # of the inputs, in unfinished output; not compared
     slots: int = 0  # for which the tasks were planned, in unfinished output; 0: by mrcore 0.9.0 or older
     whole_parts: bool = False  # in unfinished output: each part is written by one task
+    partitions: tuple[PartitionState, ...] = ()  # the inputs that are no files, in their order
     messages: tuple[SourceRanges, ...] = ()  # of the sources of messages, in unfinished output; not compared
 
 
@@ -111,7 +120,11 @@ def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input], sl
     if options.attachments is not None and options.attachments.files:
         about["files"] = options.attachments.checksums()
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
-    return Identity(__version__, python, _plain(about), stage_digests(graph), input_states(inputs), slots=slots)
+    ranges = [(source.path, source.messages) for source in inputs if source.messages is not None]
+    partitions = tuple([PartitionState(url, one.log_id, one.start, one.end) for url, one in ranges])
+    states = input_states(inputs)
+    digests = stage_digests(graph)
+    return Identity(__version__, python, _plain(about), digests, states, slots=slots, partitions=partitions)
 
 
 def stage_digests(graph: StageGraph) -> tuple[str, ...]:
@@ -256,8 +269,8 @@ def input_states(inputs: Sequence[Input]) -> tuple[InputState, ...]:
 
 
 def _state_of(source: Input) -> InputState:
-    if (messages := source.messages) is not None:
-        return InputState(source.path, 0, 0, 0, (messages.start, messages.end, messages.log_id))
+    if source.messages is not None:  # its state is among the partitions
+        return InputState(source.path, 0, 0, 0)
     if source.state is None or source.size is None:
         return InputState(shown_name(source.path), STREAM, 0, 0)
     return InputState(shown_name(source.path), source.size, source.state.mtime_ns, source.state.inode)
@@ -280,7 +293,8 @@ def difference(old: Identity, new: Identity) -> str | None:
             )
             for one in (old, new)
         ]  # fmt: skip
-    return _changed_job(old.job, new.job) or _changed_inputs(old.inputs, new.inputs)
+    changed = _changed_job(old.job, new.job) or _changed_inputs(old.inputs, new.inputs)
+    return changed or _changed_partitions(old.partitions, new.partitions)
 
 
 def upgraded_from(old: Identity, new: Identity) -> str:
@@ -393,11 +407,17 @@ def _changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) ->
     return f"input was removed: {shown(old[len(new)].path)}"
 
 
+def _changed_partitions(old: tuple[PartitionState, ...], new: tuple[PartitionState, ...]) -> str | None:
+    for was, now in zip(old, new, strict=False):
+        what = f"input changed: {shown(now.url)}"
+        if was.log_id != now.log_id:
+            return f"{what}: the ID of its log is {now.log_id}, was {was.log_id}"
+        if was != now:
+            return f"{what}: its offsets are {now.start} up to {now.end}, were {was.start} up to {was.end}"
+    return None if len(old) == len(new) else f"the job reads {len(new):,} partitions, and read {len(old):,}"
+
+
 def _change(old: InputState, new: InputState) -> str:
-    if old.offsets is not None and new.offsets is not None:
-        if old.offsets[2] != new.offsets[2]:
-            return f"the ID of its log is {new.offsets[2]}, was {old.offsets[2]}"
-        return f"its offsets are {new.offsets[0]} up to {new.offsets[1]}, were {old.offsets[0]} up to {old.offsets[1]}"
     if old.size != new.size:
         return f"its size is {new.size}, was {old.size}"
     if is_url(new.path):
