@@ -47,7 +47,7 @@ def add_run(actions: Commands) -> None:
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="files, directories or patterns to follow")
     common, output = parser.common, parser.group("output")
     common.add_argument("--state", metavar="DIR", required=True, help="checkpoint directory or URL, to resume from")
-    common.add_argument("-o", "--output", metavar="DIR", help="directory, topic or database, unless NAME returns a sink")
+    common.add_argument("-o", "--output", metavar="DIR", help="directory, topic or database, for a dataset")
     common.add_argument("--drain", action="store_true", help="read existing input, close all windows, end permanently")
     common.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: 1)")
     common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: 256 MiB)")
