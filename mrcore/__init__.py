@@ -39,7 +39,8 @@ _DEFINED_IN = {
     **dict.fromkeys(("configure_store", "register_store"), "mrcore.storage.stores.settings"),
     "listen": "mrcore.dataflow.readers.listening",
     **dict.fromkeys(("read_kafka", "read_source"), "mrcore.dataflow.readers.messages"),
-    **dict.fromkeys(("Messages", "SourcePartition", "SourceReader", "StreamSource"), "mrcore.connectors.sources"),
+    **dict.fromkeys(("Messages", "SourcePartition", "SourceReader"), "mrcore.connectors.source_reader"),
+    "StreamSource": "mrcore.connectors.sources",
     **dict.fromkeys(("ForEachEpoch", "View", "open_view"), "mrcore.dataflow.unbounded.stream_ends"),
     **dict.fromkeys(("SinkContext", "SinkCursor", "StreamSink"), "mrcore.connectors.sinks"),
     "EpochRows": "mrcore.connectors.epoch_rows",
@@ -147,9 +148,9 @@ if TYPE_CHECKING:
     from mrcore.connectors.sinks import SinkContext as SinkContext
     from mrcore.connectors.sinks import SinkCursor as SinkCursor
     from mrcore.connectors.sinks import StreamSink as StreamSink
-    from mrcore.connectors.sources import Messages as Messages
-    from mrcore.connectors.sources import SourcePartition as SourcePartition
-    from mrcore.connectors.sources import SourceReader as SourceReader
+    from mrcore.connectors.source_reader import Messages as Messages
+    from mrcore.connectors.source_reader import SourcePartition as SourcePartition
+    from mrcore.connectors.source_reader import SourceReader as SourceReader
     from mrcore.connectors.sources import StreamSource as StreamSource
     from mrcore.dataflow.dataset import Dataset as Dataset
     from mrcore.dataflow.dataset import concat as concat

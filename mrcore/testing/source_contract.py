@@ -13,7 +13,7 @@ from typing import Any
 
 from mrcore.connectors.messages.enumerator import list_partitions
 from mrcore.connectors.messages.partition import checked_messages
-from mrcore.connectors.sources import ReadStatus
+from mrcore.connectors.source_reader import ReadStatus
 from mrcore.dataflow.executors import Local
 from mrcore.dataflow.readers.messages import read_source
 from mrcore.dataflow.unbounded.stream_ends import ForEachEpoch
@@ -25,7 +25,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
     from pathlib import Path
 
-    from mrcore.connectors.sources import SourcePartition, SourceReader, StreamSource
+    from mrcore.connectors.source_reader import SourcePartition, SourceReader
+    from mrcore.connectors.sources import StreamSource
 
     Append = Callable[[int, Sequence[bytes]], None]
     Read = list[tuple[int, bytes | None]]

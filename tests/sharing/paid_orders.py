@@ -34,8 +34,8 @@ def submit(brokers, orders, payments, totals, dsn, state, workers):
 
 
 if __name__ == "__main__":
-    lease.RENEW_S = 0.5  # so that a hundred takeovers fit into ten minutes
-    lease.EXPIRY_S = 2.5
+    lease.PERMANENT_RENEW_S = 0.5  # so that a hundred takeovers fit into ten minutes
+    lease.PERMANENT_EXPIRY_S = 2.5
     stream = submit(**json.loads(sys.argv[1]))
     signal.signal(signal.SIGUSR1, lambda *_: stream.ask_to_end(drains=True))
     published = 0

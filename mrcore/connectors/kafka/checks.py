@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 import threading
 import time
@@ -50,17 +51,18 @@ def check_brokers(brokers: Brokers, topic: str = "") -> Iterator[BrokerFinding]:
         with admin.errors("listing the brokers"):
             cluster = admin.raw.list_topics(topic or None, timeout=ANSWER_S)
     except MrcoreError as error:
+        # The client may have left the given address before it sent our request. Then its error names the broker.
+        if failures := _unreachable(re.findall(r"([^\s/]+:\d+)/\d+: ", str(error))):
+            yield from _of_advertised(failures)
+            return
         remedy = "; such settings go into the file of --kafka-config" * isinstance(error, _OF_SETTINGS)
         yield BrokerFinding("error", "login", f"{error}{remedy}")
         return
     yield BrokerFinding("ok", "login", f"cluster {cluster.cluster_id} has {_counted(len(cluster.brokers), 'broker')}")
     advertised = [f"[{one.host}]:{one.port}" if ":" in one.host else f"{one.host}:{one.port}"
                   for one in cluster.brokers.values()]  # fmt: skip
-    failures = _unreachable(advertised)
-    for address, why in failures.items():
-        remedy = "clients go to the addresses that brokers advertise: correct advertised.listeners, or DNS and firewall"
-        yield BrokerFinding("error", "advertised addresses", f"{address}: {why}: {remedy}")
-    if failures:
+    if failures := _unreachable(advertised):
+        yield from _of_advertised(failures)
         return
     yield BrokerFinding("ok", "advertised addresses", ", ".join(advertised))
     if topic:
@@ -69,6 +71,11 @@ def check_brokers(brokers: Brokers, topic: str = "") -> Iterator[BrokerFinding]:
         if found[0].level == "ok":
             yield from _guarded("retention", "warning", lambda: _check_retention(admin, topic))
     yield from _guarded("transactions", "warning", lambda: _check_transactions(brokers, admin, list(cluster.brokers)))
+
+
+def _of_advertised(failures: dict[str, str]) -> list[BrokerFinding]:
+    remedy = "clients go to the addresses that brokers advertise: correct advertised.listeners, or DNS and firewall"
+    return [BrokerFinding("error", "advertised addresses", f"{one}: {why}: {remedy}") for one, why in failures.items()]
 
 
 def _guarded(

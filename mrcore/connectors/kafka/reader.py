@@ -7,8 +7,8 @@ import math
 import time
 from typing import Any
 
-from mrcore.connectors.kafka.source import CONSUMER_SETTINGS, request_offsets, split_name
-from mrcore.connectors.sources import Messages, ReadStatus, SourceReader
+from mrcore.connectors.kafka.offsets import request_offsets, split_name
+from mrcore.connectors.source_reader import Messages, ReadStatus, SourceReader
 from mrcore.engine.scan.joined_values import JoinedValues, concatenated, joined
 from mrcore.errors import Unavailable
 from mrcore.kernels.formats.message_runs import values_of_run
@@ -30,6 +30,14 @@ OBJECT_BYTES, METADATA_BYTES, BATCH_BYTES = 48, 150, 400
 ASK_S, FRESH_S = 0.2, 1.0
 """How often the ends of partitions are asked for, and for how long an answer holds."""
 
+CONSUMER_SETTINGS = {
+    "enable.auto.commit": False,
+    "enable.auto.offset.store": False,
+    "enable.partition.eof": True,
+    "isolation.level": "read_committed",
+    "auto.offset.reset": "error",
+}
+"""Those that the user cannot change."""
 # The list of partitions says what has become of a topic. And no group is used.
 _IGNORED = (
     "UNKNOWN_TOPIC_OR_PART", "UNKNOWN_TOPIC_ID", "_UNKNOWN_TOPIC", "_UNKNOWN_PARTITION", "GROUP_AUTHORIZATION_FAILED",
@@ -230,10 +238,11 @@ class KafkaReader(SourceReader):
     def _confirm_ends(self) -> None:
         """Takes the answers to the last request for the high watermarks, and makes the next one."""
         if self._asked:
-            if not all(future.done() for future in self._asked.values()):
+            is_overdue = time.monotonic() - self._asked_s > 2 * self._admin.timeout_s
+            if not is_overdue and not all(future.done() for future in self._asked.values()):
                 return
             for name, future in self._asked.items():
-                if future.exception() is None:
+                if future.done() and future.exception() is None:
                     self._partitions[name].end = future.result().offset
                     self._partitions[name].confirmed_s = self._asked_s
             self._asked = {}

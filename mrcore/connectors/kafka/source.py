@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.connectors.sources import SourcePartition, StreamSource
+from mrcore.connectors.kafka.offsets import request_offsets, split_name
+from mrcore.connectors.kafka.reader import CONSUMER_SETTINGS, KafkaReader
+from mrcore.connectors.source_reader import SourcePartition
+from mrcore.connectors.sources import StreamSource
 from mrcore.errors import InputError, MrcoreError, Unavailable, did_you_mean
 from mrcore.notes import note
 
@@ -13,35 +16,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from mrcore.connectors.kafka.clients import Brokers, Client
-    from mrcore.connectors.sources import SourceReader
+    from mrcore.connectors.source_reader import SourceReader
 
 METADATA = {"key": "string", "timestamp": "timestamp", "partition": "int", "offset": "int"}
-CONSUMER_SETTINGS = {
-    "enable.auto.commit": False,
-    "enable.auto.offset.store": False,
-    "enable.partition.eof": True,
-    "isolation.level": "read_committed",
-    "auto.offset.reset": "error",
-}
-"""Those that the user cannot change."""
-
-
-def split_name(name: str) -> tuple[str, int]:
-    """Returns the topic and the number of a partition."""
-    topic, _, number = name.rpartition("/")
-    return topic, int(number)
-
-
-def request_offsets(
-    admin: Client, names: Sequence[str], which: Any, isolation: str = "READ_UNCOMMITTED"
-) -> dict[str, Any]:
-    """Asks for an offset of each partition, and returns the futures. By default the latest is the high watermark."""
-    kafka = admin.kafka
-    wanted = {kafka.TopicPartition(*split_name(name)): which for name in names}
-    futures = admin.raw.list_offsets(
-        wanted, isolation_level=kafka.IsolationLevel[isolation], request_timeout=admin.timeout_s
-    )
-    return {f"{partition.topic}/{partition.partition}": future for partition, future in futures.items()}
 
 
 class KafkaSource(StreamSource):
@@ -87,6 +64,18 @@ class KafkaSource(StreamSource):
         admin = self._admin = self._admin or self.brokers.open("AdminClient", {}, {})
         return admin
 
+    def _result(self, future: Any) -> Any:
+        """Waits for an answer. librdkafka may overlook its own timeout when it has lost all of its connections."""
+        try:
+            return future.result(2 * self._client().timeout_s)
+        except TimeoutError:
+            self._admin = None
+            raise Unavailable(f"no answer: Kafka at {self.brokers.address}: check the broker") from None
+
+    def _offsets(self, names: Sequence[str], which: Any, isolation: str = "READ_UNCOMMITTED") -> dict[str, int]:
+        futures = request_offsets(self._client(), names, which, isolation)
+        return {name: self._result(future).offset for name, future in futures.items()}
+
     def partitions(self) -> Sequence[SourcePartition]:
         admin = self._client()
         log_ids = self._log_ids(admin)
@@ -95,9 +84,9 @@ class KafkaSource(StreamSource):
         with admin.errors(f"listing the offsets of {self.name}"):
             try:
                 # In this order, a first offset is never behind the end.
-                firsts = _offsets(admin, names, spec.earliest())
-                timed = _offsets(admin, names, spec.for_timestamp(self.start)) if isinstance(self.start, int) else {}
-                ends = _offsets(admin, names, spec.latest())
+                firsts = self._offsets(names, spec.earliest())
+                timed = self._offsets(names, spec.for_timestamp(self.start)) if isinstance(self.start, int) else {}
+                ends = self._offsets(names, spec.latest())
             except admin.kafka.KafkaException as error:
                 if error.args[0].name().lstrip("_").startswith("UNKNOWN_"):  # the next call finds out
                     raise Unavailable(f"{self.name} is being created or deleted: {admin.address}: try again") from None
@@ -118,7 +107,7 @@ class KafkaSource(StreamSource):
         for topic in self.topics:
             with admin.errors(f"looking for topic {topic}"):
                 try:
-                    description = futures[topic].result()
+                    description = self._result(futures[topic])
                 except admin.kafka.KafkaException as error:
                     if error.args[0].name() != "UNKNOWN_TOPIC_OR_PART":
                         raise
@@ -137,14 +126,11 @@ class KafkaSource(StreamSource):
 
     def stable_ends(self) -> Mapping[str, int]:
         admin = self._client()
-        latest = admin.kafka.admin.OffsetSpec.latest()
-        futures = request_offsets(admin, list(self._log_ids(admin)), latest, "READ_COMMITTED")
+        names = list(self._log_ids(admin))
         with admin.errors(f"listing the offsets of {self.name}"):
-            return {name: future.result().offset for name, future in futures.items()}
+            return self._offsets(names, admin.kafka.admin.OffsetSpec.latest(), "READ_COMMITTED")
 
     def open_reader(self, memory: int) -> SourceReader:
-        from mrcore.connectors.kafka.reader import KafkaReader
-
         return KafkaReader(self, memory)
 
     def checkpointed(self, offsets: Mapping[str, int]) -> None:
@@ -157,9 +143,8 @@ class KafkaSource(StreamSource):
         request = [kafka.ConsumerGroupTopicPartitions(self.group, partitions)]
         try:
             with admin.errors(f"committing the offsets of group {self.group}"):
-                done = admin.raw.alter_consumer_group_offsets(request, request_timeout=admin.timeout_s)[
-                    self.group
-                ].result()
+                futures = admin.raw.alter_consumer_group_offsets(request, request_timeout=admin.timeout_s)
+                done = self._result(futures[self.group])
                 if refused := next((one.error for one in done.topic_partitions if one.error), None):
                     raise kafka.KafkaException(refused)
         except Unavailable:
@@ -173,7 +158,3 @@ class KafkaSource(StreamSource):
 
     def close(self) -> None:
         self._admin = None
-
-
-def _offsets(admin: Client, names: Sequence[str], which: Any) -> dict[str, int]:
-    return {name: future.result().offset for name, future in request_offsets(admin, names, which).items()}

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from mrcore.connectors.messages.positions import is_below, offset_position
 from mrcore.connectors.outages import FIRST_CONTACT_S
 from mrcore.connectors.partitions import PartitionEnumerator
-from mrcore.connectors.sources import SourcePartition
+from mrcore.connectors.source_reader import SourcePartition
 from mrcore.errors import InputError, MrcoreError, Unavailable, UsageError, UserCodeError, shown
 from mrcore.notes import note
 

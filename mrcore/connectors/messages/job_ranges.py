@@ -25,7 +25,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from mrcore.connectors.messages.message_input import MessageInput
-    from mrcore.connectors.sources import SourcePartition, StreamSource
+    from mrcore.connectors.source_reader import SourcePartition
+    from mrcore.connectors.sources import StreamSource
 
     Listing = Mapping[str, SourcePartition]
 

@@ -8,12 +8,13 @@ import time
 from mrcore.connectors.messages.enumerator import call_source, list_partitions
 from mrcore.connectors.messages.partition import checked_messages
 from mrcore.connectors.outages import FIRST_CONTACT_S, Outages
-from mrcore.connectors.sources import ReadStatus
+from mrcore.connectors.source_reader import ReadStatus
 from mrcore.errors import Unavailable
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.connectors.sources import SourcePartition, SourceReader, StreamSource
+    from mrcore.connectors.source_reader import SourcePartition, SourceReader
+    from mrcore.connectors.sources import StreamSource
     from mrcore.engine.scan.message_rows import MessageFormat
 
 SAMPLE_MESSAGES = 2000

@@ -11,7 +11,7 @@ from xxhash import xxh3_64_intdigest
 from mrcore.connectors.messages.enumerator import Jumped, Listed, Outage, call_source, failure_of, list_partitions
 from mrcore.connectors.messages.positions import OffsetPosition, offset_position
 from mrcore.connectors.partitions import Halted, PartitionOpener, PartitionReader
-from mrcore.connectors.sources import Messages, ReadStatus
+from mrcore.connectors.source_reader import Messages, ReadStatus
 from mrcore.engine.scan.message_rows import Batch, MessageRows, error_of, letter_of, report_tombstones
 from mrcore.errors import CorruptionError, InputError, MrcoreError, Unavailable, UsageError, shown
 from mrcore.findings import Kind, report
@@ -21,7 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from mrcore.connectors.partitions import WorkerPlace
-    from mrcore.connectors.sources import SourcePartition, SourceReader, StreamSource
+    from mrcore.connectors.source_reader import SourcePartition, SourceReader
+    from mrcore.connectors.sources import StreamSource
     from mrcore.engine.skipped_rows import SkippedRow
     from mrcore.kernels.values.columns import Columns
 

@@ -11,7 +11,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from mrcore.connectors.sources import SourcePartition
+    from mrcore.connectors.source_reader import SourcePartition
     from mrcore.storage.epochs.epoch_records import PartitionCut, Record
 
 

@@ -8,14 +8,15 @@ import time
 
 from mrcore.connectors.messages.enumerator import call_source, list_partitions
 from mrcore.connectors.messages.partition import checked_messages
-from mrcore.connectors.sources import Messages, ReadStatus
+from mrcore.connectors.source_reader import Messages, ReadStatus
 from mrcore.errors import InputError, InputUnavailableError, Unavailable, local_fault, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Mapping
 
-    from mrcore.connectors.sources import SourcePartition, SourceReader, StreamSource
+    from mrcore.connectors.source_reader import SourcePartition, SourceReader
+    from mrcore.connectors.sources import StreamSource
     from mrcore.formats.discovery.message_ranges import MessageRange
 
 POLL_S = 0.001

@@ -17,7 +17,7 @@ from mrcore.engine.scan.csv_rows import CsvRows
 from mrcore.engine.scan.joined_values import JoinedValues, joined
 from mrcore.engine.scan.json_rows import JsonRows
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
-from mrcore.errors import BadRecordError, MrcoreError, Unavailable, plain_text, shown
+from mrcore.errors import AuthenticationError, BadRecordError, MrcoreError, Unavailable, plain_text, shown
 from mrcore.findings import Kind, report
 from mrcore.formats.csv.csv_header import Header
 from mrcore.formats.row_form import Csv
@@ -98,6 +98,8 @@ class MessageRows:
         self._format = message_format
         self._form = source.form
         self._types = {column.name: column.type for column in source.columns}
+        if for_columns := getattr(message_format.decode, "for_columns", None):  # Avro converts between text and bytes
+            self._format = message_format._replace(decode=for_columns(self._types))
         self._files: CsvRows | JsonRows
         self._reader: TextReader
         if isinstance(source.form, Csv):
@@ -302,8 +304,8 @@ def _decoded_lines(values: Sequence[bytes | None], decode: Callable[[bytes], Any
         except (MrcoreError, MemoryError):
             raise
         except Exception as error:
-            if _is_outage(error):
-                raise Unavailable(f"decode= cannot reach its server: {type(error).__name__}: check that") from error
+            if (failure := _failure_of_server(error)) is not None:
+                raise failure from error
             faults[at] = plain_text(f"a message on which decode= has failed: {type(error).__name__}: {error}")
         lines.append(line)
     return lines
@@ -317,18 +319,23 @@ def _has_non_finite(value: object) -> bool:
     return isinstance(value, list | tuple) and any(map(_has_non_finite, value))
 
 
-def _is_outage(error: BaseException | None) -> bool:
-    """Whether an error of ``decode`` says that a schema registry is unavailable, and nothing of the message."""
+def _failure_of_server(error: BaseException | None) -> MrcoreError | None:
+    """Returns our error if one of ``decode`` is that of a schema registry, and says nothing of the message.
+
+    Its text is left out, because it may have a URL with a password.
+    """
     for _ in range(10):  # causes may form a cycle
         if error is None:
-            return False
+            return None
+        kind = type(error)
         statuses = [getattr(error, name, None) for name in ("http_status_code", "code")]
         statuses.append(getattr(getattr(error, "response", None), "status_code", None))
         if status := next((one for one in statuses if isinstance(one, int) and 400 <= one < 600), 0):
-            return status != 404
-        if isinstance(error, ConnectionError | TimeoutError) or type(error).__name__ == "URLError":
-            return True
-        if type(error).__module__.partition(".")[0] in _HTTP_CLIENTS:
-            return True
+            if status in (401, 403):
+                return AuthenticationError(f"the server of decode= has answered {status}: check the function's login")
+            return None if status == 404 else Unavailable(f"the server of decode= has answered {status}: check it")
+        is_of_client = kind.__name__ == "URLError" or kind.__module__.partition(".")[0] in _HTTP_CLIENTS
+        if is_of_client or isinstance(error, ConnectionError | TimeoutError):
+            return Unavailable(f"decode= cannot reach its server: {kind.__name__}: check its address")
         error = error.__cause__ or error.__context__
-    return False
+    return None

@@ -11,6 +11,8 @@ import tempfile
 
 import pytest
 
+from tests.distributed.dask_ray.test_dask_and_ray import keep_ray_at_home
+
 pytestmark = pytest.mark.slow
 
 # Maps go on until two nodes have run one. The last one then outlasts the engine's patience with idle nodes.
@@ -112,6 +114,7 @@ def test_an_engine_grows_for_a_job_and_shrinks_afterwards(tmp_path, package, arg
         pytest.skip(f"{package} is not installed")
     (tmp_path / "program.py").write_text(JOB + {"distributed": DASK, "ray": RAY}[package])
     with tempfile.TemporaryDirectory(prefix="mr", dir="/tmp") as tmp, (tmp_path / "log").open("w") as log:
+        keep_ray_at_home(tmp)
         environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "HOME": tmp, "TMPDIR": tmp}
         environment["RAY_USAGE_STATS_ENABLED"] = "0"
         environment["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "0"  # which keeps Ray on loopback, on Linux too

@@ -54,6 +54,12 @@ sys.stdin.read()
 ENGINES = {"dask": ("distributed", DASK), "ray": ("ray", RAY)}
 
 
+def keep_ray_at_home(home):
+    """Without this file in its home folder, Ray asks the metadata services of clouds which one it is in."""
+    with open(os.path.join(home, "ray_bootstrap_config.yaml"), "w") as file:
+        file.write("provider: {type: local}\n")
+
+
 class Engine:
     """An engine with two slots, and a folder for jobs.
 
@@ -68,6 +74,7 @@ class Engine:
             **os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "HOME": str(tmp), "TMPDIR": str(tmp),
             "RAY_USAGE_STATS_ENABLED": "0",
         }  # fmt: skip
+        keep_ray_at_home(tmp)
         (folder / "engine.py").write_text(program)
         write_jobs(folder)
         self.log = (folder / "engine.log").open("w")

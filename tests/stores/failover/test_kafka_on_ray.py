@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from mrcore.streaming.failover.looking import read_contents
+from tests.distributed.dask_ray.test_dask_and_ray import keep_ray_at_home
 
 pytestmark = pytest.mark.engines
 
@@ -57,8 +58,7 @@ def test_each_count_comes_once_although_a_node_is_lost(kafka, bucket, shell):
     with contextlib.ExitStack() as stack:
         tmp = tempfile.mkdtemp(prefix="mr", dir="/tmp")  # the path of a socket may have about a hundred bytes
         stack.callback(shutil.rmtree, tmp)
-        # Without this file, Ray asks the metadata services of clouds which one it is in.
-        Path(tmp, "ray_bootstrap_config.yaml").write_text("provider: {type: local}\n")
+        keep_ray_at_home(tmp)
         env = os.environ | {
             "PYTHONPATH": shell.env["PYTHONPATH"], "HOME": tmp, "TMPDIR": tmp, "RAY_USAGE_STATS_ENABLED": "0",
             "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0", "RAY_raylet_start_wait_time_s": "200",

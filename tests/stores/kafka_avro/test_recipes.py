@@ -107,7 +107,7 @@ def test_confluents_deserializers_wait_for_the_registry(kafka, registry, got, st
     with registry.stopped() if outage == "refused" else contextlib.nullcontext():
         registry.fault = outage
         stream = got.start(rows, state, skip_bad=100)
-        wait_for(stream, lambda: "cannot reach its server" in repr(stream.describe()))
+        wait_for(stream, lambda: "decode=" in repr(stream.describe()))
         registry.fault = None
     stream.drain()
     assert got.column("seconds") == [1, 2]

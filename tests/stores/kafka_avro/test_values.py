@@ -128,7 +128,6 @@ def test_schemas_evolve_and_a_stream_keeps_its_columns(logs, registry, got, stat
     assert got.rows[2:] == [{"n": 3.0, "added": "c", "gone": None}]
 
 
-@pytest.mark.xfail(strict=True, reason="MessageRows does not yet call AvroDecoder.for_columns")
 def test_a_field_evolves_between_string_and_bytes(logs, registry, got, state):
     def message(outer, inner):
         schema = record(a=outer, b=["null", record("Inner", c=inner)])

@@ -1,3 +1,5 @@
+"""A source over local files, whose stream looks at it often."""
+
 import pytest
 from log_source import Collected, LogSource
 

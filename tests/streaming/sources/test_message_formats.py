@@ -5,6 +5,7 @@ import io
 import json
 import math
 import random
+import urllib.error
 
 import pytest
 from log_source import wait_for
@@ -107,6 +108,15 @@ def test_decode_is_repeated_after_an_outage_and_not_after_a_fault(logs, got, sta
     assert list(map(str, got.column("x"))) == list(map(str, [1.0, 2.0, math.nan, -math.inf]))
     assert [one["offset"] for one in letters_in(state)] == [1, 3]
     assert not outages
+
+
+def test_a_refused_login_of_decode_is_neither_waited_for_nor_skipped(logs, got, state):
+    def decode(value):
+        raise urllib.error.HTTPError("http://user:secret@registry", 401, "Unauthorized", None, None)
+
+    logs.append([b"1"])
+    with pytest.raises(mr.AuthenticationError, match="has answered 401"):
+        got.start(mr.read_source(logs, decode=decode, schema={"x": int}, follow=True), state, skip_bad=1).drain()
 
 
 def test_inferred_columns_are_kept_when_the_messages_change(logs, got, state):
