@@ -41,7 +41,9 @@ def test_a_missing_topic(shell, clicks):
 def test_an_advertised_address_that_does_not_answer(shell, kafka):
     with TcpProxy(kafka._ports["behind_proxy"], port := reserved_port()):  # the broker advertises another port
         last = findings(shell, 1, f"kafka://127.0.0.1:{port}")[-1]
-    assert last.startswith(f"FAIL  advertised addresses: {kafka.proxied_brokers}") and "advertised.listeners" in last
+    assert last.startswith(f"FAIL  advertised addresses: {kafka.proxied_brokers}") and "advertised.listeners" in last, (
+        last
+    )
 
 
 def test_a_refused_login(shell, kafka):
