@@ -8,7 +8,7 @@ import threading
 import time
 from typing import Any, Literal, NamedTuple
 
-from mrcore.connectors.kafka.source import KafkaSource, split_name
+from mrcore.connectors.kafka.source import KafkaSource
 from mrcore.errors import AuthenticationError, MrcoreError, Unavailable, reason
 
 TYPE_CHECKING = False
@@ -124,7 +124,7 @@ def _check_topic(brokers: Brokers, topic: str, metadata: Any) -> Iterator[Broker
     yield BrokerFinding("ok", "topic", f"{topic}: {sizes}")
     if behind := sorted([one.id for one in partitions if len(one.isrs) < len(one.replicas)]):
         yield BrokerFinding("warning", "partitions", f"{behind} have replicas that are out of sync: check the brokers")
-    if count and (empty := [split_name(log.name)[1] for log in logs if log.end == log.first]):
+    if count and (empty := [int(log.name.rpartition("/")[2]) for log in logs if log.end == log.first]):
         remedy = "set idle= in with_time(), or leave them out with --partitions"
         yield BrokerFinding("warning", "partitions", f"{empty} are empty, and hold back a stream's watermark: {remedy}")
 
