@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from mrcore.errors import UsageError, shown
 from mrcore.formats.row_form import TextLines
 from mrcore.notes import note
-from mrcore.plan.nodes import Ends, Scan, Table, rebuild, walk
+from mrcore.plan.nodes import Ends, Scan, Table, Write, rebuild, walk
 from mrcore.plan.rewrite.line_tables import read_line_tables
 from mrcore.streaming.planner.begun_columns import (
     changed_column,
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from mrcore.dataflow.sink import Sink
     from mrcore.plan.nodes import Node
     from mrcore.streaming.planner.stream_code import StreamCode
-    from mrcore.streaming.program import Program
+    from mrcore.streaming.program import Output, Program
     from mrcore.streaming.runner.state_folder import Identity
 
 _PARSES_SINCE = 3  # the version of the state
@@ -45,10 +45,18 @@ def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade
 
     An upgrade may read further columns, and those whose type the user states get that type.
     """
+    if len(sinks) == len(begun.program.ends):
+        sinks = [_with_begun_form(sink, files) for sink, files in zip(sinks, begun.program.ends, strict=True)]
     if begun.close_delay != CLOSE_DELAY:
         sinks = _with_begun_sessions(sinks, state, begun)
     sinks = _with_begun_columns(sinks, state, begun, is_upgrade=is_upgrade)
     return _with_begun_expressions(sinks, state, begun, is_upgrade=is_upgrade)
+
+
+def _with_begun_form(sink: Sink, files: Output) -> Sink:
+    """Returns a ``ForEachEpoch`` that gets its rows through CSV if it did when the stream began."""
+    has_changed = isinstance(sink.end, Write) and sink.end.format == "elements" and files.form == "csv"
+    return sink._replace(end=replace(sink.end, format="csv")) if has_changed and sink.end.columns else sink
 
 
 def code_of(sinks: Sequence[Sink], begun: Identity | None, *, is_upgrade: bool = False) -> StreamCode:

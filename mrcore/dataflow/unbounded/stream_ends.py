@@ -148,7 +148,10 @@ class ForEachEpoch(NamedTuple):
         function = function_of("ForEachEpoch", self.function)
         if any(is_lazy(function) for is_lazy in (iscoroutinefunction, isgeneratorfunction, isasyncgenfunction)):
             raise UsageError("ForEachEpoch() cannot run a generator or an async function: use a plain function")
-        return Sink(staged_write(plan, "csv"), in_memory, ExternalEnd(EpochFunction(function), is_external=False))
+        end = staged_write(plan, "csv")
+        if any(column.type == "json" for column in end.columns):  # CSV does not tell the string "1" from the number
+            end = Write(plan, "elements", columns=end.columns)
+        return Sink(end, in_memory, ExternalEnd(EpochFunction(function), is_external=False))
 
 
 def open_view(state: Path, name: str = "") -> StreamView:

@@ -31,6 +31,7 @@ from mrcore.streaming.planner.stream_outputs import (
     line_for,
     output_of,
     shared_output,
+    sharing_groups,
 )
 from mrcore.streaming.planner.stream_reading import as_lines, listener_of, reading_of
 from mrcore.streaming.program import OF_OBJECTS, TYPED, Input, Output, Program, Sink, functions_name, sink_name
@@ -133,7 +134,7 @@ def plan_stream(
         UsageError: streams do not have a step.
     """
     writes = [check_end(end, needs_rows=False) for end in ends]
-    groups = [list(group) for _, group in itertools.groupby(writes, lambda end: end.input.digest)]
+    groups = sharing_groups(writes, stored)
     common = [_prepared(common_end(group)) for group in groups]
     has_fixed_types = any(end.format in COLUMNAR for end in common)
     names = OperatorNames(common, stored)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from typing import Any
 
 from msgspec.structs import replace
@@ -20,6 +21,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from mrcore.streaming.program import Program
+
 
 def check_end(end: Node, *, needs_rows: bool = True) -> Write:
     """Checks that streams can write an end, and returns it."""
@@ -30,6 +33,23 @@ def check_end(end: Node, *, needs_rows: bool = True) -> Write:
             "a folder without partition_by"
         )
     return end
+
+
+def sharing_groups(ends: Sequence[Write], stored: Program | None) -> list[list[Write]]:
+    """Returns the runs of ends that one sink serves: those with the same rows, if its lines suit them all.
+
+    Shared lines are CSV, which does not tell the string ``"1"`` from the number in a column of type ``json``. A stream
+    that began with such a sink keeps it.
+    """
+
+    def rows_and_form(end: Write) -> tuple[object, str]:
+        has_json = any(column.type == "json" for column in end.columns)
+        return end.input.digest, end.format if has_json and end.format in ("jsonl", "elements") else ""
+
+    by_rows = [list(group) for _, group in itertools.groupby(ends, lambda end: end.input.digest)]
+    if stored is not None and len(stored.sinks) == len(by_rows):
+        return by_rows
+    return [list(group) for _, group in itertools.groupby(ends, rows_and_form)]
 
 
 def common_end(ends: Sequence[Write]) -> Node:
