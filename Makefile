@@ -17,8 +17,8 @@ outside: # the service, in Debian's chromium and with requests that are made fro
 	$(BIN)/python .ci/requirements.py outside | xargs -d '\n' $(BIN)/python -m pip install --quiet
 	$(BIN)/pytest -q -m outside tests/service
 
-stores: # object stores, on real servers on loopback, which are installed in SERVERS
-	$(BIN)/python .ci/requirements.py stores | xargs -d '\n' $(BIN)/python -m pip install --quiet paramiko
+stores: # object stores, Kafka and PostgreSQL, on real servers on loopback, which are installed in SERVERS
+	$(BIN)/python .ci/requirements.py stores kafka postgres | xargs -d '\n' $(BIN)/python -m pip install --quiet paramiko 'confluent-kafka[avro,protobuf]'
 	tests/stores/install $(SERVERS)
 	MRCORE_TEST_SERVERS=$(abspath $(SERVERS)) $(BIN)/pytest -q -n auto --dist loadgroup -m stores tests/stores
 

@@ -28,6 +28,7 @@ from mrcore.storage.job_history import history
 from mrcore.storage.journals import clock_file, journal_file
 from mrcore.storage.outputs import key_file, manifest, output_owners
 from mrcore.streaming import operators as operators_package
+from mrcore.streaming.failover import entries
 from mrcore.streaming.operators.functions import MappedResults, PassedLines
 from mrcore.streaming.runner import state_folder
 from mrcore.views import documents
@@ -39,6 +40,7 @@ WRITTEN = {
     "mrcore-bench": {max(typing.get_args(typing.get_type_hints(Report)["version"]))},
     "mrcore-job": {history.VERSION},
     "mrcore-stream": {state_folder.VERSION},
+    "mrcore-stream-store": {entries.VERSION},
     "mrcore-view": {documents.VERSION},
     "mrcore-receipt": {receipts.VERSION},
     "mrcore-senders": {int(spool_senders._HEAD.split()[1])},
@@ -56,7 +58,7 @@ WRITTEN = {
 """The versions that today's code writes, by the name that a format has in its files."""
 MODULES = (
     column_file, database, documents, history, journal_file, key_file, output_owners, receipts, report, runfile, sealed,
-    state_folder, table_file,
+    state_folder, table_file, entries,
 )  # fmt: skip
 """Those whose constant ``VERSION`` is in :data:`WRITTEN`."""
 SQLITE_USER_VERSION = slice(60, 64)  # in the header of a database

@@ -9,11 +9,13 @@ import pytest
 
 import mrcore as mr
 from mrcore.connectors.files.cut import Cut
+from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.streaming.runner.stored import StoredStream
-from tests.compatibility import script_cases, stream_cases
+from tests.compatibility import script_cases, store_stream_case, stream_cases
 from tests.compatibility.archives import cases_in, releases_with, same_everywhere, unpack, write_input
 from tests.compatibility.stream_cases import ALL_CASES as CASES
 from tests.compatibility.stream_cases import SECONDS, VIEWS, events, lines, start, view_case, written_rows
+from tests.sharing.failover_streams import expected_counts, found_counts
 
 
 def expected():
@@ -88,6 +90,14 @@ def test_merged_epochs_are_read_once_and_their_stream_goes_on_with_its_dead_lett
         assert written() == squares
         letters = Path("state/skipped.jsonl").read_text().splitlines()
         assert [json.loads(letter)["text"] for letter in letters] == ["bad", "worse"]
+
+
+@pytest.mark.parametrize("release", releases_with("stream_in_store"))
+def test_a_state_in_a_store_goes_on_with_its_offsets_and_its_sinks_cursor(release, tmp_path, monkeypatch):
+    monkeypatch.setenv(STORES_VARIABLE, "")
+    folder = unpack(release, "stream_in_store", tmp_path)
+    assert store_stream_case.start(folder).drain().is_drained
+    assert found_counts(folder) == expected_counts(folder)
 
 
 @pytest.mark.parametrize("release", sorted({release for release, _ in cases_in("streams")}))

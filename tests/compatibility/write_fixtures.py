@@ -155,6 +155,20 @@ def merged_stream(folder):
         stream.stop()
 
 
+def stream_in_store(folder):
+    """A stopped stream with an open window. Its lease loses the name of this machine."""
+    from tests.compatibility import store_stream_case
+
+    stream = store_stream_case.start(folder)
+    while not store_stream_case.has_rows(folder):
+        time.sleep(0.01)
+    stream.stop()
+    for path in folder.glob("store/bucket/clicks/leases/*"):
+        lease = json.loads(path.read_text())
+        lease["owner"] = json.dumps({"host": "fixture-host", "pid": 1, "cache": ""})
+        path.write_text(json.dumps(lease))
+
+
 def views(folder):
     """Views of a stream: in its state, and in a folder where a batch job has replaced the first part of the events."""
     from tests.compatibility import stream_cases
@@ -295,6 +309,8 @@ def main():
     kinds = [outputs, history, interrupted] + ([] if IS_FIRST_RELEASE else [streams, views, service, bundles, clusters])
     if HAS_NEWER_CASES:
         kinds += [upgraded_streams, script_streams, merged_stream]
+    if hasattr(mr, "StreamSource"):
+        kinds.append(stream_in_store)
     os.umask(0o022)
     if "surface" in sys.argv[1:] or not sys.argv[1:]:
         found = surface.describe()

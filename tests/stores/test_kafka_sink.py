@@ -272,14 +272,25 @@ class TestContract(mr.testing.SinkContract):
     def topic(self, kafka):
         return kafka.new_topic(2)
 
-    @pytest.fixture(params=[TransactionalKafkaSink, KafkaSink])
-    def new_sink(self, request, kafka, topic, monkeypatch):
+    kind = TransactionalKafkaSink
+
+    @pytest.fixture
+    def new_sink(self, kafka, topic, monkeypatch):
         monkeypatch.setattr("mrcore.connectors.kafka.sink.TRANSACTION_ROWS", 5000)
-        return lambda: request.param(Brokers(kafka.brokers), topic, MessageForm("jsonl", ("id",)), "topic", "jsonl")
+        return lambda: self.kind(Brokers(kafka.brokers), topic, MessageForm("jsonl", ("id",)), "topic", "jsonl")
 
     @pytest.fixture
     def read_rows(self, kafka, topic):
         return lambda: kafka.rows(topic)
+
+
+class TestContractWithoutCursor(TestContract):
+    kind = KafkaSink
+    test_each_stream_has_its_own_cursor = None
+    test_rows_and_cursor_agree_after_a_failed_commit = None
+    test_a_former_holder_writes_nothing_twice = None
+    test_an_expiring_cursor_can_be_stored_alone = None
+    test_a_stream_writes_each_row_once = None
 
 
 def test_at_least_once_resumes_without_transactions(numbers, kafka):
