@@ -103,7 +103,7 @@ class KafkaSource(StreamSource):
         futures = admin.raw.describe_topics(
             admin.kafka.TopicCollection(list(self.topics)), request_timeout=admin.timeout_s
         )
-        found = {}
+        found: dict[str, str] = {}
         for topic in self.topics:
             with admin.errors(f"looking for topic {topic}"):
                 try:

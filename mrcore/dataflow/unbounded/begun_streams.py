@@ -55,8 +55,10 @@ def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade
 
 def _with_begun_form(sink: Sink, files: Output) -> Sink:
     """Returns a ``ForEachEpoch`` that gets its rows through CSV if it did when the stream began."""
-    has_changed = isinstance(sink.end, Write) and sink.end.format == "elements" and files.form == "csv"
-    return sink._replace(end=replace(sink.end, format="csv")) if has_changed and sink.end.columns else sink
+    end = sink.end
+    if isinstance(end, Write) and end.columns and end.format == "elements" and files.form == "csv":
+        return sink._replace(end=replace(end, format="csv"))
+    return sink
 
 
 def code_of(sinks: Sequence[Sink], begun: Identity | None, *, is_upgrade: bool = False) -> StreamCode:

@@ -73,7 +73,8 @@ class SourceCode(NamedTuple):
     @property
     def messages(self) -> MessageInput | None:
         """The source and the format, if the rows are messages."""
-        return messages_of(self.leaf.paths)
+        found: MessageInput | None = messages_of(self.leaf.paths)
+        return found
 
     @property
     def follows_files(self) -> bool:

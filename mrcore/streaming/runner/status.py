@@ -111,7 +111,7 @@ class StreamStatus(msgspec.Struct, frozen=True):
 def status_of_stream(state: str, progress: StreamProgress, sources: StreamSources | None = None) -> StreamStatus:
     """Returns the status of a stream, with its sources if it runs. Cost: a look at each of its files."""
     cuts = sorted(progress.partitions, key=lambda cut: (cut.state == "finished", cut.watermark, cut.number))
-    partitions = [_status_of_partition(cut, sources and sources.lag(cut)) for cut in cuts]
+    partitions = [_status_of_partition(cut, None if sources is None else sources.lag(cut)) for cut in cuts]
     message_lags = [one.lag_messages for one in partitions if one.lag_messages is not None]
     lags = [one.lag_bytes for one in partitions]
     return StreamStatus(

@@ -11,6 +11,7 @@ import time
 
 from msgspec.structs import replace
 
+from mrcore.connectors.partitions import Halted
 from mrcore.engine.scan.csv_rows import WINDOW, CsvRows, fault_end
 from mrcore.engine.scan.row_faults import ROW_SHARE
 from mrcore.engine.scan.text_rows import files_of, mended
@@ -21,7 +22,7 @@ from mrcore.formats.csv.csv_header import read_header
 from mrcore.formats.row_form import Csv
 from mrcore.kernels.formats.csv import CsvReader
 from mrcore.streaming.worker import bad_rows
-from mrcore.streaming.worker.followed_file import FollowedFile, Halted, Opened
+from mrcore.streaming.worker.followed_file import FollowedFile, Opened
 from mrcore.streaming.worker.packed_text import head_of, piece_of
 
 TYPE_CHECKING = False

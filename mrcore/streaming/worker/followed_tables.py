@@ -12,6 +12,7 @@ from typing import cast
 
 import msgspec
 
+from mrcore.connectors.partitions import Halted
 from mrcore.engine.scan.bad_values import BadValue
 from mrcore.engine.scan.row_reader import reader_of
 from mrcore.engine.skipped_rows import SkippedRow
@@ -19,7 +20,7 @@ from mrcore.errors import InputError, shown
 from mrcore.formats.row_form import file_format
 from mrcore.storage.filesystem.files import reading
 from mrcore.streaming.worker import bad_rows
-from mrcore.streaming.worker.followed_file import FollowedFile, Halted, Opened
+from mrcore.streaming.worker.followed_file import FollowedFile, Opened
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
