@@ -20,7 +20,7 @@ from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.errors import AuthenticationError, BadRecordError, MrcoreError, Unavailable, plain_text, shown
 from mrcore.findings import Kind, report
 from mrcore.formats.csv.csv_header import Header
-from mrcore.formats.row_form import Csv
+from mrcore.formats.row_form import BOM, Csv
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -241,7 +241,7 @@ def _text_of(at: int, name: str, value: object, faults: Faults) -> object:
 
 def _json_line(at: int, value: bytes, faults: Faults) -> bytes:
     # A tab is white space between values, and invalid in a string, just as a line feed is.
-    line = value.strip(b" \t\r\n").replace(b"\n", b"\t")
+    line = value.removeprefix(BOM).strip(b" \t\r\n").replace(b"\n", b"\t")
     if not line.startswith(b"{"):
         is_framed = value[:1] == b"\0" and len(value) > 5
         what = "a message that is not a JSON object" + ", but may be Avro or Protobuf of a schema registry" * is_framed
@@ -253,15 +253,15 @@ def _json_line(at: int, value: bytes, faults: Faults) -> bytes:
 def _is_plain_csv(values: JoinedValues, quote: bytes) -> bool:
     """Whether messages without line feeds are one row each."""
     text = values.text
-    if text.startswith(b"\n") or b"\n\n" in text or b"\r" in text:
+    if text[:1].isspace() or any(odd in text for odd in (b"\r", BOM, b"\n\n", b"\n ", b"\n\t")):
         return False
     return not quote or quote not in text or not any(value.count(quote) & 1 for value in values)
 
 
 def _csv_line(at: int, value: bytes, quote: bytes, faults: Faults) -> bytes:
-    line = value.rstrip(b"\r\n")
+    line = value.removeprefix(BOM).rstrip(b"\r\n")
     pieces = line.split(quote) if quote else [line]
-    if not line:
+    if not line.strip(b" \t"):  # which the kernel may pass over as a blank line
         faults.setdefault(at, "an empty message")
     elif len(pieces) % 2 == 0:
         faults.setdefault(at, "a quote that is never closed")

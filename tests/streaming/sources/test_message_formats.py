@@ -2,6 +2,7 @@
 
 import csv
 import io
+import itertools
 import json
 import math
 import random
@@ -64,6 +65,27 @@ def test_good_and_bad_messages_in_any_order(logs, got, state, form, metadata):
         ("source://logs", 7, offset) for offset in bad
     ]
     assert result.counters == {"records_skipped": len(bad), "tombstones_skipped": tombstones}
+
+
+@pytest.mark.parametrize(("arguments", "good", "letters"), [
+    ({"format": "csv", "schema": {"a": str}}, b"x", b' \t",x\r\n#\0'),
+    ({"format": "csv", "schema": {"a": str, "b": str}}, b"x,y", b' \t",x\r\n#\0'),
+    ({"format": "csv", "schema": {"a": str, "b": str}, "delimiter": "\t"}, b"x\ty", b' \t",x\r\n\f'),
+    ({"format": "csv", "schema": {"a": str, "b": str}, "delimiter": " "}, b"x y", b' \t",x\r\n\f'),
+    ({"schema": {"a": str}}, b'{"a":"x"}', b' {}"\\\r\n,\0'),
+])  # fmt: skip
+def test_no_short_message_disturbs_its_neighbours(logs, state, got, arguments, good, letters):
+    odd = [bytes(message) for size in range(4) for message in itertools.product(letters, repeat=size)]
+    logs.batch = 3
+    logs.pending_reads = 0
+    logs.append([value for message in odd for value in (b"\xef\xbb\xbf" * (message == b"") + good, message, good)])
+    loaded = logs.load("0")
+    logs.load = lambda partition: loaded
+    result = got.start(mr.read_source(logs, follow=True, **arguments), state, skip_bad=len(odd)).drain()
+    skipped = [letter["offset"] for letter in letters_in(state)]
+    kept = sorted({*range(3 * len(odd))} - {*skipped})
+    assert result.counters["records_skipped"] == len(skipped) and {offset % 3 for offset in skipped} == {1}
+    assert {row["a"] for offset, row in zip(kept, got.rows, strict=True) if offset % 3 != 1} == {"x"}
 
 
 def test_a_bad_message_ends_the_stream_behind_the_rows_before_it(logs, got, state):
