@@ -40,7 +40,7 @@ a terminal, with examples and notes. The [command-line guide](../guides/cli.md) 
 The page is generated. To change it, edit the parser in `mrcore/cli/` and run `python docs/make_reference.py`.
 """
 SECTIONS = {
-    "Data sources": ("dataflow.readers.sources", "dataflow.readers.frames", "dataflow.readers.listening"),
+    "Data sources": ("dataflow.readers.sources", "dataflow.readers.(frames|listening|messages)"),
     "Datasets and sinks": ("dataflow.dataset", "dataflow.methods.grouped", "dataflow.sink"),
     "Expressions": ("dataflow.(expr.(expressions|horizontal|series|time_)|namespaces)",),
     "Aggregations": ("engine.aggregates",),
@@ -53,6 +53,7 @@ SECTIONS = {
         "(kernels.)?streaming",
         "engine.keyed",
     ),
+    "Connectors": ("connectors",),
     "Service client": ("client",),
     "Testing utilities": ("testing",),
     "Exceptions": ("errors",),
@@ -77,7 +78,10 @@ UNNAMED = {
     "client.handle": ("ServedHandle", "ServedResult"),
 }
 """Classes that users meet in signatures, although ``mr`` has no name for them."""
-INNER = {"ask_to_end", "end_of", "output_name", "plan", "show_steps", "start", "steps", "unresolved"}
+INNER = {
+    "ask_to_end", "end_of", "open_enumerator", "open_partitions", "output_name", "plan", "show_steps", "start", "steps",
+    "unresolved",
+}  # fmt: skip
 """Members that only mrcore calls, beside those whose docstrings say ``(for the engine)``."""
 PARTS = ("Args", "Attributes", "Returns", "Yields", "Raises")
 SHARED_FROM = 3

@@ -1399,14 +1399,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Data appended after the cut is ignored, so this job and the rest of the stream together read each row exactly
         once. Each run locates the files that have been renamed since. Files deleted before the cut are not included.
+        Messages are read from where the stream began, or from behind its last skipped gap; those that had expired at
+        the cut are not included.
 
         Args:
             cut: the source offsets that :meth:`mrcore.streaming.runner.handle.StreamHandle.cut` returned for a stream
-                of the same files.
+                of the same input.
 
         Raises:
-            UsageError: the dataset does not follow files.
-            InputError: the stream had read only part of a compressed file or of a table.
+            UsageError: the dataset does not follow the stream's input.
+            InputError: the stream had read only part of a compressed file or of a table, or messages have expired.
         """
         from mrcore.streaming.planner.up_to_cut import up_to_cut
 
@@ -1620,8 +1622,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def explain(self, executor: Executor | None = None) -> str:
         """Returns the plan of :meth:`collect` as text: the logical plan, the stages, the workers and the budgets.
 
-        It reads no input, only file names and sizes. For another action or a sink, call that with ``run=False``, and
-        then :meth:`mrcore.Sink.explain` on the result.
+        Of files it reads only names and sizes; a source of messages is asked for its offsets and a sample. For another
+        action or a sink, call that with ``run=False``, and then :meth:`mrcore.Sink.explain` on the result.
         """
         is_size = isinstance(self._plan, nodes.Distinct) and self._plan.approx
         return explain_end(nodes.Size(self._plan) if is_size else nodes.Collect(self._plan), executor)

@@ -47,7 +47,8 @@ class JobResult(NamedTuple):
         elements: the output of a job that returns it in memory.
         number: the result of a job that computes one number.
         skipped: the rows and records that ``skip_bad`` skipped, each as a dict of ``file``, ``row`` or ``line``,
-            ``byte``, ``column``, ``reason`` and ``text``; only the first ones if there are very many.
+            ``byte``, ``column``, ``reason`` and ``text``; only the first ones if there are very many. A message has
+            ``source``, ``partition`` and ``offset`` as its position.
     """
 
     outputs: tuple[str, ...]

@@ -55,11 +55,13 @@ class How(NamedTuple):
 NOT, LEFT_OUT = "not", "left out"
 HOSTS = "needs other machines: test_machines.py does it on this one"
 ENGINES = "needs Dask and Ray: tests/distributed/dask_ray/test_dask_and_ray.py has them"
+SERVERS = "needs servers: tests/stores/test_stream_guides.py has them"
 PAGES: dict[str, dict[str, How]] = {
     "README.md": {
         "pip install . &&": How(NOT, "installs: .ci/run runs it"),
         "pip install '.[test]'": How(NOT, "installs, and runs these tests: .ci/run runs it"),
         "import mrcore as mr\\n\\nclicks": How("stream", "counts"),
+        "import mrcore as mr\\n\\norders": How(NOT, SERVERS),
     },
     "docs/getting-started.md": {
         "python3 -m venv": How(NOT, "installs: .ci/run does the same, and test_main runs doctor"),
@@ -111,6 +113,9 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/guides/streams.md": {},
     "docs/guides/pipelines.md": {f"# {name}": How("save", name) for name in ("carts.py", "heartbeats.py")},
     "docs/guides/views.md": {},
+    "docs/guides/connectors.md": {
+        f"# {name}": How("save", name) for name in ("logs.py", "ledger.py", "test_connectors.py")
+    },
     "docs/operations/high-availability.md": {
         "mrcore token new": How(NOT, HOSTS),
         "mrcore coordinator": How(NOT, HOSTS),
@@ -205,7 +210,7 @@ class Reader:
             (commands / name).chmod(0o755)
         self.env = os.environ | {
             "PATH": f"{commands}:{os.environ['PATH']}", "PYTHONPATH": str(Path(mrcore.__file__).parents[1]),
-            "PYTHONDONTWRITEBYTECODE": "1",
+            "PYTHONDONTWRITEBYTECODE": "1", "PYTEST_DEBUG_TEMPROOT": str(folder),
             "XDG_STATE_HOME": str(folder / "state"), "TMPDIR": str(folder / "tmp"),
         }  # fmt: skip
         self._prepare()
@@ -373,7 +378,8 @@ def test_all_pages_with_commands_are_read():
     with_commands = {
         str(page.relative_to(ROOT)) for page in pages if re.search(r"^```(sh|python|sql)$", page.read_text(), re.M)
     }
-    assert with_commands == {*PAGES, "docs/operations/service.md", "docs/guides/stores.md"}  # with tests of their own
+    own_tests = ["operations/service", "operations/stream-failover", "guides/stores", "guides/kafka", "guides/postgres"]
+    assert with_commands == {*PAGES, *[f"docs/{page}.md" for page in own_tests]}
 
 
 INPUTS = {
@@ -389,7 +395,8 @@ def test_the_commands_at_the_head_of_each_example(tmp_path):
     for name, text in INPUTS.items():
         (reader.here / name).write_text(text)
     (reader.here / "logs" / "x.log").write_text("it timed out\nfine\n")
-    for example in sorted(set(EXAMPLES.glob("*.py")) - {EXAMPLES / "score_onnx.py"}):  # which has a test of its own
+    with_own_tests = {EXAMPLES / "score_onnx.py", EXAMPLES / "kafka_on_ray.py"}
+    for example in sorted(set(EXAMPLES.glob("*.py")) - with_own_tests):
         shutil.copy(example, reader.here)
         lines = re.findall(r"^    ((?:mrcore run|python) .*)$", example.read_text(), re.MULTILINE)
         assert lines, example
