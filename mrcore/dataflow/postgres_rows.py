@@ -9,15 +9,18 @@ from mrcore.connectors.postgres.column_types import RowColumn
 from mrcore.connectors.postgres.sink import PostgresSink
 from mrcore.connectors.postgres.statements import RowLayout
 from mrcore.connectors.postgres.tables import TableName
+from mrcore.engine.column_names import BOUNDS
 from mrcore.errors import UsageError
 from mrcore.formats.json.json_text import row_text
-from mrcore.formats.row_form import logical_column
-from mrcore.plan.properties import columns_of, schema_of
+from mrcore.formats.row_form import JsonLines, logical_column
+from mrcore.notes import note
+from mrcore.plan.nodes import Apply, Table
+from mrcore.plan.properties import columns_of, has_all_columns, schema_of
 from mrcore.plan.schemas import DAYS, NO_COLUMNS, SECONDS, TIMEDELTA
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
     from mrcore.dataflow.dataset import Dataset
     from mrcore.formats.row_form import Column
@@ -43,6 +46,9 @@ def postgres_sink(
         from mrcore.dataflow.expr.selection import no_columns
 
         raise no_columns("write_postgres", rows._plan)
+    if not rows._plan.is_bounded:
+        _check_stream(rows._plan, columns)
+    _note_overwritten_groups(rows._plan, columns, names)
     schema = schema_of(rows._plan) or NO_COLUMNS
     typed = tuple([_row_column(logical_column(column), schema.logical_type(column.name)) for column in columns])
     sink = PostgresSink(
@@ -57,6 +63,29 @@ def postgres_sink(
         if one.type == "json" and not _is_nested(column)
     }
     return sink, rows._select((), encoders, keeps=True)._plan if encoders else rows._plan
+
+
+def _check_stream(plan: Node, columns: Sequence[Column]) -> None:
+    """Refuses whole rows of JSON with inferred columns, which would be others at the next start."""
+    from mrcore.streaming.planner.stream_code import unknown_columns
+
+    while len(plan.inputs) == 1 and not has_all_columns(plan) and not isinstance(plan, Apply):
+        plan = plan.inputs[0]
+    if isinstance(plan, Table) and isinstance(plan.form, JsonLines) and not plan.form.is_closed:
+        raise unknown_columns(columns)
+
+
+def _note_overwritten_groups(plan: Node, columns: Sequence[Column], key: Sequence[str]) -> None:
+    """Tells of a key that several groups share. It is not refused, because the key may determine the other columns."""
+    from mrcore.streaming.planner.view_forms import key_of
+
+    grouped = key_of(plan) if key else ()
+    missing = [one.name for one in columns if one.name in grouped and one.name not in (*key, *BOUNDS)]
+    if missing:
+        note(
+            f"key= lacks {', '.join(map(repr, missing))} of group_by(): groups with the same key overwrite each other "
+            "in the table. To keep them all, add these columns to key="
+        )
 
 
 def _row_column(column: Column, logical: LogicalType) -> RowColumn:

@@ -169,6 +169,8 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
     if unknown := set(options) - set(RunOptions.__annotations__):
         from mrcore.dataflow.diagnostics.guesses import unknown_argument
 
+        if "state" in unknown and not _is_class(job):
+            raise UsageError("state= is only for streams: read with follow=True, or remove state=")
         raise unknown_argument(submit, min(unknown), RunOptions.__annotations__)
     planned = _planned(job, inputs, output, options)
     return start(planned, lambda results: results[0] if _is_class(job) else results)

@@ -57,16 +57,17 @@ class StreamOptions(TypedDict, total=False):
         compact: merge the files of old epochs into files of up to this size, such as ``"256MiB"``. By default each
             epoch keeps its own. Only mrcore's readers see each row once at any moment.
         on_gap: what happens when input was deleted before it was read: with ``fail`` the stream ends, and the error
-            names the file; with ``skip`` it continues, and ``files_lost`` counts it.
+            names the file or the offsets; with ``skip`` it continues, and ``files_lost`` or ``gaps_skipped`` counts it.
         upgrade: resume although stateless transformations, functions or ``disorder`` changed, or inputs were removed.
             Positions, open windows and the output stay. A change that the state cannot survive is still refused.
             The state of an operator is found by its ``name=``, and the tables of joins are read again.
         drop_state: upgrade, and discard the state of the operators with these names, which then begin empty. A restart
             with the same option does not discard it again.
         skip_bad: how many bad rows may be skipped: a total since the stream started, or a rate such as ``"1%"`` of the
-            last rows of each file. A row is bad if it cannot be parsed, or if an expression or a function fails on it.
+            last rows of each file or partition. A row is bad if it cannot be parsed, or if an expression or a function
+            fails on it.
         skipped: the dead-letter file, to which each such row is appended once; by default ``skipped.jsonl`` in the
-            state.
+            state. A state in a store takes no other place, and has an object for each epoch in ``skipped/``.
         olddir: a folder into which the logs are rotated, if it is not near them: logrotate's directive of that name.
         standby: wait while another process holds the state, and take over when it stops or dies. With a state in a
             store, a crash is noticed within six seconds, and a process that has lost the state waits again. A

@@ -325,6 +325,12 @@ def checked_messages(reader: SourceReader, found: Any, offset: int) -> Messages:
     got = type(found).__name__
     if isinstance(found, Messages):
         is_in_range = not found.offsets or offset <= found.offsets[0] <= found.offsets[-1] < found.next_offset
+        first = found.values[0] if isinstance(found.values, list | tuple) and found.values else None
+        if not isinstance(first, bytes | bytearray | memoryview | None):
+            raise UsageError(
+                f"{type(reader).__name__}.read() returned a value of type {type(first).__name__}: return bytes, such "
+                "as json.dumps(row).encode()"
+            )
         if is_in_range and len(found.values) == len(found.offsets) and found.next_offset >= offset:
             return found
         got = f"{len(found.values)} values, the offsets {found.offsets[:3]!r}... and next_offset={found.next_offset}"

@@ -71,6 +71,11 @@ class StoredCursor:
         found = self._session.run(statement, self._stream_id).fetchone() if self._has_table() else None
         return None if found is None else SinkCursor(*found)
 
+    def other_streams(self, target: str) -> list[str]:
+        """Returns the IDs of the other streams that have written to a table."""
+        statement = f"select stream from {self._escaped} where target = %s and stream <> %s and epoch > 0 order by 1"
+        return [stream for (stream,) in self._session.run(statement, target, self._stream_id).fetchall()]
+
     def move(self, previous: int, cursor: SinkCursor, target: str) -> None:
         """Stores a cursor if the stored one is at ``previous``. A test for "lower" would accept a restored database.
 

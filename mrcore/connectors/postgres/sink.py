@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from mrcore.connectors.postgres.column_types import RowColumn
 from mrcore.connectors.postgres.copy_text import quote_end_markers, replace_invalid_text
-from mrcore.connectors.postgres.cursors import StoredCursor, lock_creation, lock_stream
+from mrcore.connectors.postgres.cursors import CURSORS, StoredCursor, lock_creation, lock_stream
 from mrcore.connectors.postgres.session import Session
 from mrcore.connectors.postgres.statements import REPLACES, RowLayout, create_table, statements_for
 from mrcore.connectors.postgres.tables import check_name, listed, read_table
 from mrcore.connectors.sinks import SinkContext, SinkCursor, StreamSink
 from mrcore.engine.column_names import BOUNDS
 from mrcore.errors import UsageError, did_you_mean, shown
+from mrcore.notes import note
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -45,7 +46,8 @@ class PostgresSink(StreamSink):
             check_name(name, "column")
         for name in layout.key:
             if name not in names:
-                raise UsageError(f"write_postgres() has no column {name!r}{did_you_mean(name, names, 'correct key=')}")
+                remedy = did_you_mean(name, names, f"choose key= among {shown(', '.join(names))}")
+                raise UsageError(f"write_postgres() has no column {name!r}{remedy}")
             if layout.key.count(name) > 1:
                 raise UsageError(f"key= has the column {name!r} twice: remove one")
         self.name = f"PostgreSQL table {table}" + (f" of {shown(address.database)}" if address.database else "")
@@ -92,11 +94,20 @@ class PostgresSink(StreamSink):
         with session.transaction(commits=not self._context.is_batch):
             lock_stream(session, stream_id, self._context.check_held)
             found = self._prepare(session)
+            if found is None and not self._context.is_batch and not self._layout.key:
+                self._note_other_streams()
             session.run("savepoint trial")
             self._cursor.move(found.epoch if found else 0, found or SinkCursor(0, ""), self._table.table)
             self._write(session, (), 0)
             session.run("rollback to savepoint trial")
         return found
+
+    def _note_other_streams(self) -> None:
+        if others := self._cursor.other_streams(self._table.table):
+            note(
+                f"{self._place} has rows of another stream ({shown(others[0])} in {CURSORS}), and this one begins "
+                "anew: if it replaces that one, rows that both read are appended twice"
+            )
 
     def _prepare(self, session: Session) -> SinkCursor | None:
         """Finds or creates the tables, makes the statements, and returns the cursor."""

@@ -69,6 +69,9 @@ _DATASET = {
     "clone copy rechunk rdd": "a dataset never changes, so leave it out",
     "corr": "write agg(r=mr.corr('a', 'b'))",
     "plot hist": "write to_pandas().NAME",
+    "with_watermark": "write with_time('ts', disorder='5s')",
+    "tumbling_window": "write with_time('ts').window(mr.Tumbling('1m'))",
+    "to_topic": "write write_kafka(brokers, topic, state='DIR')",
     "interpolate transpose T to_dummies upsample": _NONE,
     "*": "a column is mr.col('name'); help(mr.Dataset) lists the methods",
 }
@@ -230,6 +233,13 @@ ARGUMENTS = {
     "write_text.partition_by": "lines have no columns: make rows with named(), and use write_csv() or write_jsonl()",
     "run.partition_by submit.partition_by": "pass it to a write method of rows, such as write_csv()",
     "write_parquet.compression write_ipc.compression": "mrcore chooses the codec: leave it out",
+    "write_postgres.mode write_postgres.overwrite write_postgres.if_exists": (
+        "rows are appended, or upserted with key=; create=True makes a missing table"
+    ),
+    "write_kafka.mode write_kafka.overwrite": "messages are appended: leave it out",
+    "checkpointLocation checkpoint_location": "write state=",
+    "read_kafka.startingOffsets read_kafka.auto_offset_reset": "write start='earliest' or 'latest'",
+    "read_kafka.group_id read_kafka.consumer_group": "a stream keeps its offsets in state=; group= is for lag monitors",
     "mode": "write overwrite=True to replace the output",
 }
 """The remedies for keywords, of any function or of one."""

@@ -172,7 +172,8 @@ def _fitted(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], Mes
         return values, MessageForm("text", (), "value")
     for name in form.key:
         if names and name not in names:
-            raise UsageError(f"write_kafka() has no column {name!r}{did_you_mean(name, names, 'correct key=')}")
+            remedy = did_you_mean(name, names, f"choose key= among {', '.join(names)}")
+            raise UsageError(f"write_kafka() has no column {name!r}{remedy}")
     if names and form.format == "text":
         values_in = names if len(names) == 1 else [name for name in names if name not in form.key]
         if len(values_in) != 1:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime
 from typing import Any
 
-from mrcore.dataflow.arguments import function_of, whole_number
+from mrcore.dataflow.arguments import explains_calls, function_of, whole_number
 from mrcore.errors import UsageError, did_you_mean
 
 TYPE_CHECKING = False
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 FORMATS = ("jsonl", "csv", "text", "avro")
 
 
+@explains_calls()
 def read_kafka(
     brokers: str | Sequence[str], topic: str | Sequence[str], *, format: str = "jsonl",  # noqa: A002  as users call it
     schema: Schema | None = None, types: Mapping[str, str | type] | None = None, follow: bool = False,
@@ -105,6 +106,7 @@ def _start_of(start: object) -> str | int:
     return max(0, -(-round(1e6 * moment.timestamp()) // 1000))
 
 
+@explains_calls()
 def read_source(
     source: StreamSource, *, format: str = "jsonl", schema: Schema | None = None,  # noqa: A002  as users call it
     types: Mapping[str, str | type] | None = None, follow: bool = False, metadata: bool | str = False,

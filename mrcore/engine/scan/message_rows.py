@@ -6,6 +6,7 @@ be no line, or several, is found before that, so that the n-th row of a text is 
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import json
 import math
@@ -34,6 +35,8 @@ if TYPE_CHECKING:
 
 SHOWN_BYTES = 80
 TOMBSTONES = Kind("tombstones_skipped", "messages without a value (tombstones) are skipped")
+UNSEEN_KEYS = Kind("", "columns that the first messages lack are null", "check their names and case in schema=")
+KEYS_SAMPLE = 20
 _HTTP_CLIENTS = ("httpx", "httpcore", "requests", "urllib3")
 _encode_lines = msgspec.json.Encoder().encode_lines
 
@@ -77,6 +80,8 @@ def error_of(letter: SkippedRow) -> BadRecordError:
     place = f"{shown(letter.path)}, offset {letter.at}" + f", column {letter.column}" * bool(letter.column)
     excerpt = shown(letter.text[:SHOWN_BYTES]) + "..." * (len(letter.text) > SHOWN_BYTES)
     remedy = "check the reader's format and the types of its columns"
+    if letter.column:
+        remedy = f"change its type with types={{{letter.column!r}: ...}} or schema=, in a stream with upgrade=True"
     return BadRecordError(": ".join(filter(None, [letter.reason, place, excerpt, remedy])))
 
 
@@ -111,6 +116,9 @@ class MessageRows:
             self._files = JsonRows(source, memory)
             self._reader = self._files.open_text(b"a message")
         self.columns = self._files.columns
+        added = [name for name, _ in message_format.metadata]
+        stated = [column for column in source.columns if len(column.path) == 1 and not column.guessed]
+        self._unseen_keys = [one.name for one in stated if one.name not in added and isinstance(self._files, JsonRows)]
         self.size = 0
         """Bytes of the text of the last messages."""
 
@@ -124,6 +132,8 @@ class MessageRows:
         """
         faults: Faults = {}
         lines, text = self._lines(values, faults)
+        if self._unseen_keys:
+            self._look_for_keys(partition, lines)
         if self._format.metadata:
             lines = self._with_metadata(lines, metadata, faults)
             text = None
@@ -136,6 +146,21 @@ class MessageRows:
             if faults.get(stop):
                 yield Fault(stop, "", faults[stop])
             start = stop + 1
+
+    def _look_for_keys(self, partition: str, lines: Sequence[bytes]) -> None:
+        """Tells of stated columns that the first messages lack, if that looks like a mistake in the schema."""
+        keys: dict[str, None] = {}
+        for line in lines[:KEYS_SAMPLE]:
+            with contextlib.suppress(ValueError, RecursionError):
+                keys |= dict.fromkeys(json.loads(line))
+        if not keys:
+            return
+        folded = [key.casefold() for key in keys]
+        missing = [name for name in self._unseen_keys if name not in keys]
+        is_unrelated = len(missing) == len(self._unseen_keys) > 1
+        self._unseen_keys = []
+        if doubted := [name for name in missing if is_unrelated or name.casefold() in folded]:
+            report(UNSEEN_KEYS, 0, f"{', '.join(doubted)} in {partition}, which has {', '.join(list(keys)[:20])}")
 
     def _parse(
         self, partition: str, text: bytes, lines: Sequence[bytes], at: int, stop: int

@@ -43,6 +43,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.listen.listener import Listener
     from mrcore.connectors.messages.message_input import MessageInput
     from mrcore.engine.row_spec import Clock
+    from mrcore.formats.row_form import Column
     from mrcore.streaming.planner.graph_builder import Flow
     from mrcore.streaming.planner.planned_sources import NumberOf
     from mrcore.streaming.worker.partition_time import StreamClock
@@ -218,17 +219,22 @@ def _has_known_keys(rows: Node) -> bool:
     )
 
 
+def unknown_columns(sampled: Sequence[Column]) -> UsageError:
+    """Returns the error for a sink that needs all columns, given those that were inferred."""
+    known = ", ".join([repr(column.name) for column in sampled[:20]])
+    return UsageError(
+        "the stream has columns that are unknown or hold objects: choose columns with select()"
+        + f", as in select({known}), or state schema=. Later rows may have keys that were not sampled" * bool(known)
+    )
+
+
 def _with_columns(end: Write, rows: Node, base: Node) -> Write:
     """Returns an end that names its columns if they are known. Behind a join, rows of JSON have no other keys."""
     columns = end.columns or columns_of(end.input) or ()
     if any(not column.name for column in columns):
         raise UsageError("the stream has a column without a name: name it, as with rename({'': 'id'}), or drop('')")
     if not base.inputs and not (can_be_left(columns) and _has_known_keys(rows)):
-        known = ", ".join([repr(column.name) for column in columns[:20]]) if can_be_left(columns) else ""
-        raise UsageError(
-            "the stream has columns that are unknown or hold objects: choose columns with select()"
-            + f", as in select({known}), or state schema=. Later rows may have keys that were not sampled" * bool(known)
-        )
+        raise unknown_columns(() if _has_known_keys(rows) else columns)
     is_changed = any(isinstance(step, nodes.Apply) for step in steps_above(rows)[0])
     return end if is_changed else replace(end, columns=columns)
 

@@ -98,6 +98,7 @@ class StreamResult(NamedTuple):
         outputs: the directories of its output.
         counters: totals over all runs: ``rows_late``, ``rows_untimed``, ``rows_future``, ``rows_repeated``,
             ``records_skipped``, and how often input disappeared before it was read: ``files_lost``.
+            For messages: ``gaps_skipped`` and ``tombstones_skipped``.
             For ``listen()``, in this run: ``lines_refused``, ``lines_cut_off``, ``connections_refused``.
             Also in this run: ``workers_lost`` (workers that died), ``files_emptied`` (files truncated or replaced).
         epochs, rows: how many it published in this run; the rows are those of its first sink.

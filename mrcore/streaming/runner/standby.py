@@ -111,6 +111,8 @@ def _take_turn(plan: StreamPlan, holder: Holder, began: Began) -> StreamResult:
         if plan.settings.standby and holder.journal.contents.is_finished:
             records = checked_state(holder.url, holder.journal.contents)[1]
             return _without_run(plan, dict(records[-1].counters), is_drained=True)
+        if holder.journal.contents.is_finished:
+            raise UsageError(f"the stream was drained and cannot restart: {shown(holder.url)}: use a new state")
         fill_cache(holder)
         cached = _planned_for(plan, holder.cache)._replace(
             state=holder.cache, url=holder.url, open_state=functools.partial(StoreFolder, holder)

@@ -61,7 +61,11 @@ def check_start(plan: StreamPlan, found: Identity, wanted: Identity) -> tuple[di
             )
     gone = [shown(match.inputs[number].path) for match in matches.values() for number in match.removed]
     if not plan.settings.upgrade and (changed or gone):
-        what = f"its transformations: {changed}" if changed else f"its inputs: {', '.join(gone)} -> nothing"
+        added = [
+            shown(one.path) for number, match in matches.items() for one in match.inputs[len(found.places[number]) :]
+        ]
+        inputs = f"its inputs: {', '.join(gone)} -> {', '.join(added) or 'nothing'}"
+        what = f"its transformations: {changed}" if changed else inputs
         raise _refusal(plan, what, f"revert the change, {_ANEW}, or keep offsets, state and output with upgrade=True")
     return matches, dropped
 

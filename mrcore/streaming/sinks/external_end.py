@@ -6,6 +6,7 @@
     STATE/destination-0          that ID, from the first start on
     STATE/done-0                 see mrcore/streaming/sinks/noted_epoch.py; it counts only without a cursor
     STATE/resume-0               written by the user: the last epoch that a sink has whose cursor has expired
+    STATE/finished-0             empty; the stream was drained, and the sink has all rows
 """
 
 from __future__ import annotations
@@ -95,6 +96,8 @@ class ExternalSink(NotedSink):
         self._place = place
         self._kind = end.sink.cursor_kind
         super().__init__(place, self._commit, is_synced=self._kind == "expiring")
+        self._finished_path = os.path.join(place.state, b"finished-%d" % place.number)
+        self.is_finished = os.path.exists(self._finished_path) if end.is_external else None
         self._outages = outages = place.outages or Outages()
         kept = self._read_kept()
         self._checkpointed = kept.cursor
@@ -297,6 +300,11 @@ class ExternalSink(NotedSink):
                 except msgspec.MsgspecError as error:
                     raise CorruptionError(f"invalid sink cursor: {shown(path)}: restore it, or {_ANEW}") from error
         return _Kept()
+
+    def finish(self) -> None:
+        """Notes that a later start has nothing to write, so that it is refused instead of seeming to succeed."""
+        if self.is_finished is not None:
+            replace_file(self._finished_path, b"")
 
     def leave(self) -> None:
         """Closes the sink, and removes what was not published."""

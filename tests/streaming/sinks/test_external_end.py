@@ -348,6 +348,7 @@ def test_a_kill_at_each_call_repeats_and_loses_nothing(tmp_path, kind):
         assert status == -signal.SIGKILL
         if not (folder / "in" / "00000005.csv").exists():
             add_input(folder, range(5, 10))
-        start(folder, SqliteSink(folder / "db", cursor_kind=kind)).drain()
+        if not list(folder.glob("*/finished-0")):  # else it was killed while it closed the sink
+            start(folder, SqliteSink(folder / "db", cursor_kind=kind)).drain()
         assert stored_ids(folder / "db") == list(range(10)), call
     assert call >= 14

@@ -279,7 +279,7 @@ def test_another_source_needs_an_upgrade(logs, got, state, tmp_path):
     other = LogSource(tmp_path / "others")
     other.name = "others"
     other.append(rows(5, 7))
-    with pytest.raises(mr.UsageError, match="its inputs: source://logs -> nothing"):
+    with pytest.raises(mr.UsageError, match="its inputs: source://logs -> source://others"):
         got.start(numbers(other), state).drain()
     got.start(numbers(other), state, upgrade=True).drain()
     assert got.column("n") == list(range(7))
@@ -288,6 +288,7 @@ def test_another_source_needs_an_upgrade(logs, got, state, tmp_path):
 @pytest.mark.parametrize(("answer", "complaint"), [
     (None, "returned NoneType"),
     (mr.Messages([b"{}"], [5], 5), r"returned 1 values, the offsets \[5\]"),
+    (mr.Messages([{}], [0], 1), "a value of type dict: return bytes"),
     (KeyError("x"), r"KeyError: 'x': in LogReader.read\(\)"),
 ])  # fmt: skip
 def test_a_reader_that_breaks_its_contract_is_named(logs, got, state, answer, complaint, monkeypatch):
