@@ -11,7 +11,7 @@ STATUSES = {
     "MrcoreError": 1, "UsageError": 2, "InputError": 3, "BadRecordError": 3, "OutputExistsError": 4, "BudgetError": 5,
     "DiskFullError": 5, "UserCodeError": 1, "SerializationError": 1, "CorruptionError": 1, "WorkerLostError": 1,
     "JobCancelledError": 6, "ProtocolError": 1, "AuthenticationError": 7, "StoreUnavailableError": 1,
-    "InputUnavailableError": 3, "OutputUnavailableError": 4,
+    "InputUnavailableError": 3, "OutputUnavailableError": 4, "Unavailable": 1,
 }  # fmt: skip
 
 

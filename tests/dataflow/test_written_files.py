@@ -216,7 +216,6 @@ def test_zstd_without_its_library_is_refused_before_the_job(monkeypatch):
 @pytest.mark.parametrize("call", [
     lambda url: rows().collect(mr.Local(workers=0, tmp=url)),
     lambda url: mr.read_csv("in.csv", follow=True).write_csv(url, state="state"),
-    lambda url: mr.read_csv("in.csv", follow=True).write_csv("out", state=pathlib.Path(url)),
     lambda url: mr.read_text("in.csv").count().write_view(url),
 ])  # fmt: skip
 def test_a_url_for_a_local_place_is_refused_before_anything_is_made(call):

@@ -361,7 +361,8 @@ def sftp() -> Iterator[Sftp]:
         yield Sftp(launcher.port, launcher.data / BUCKET)
 
 
-SERVERS = {start.__name__: start for start in (minio, azurite, hdfs, rclone_s3, sftp, kafka, postgres)}
+STORES = {start.__name__: start for start in (minio, azurite, hdfs, rclone_s3, sftp)}
+SERVERS = STORES | {"kafka": kafka, "postgres": postgres}
 
 
 def main() -> None:

@@ -312,7 +312,9 @@ def test_a_batch_job_repeats_only_what_was_not_acknowledged(numbers, kafka, monk
         config = {"retries": 1, "enable.idempotence": False, "linger.ms": 60_000}
         mr.read_jsonl(numbers.input).write_kafka(kafka.proxied_brokers, topic, encode=json.dumps, config=config)
         assert proxy.counts[INIT_PRODUCER_ID] == 0
-    assert [row["n"] for row in kafka.rows(topic)] == list(range(1024))
+    found = [row["n"] for row in kafka.rows(topic)]
+    assert sorted(set(found)) == list(range(1024))
+    assert len(found) < 1024 + 2 * 256  # a part that the producer has sent in several requests may repeat some rows
 
 
 def test_small_messages_fit_a_topic_with_a_small_limit(numbers, kafka):

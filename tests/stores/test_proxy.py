@@ -230,7 +230,7 @@ def test_signatures_hold_through_the_proxy(minio, proxy):
     assert [request.status for request in proxy.requests] == [200, 200]
 
 
-@pytest.mark.parametrize("server", servers.SERVERS, indirect=True)
+@pytest.mark.parametrize("server", servers.STORES, indirect=True)
 def test_the_helpers_of_a_server(server):
     objects = {"d/e/empty": b"", "d/large": BODY, **{f"odd {sign}": sign.encode() for sign in ("%2F", *"+#?*é")}}
     for key, data in objects.items():

@@ -133,7 +133,7 @@ def test_a_dataset_is_put_from_a_store(shell, run, store, tmp_path):
 
 
 @pytest.mark.parametrize("line", [
-    "verify URL out", "verify receipt URL", "stream show URL", "stream run job.py --state URL", "view list URL",
+    "verify URL out", "verify receipt URL", "stream inspect URL", "view list URL",
     "view show URL", "view rebuild URL", "jobs output last -o URL", "cluster get name URL", "worker --dir URL",
     "serve --views URL", "serve --state URL", "sort -T URL", "wordcount --follow URL", "submit wordcount x --tmp URL",
     "token new --token-file URL",

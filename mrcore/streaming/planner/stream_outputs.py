@@ -43,7 +43,7 @@ def sharing_groups(ends: Sequence[Write], stored: Program | None) -> list[list[W
     """
 
     def rows_and_form(end: Write) -> tuple[object, str]:
-        has_json = any(column.type == "json" for column in end.columns)
+        has_json = any(column.type == "json" and not column.arrow for column in end.columns)  # else its type is known
         return end.input.digest, end.format if has_json and end.format in ("jsonl", "elements") else ""
 
     by_rows = [list(group) for _, group in itertools.groupby(ends, lambda end: end.input.digest)]
