@@ -206,8 +206,10 @@ def test_messages_that_arrive_during_a_job_are_in_none_of_its_scans(logs):
 
 
 def test_a_task_that_is_repeated_reads_the_same_messages(logs):
+    later = rows(400, 410)
+
     def die():
-        logs.append(rows(400, 410))
+        logs.append(later)
         os.kill(os.getpid(), 9)
 
     logs.append(rows(400))
