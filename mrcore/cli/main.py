@@ -130,7 +130,8 @@ def _get_ready(arguments: argparse.Namespace) -> None:
     from mrcore.importing import install_finder
 
     install_finder()  # which loads the modules of the job faster
-    if arguments.requests.is_installed and "paths" in arguments and "job_arguments" not in arguments:
+    is_native = "paths" in arguments and "job_arguments" not in arguments
+    if arguments.requests.is_installed and is_native and getattr(arguments, "needs_msgspec", True):
         _load_msgspec()
     if getattr(arguments, "executor", "") == "cluster":
         from mrcore.cli.arguments.options import place_of

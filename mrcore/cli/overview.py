@@ -11,13 +11,15 @@ COMMANDS = {
         "distinct": "count distinct words or lines",
         "index": "build an inverted index",
         "sort": "sort lines, like GNU sort",
+        "grep": "print the lines that match, like GNU grep",
     },
     "tables": {
         "head": "print the first rows",
         "schema": "print columns and types",
+        "describe": "print statistics of each column",
         "aggregate": "group rows and compute aggregates",
         "join": "join two tables on a key",
-        "convert": "convert between file formats",
+        "convert": "filter, sort and sample rows, or change their format",
     },
     "corpora": {
         "extract": "make documents of WET, WARC or whole files",
@@ -35,6 +37,7 @@ COMMANDS = {
     },
     "jobs": {
         "run": "run a batch job written in Python",
+        "streaming": "run a Hadoop Streaming job",
         "jobs": "list, inspect and cancel jobs",
         "bench": "benchmark a job on your own data",
         "trace": "export a job's timeline, spans or log",

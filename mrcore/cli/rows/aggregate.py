@@ -8,6 +8,7 @@ from mrcore.cli.arguments.options import add_common, add_verb
 from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
 from mrcore.cli.arguments.server_options import add_server_output
 from mrcore.cli.parser import Commands
+from mrcore.cli.rows.row_steps import CONDITIONS_HELP, add_where, field_names, filtered, name_and_direction, split_names
 from mrcore.errors import UsageError, did_you_mean
 
 TYPE_CHECKING = False
@@ -22,7 +23,7 @@ mrcore aggregate --by country,year --agg best=max:amount -o out/ sales/
 mrcore aggregate --where 'year > 2024' --by country --agg count --top 3 sales/
 mrcore aggregate --by page --agg median:ms,p95=quantile:ms:0.95 visits.csv
 """
-_RESULTS = """\
+_RESULTS = f"""\
 aggregates (write NAME=AGGREGATE to name the result column):
   count, count:COLUMN          number of rows; number of non-null values
   sum:COLUMN, mean:COLUMN      computed exactly, then rounded once
@@ -39,12 +40,7 @@ aggregates (write NAME=AGGREGATE to name the result column):
   top:COLUMN:20                the 20 largest values, as a JSON list
   collect:COLUMN               all values, in input order
 
-conditions (--where), as in SQL:
-  amount > 9 and (country = 'DE' or not paid)    also == != <> < <= >=
-  country in ('DE', 'FR'), year between 2020 and 2025, note is not null
-  name like 'A%', "unit price" * 2 > 9, day >= '2026-01-31'
-  functions: abs length lower upper date year month day hour minute
-"""
+{CONDITIONS_HELP}"""
 _NO_NUMBERS = ("string", "bool", "date", "timestamp", "binary")
 
 
@@ -62,9 +58,7 @@ def add_parser(verbs: Commands) -> None:
     what.add_argument(
         "--agg", action="append", default=[], metavar="AGGREGATE", help="such as count,sum:amount; repeatable"
     )
-    what.add_argument(
-        "--where", action="append", default=[], metavar="CONDITION", help="use only rows that meet it; repeatable"
-    )
+    add_where(what)
     what.add_argument(
         "--sort", action="append", default=[], metavar="COLUMN[:desc]",
         help="sort by these result columns, such as count:desc,country",
@@ -96,14 +90,10 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         twice = next(name for name in names if names.count(name) > 1)
         raise UsageError(f"duplicate result name {twice!r}: rename one, as in NAME=sum:COLUMN")
     rows = Dataset[object](rows_of(arguments, arguments.where))
-    columns = [column.name for column in fields_of(rows.plan) or ()]
-    by = _split(arguments.by, columns)
+    by = split_names(arguments.by, field_names(rows))
     if twice := next((name for name in by if by.count(name) > 1), ""):
         raise UsageError(f"--by has the column {twice!r} twice: name it once")
-    for text in arguments.where:
-        from mrcore.cli.rows.condition import parse_condition
-
-        rows = rows.where(parse_condition(text, columns, rows.where))
+    rows = filtered(rows, arguments.where)
     try:
         groups = rows.group_by(*by).agg(**results) if by else rows.agg(**results)
     except UsageError:
@@ -120,24 +110,12 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     return run_native(groups.plan, arguments, closed)
 
 
-def _split(given: list[str], columns: list[str]) -> list[str]:
-    """Returns the names in the values of an option, which commas separate unless a whole value names a column."""
-    parts = [part for text in given for part in ([text] if text in columns else text.split(","))]
-    return [part if part in columns else part.strip() for part in parts]
-
-
 def _order_of(arguments: argparse.Namespace, by: list[str], results: list[str]) -> dict[str, bool]:
     """Returns the sort key of the result: whether each column descends."""
     columns, order = [*by, *results], dict[str, bool]()
     has_top = arguments.top is not None
-    for text in _split(arguments.sort, columns) or results[:has_top]:
-        name, direction = text, ""
-        if text not in columns:
-            stem, _, last = text.replace(":", " ").rpartition(" ")
-            if last.lower() in ("asc", "desc"):
-                name, direction = text[: len(stem)].strip(), last.lower()
-            elif text.startswith("-"):
-                name, direction = text[1:], "desc"
+    for text in split_names(arguments.sort, columns) or results[:has_top]:
+        name, direction = name_and_direction(text, columns)
         if name not in columns and name.replace(":", "_") in results:  # as --agg has it
             name = name.replace(":", "_")
         if name not in columns:

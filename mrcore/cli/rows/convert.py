@@ -9,23 +9,37 @@ from mrcore.cli.arguments.options import add_common, add_verb
 from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
 from mrcore.cli.arguments.server_options import add_server_output
 from mrcore.cli.parser import Commands
+from mrcore.cli.rows.row_steps import STEPS_HELP, add_row_steps, check_row_steps, with_row_steps
 from mrcore.cli.text.follow import add_follow, check_follows, run_stream
 from mrcore.errors import InputError, shown
 
 _EXAMPLES = """\
 mrcore convert -o sales.parquet sales.csv
 mrcore convert events.jsonl.gz > events.csv
+mrcore convert --where 'amount > 9' --select country,amount sales.csv
+mrcore convert --unique --sort year,amount:desc -o sorted.csv sales.csv
+mrcore convert --sample 1000 --seed 7 -o sample.jsonl events.jsonl.gz
 mrcore convert --to parquet -o by-country/ --partition-by country sales.csv
 mrcore convert --follow --state copy.state kafka://localhost:9092/clicks \\
   -o postgresql://app@localhost/shop --table clicks --create
+"""
+_NOTES = f"""\
+{STEPS_HELP}
+With --follow, only --where and --select apply. With --sort, -o DIR gets one part, unless -R asks for several, each of
+which is sorted on its own.
 """
 
 
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
-    about = "Convert rows to CSV, TSV, JSON Lines, Parquet or Arrow, in input order. Each CSV file gets a header line."
-    parser = add_verb(verbs, "convert [options] [PATH ...]", "convert between file formats", _EXAMPLES, about=about)
+    about = (
+        "Convert rows to CSV, TSV, JSON Lines, Parquet or Arrow, in input order, and optionally filter, sort or sample "
+        "them. Each CSV file gets a header line."
+    )
+    summary = "filter, sort and sample rows, or change their format"
+    parser = add_verb(verbs, "convert [options] [PATH ...]", summary, _EXAMPLES, _NOTES, about=about)
     parser.set_defaults(run=run)
+    add_row_steps(parser)
     add_rows(parser)
     add_folders(parser)
     add_common(parser)
@@ -38,7 +52,9 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     import shlex
 
     from mrcore.cli.jobs.graph_run import run_native
+    from mrcore.dataflow.dataset import Dataset
 
+    check_row_steps(arguments)
     if check_follows(arguments):
         from mrcore.cli.rows.convert_follow import check_copy, copy_sink
 
@@ -48,7 +64,10 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if inputs and arguments.output is None and _is_new_name(last) and not _is_new_name(inputs[0]):
         command = shlex.join(["mrcore", "convert", "-o", last, *inputs[:3]]) + " ..." * (len(inputs) > 3)
         raise InputError(f"no such input: {shown(last)}: name the output with -o, as in: {command}")
-    return run_native(rows_of(arguments), arguments, closed)
+    rows = with_row_steps(Dataset[object](rows_of(arguments, arguments.where)), arguments)
+    if arguments.sort and arguments.reducers is None:
+        arguments.reducers = 1  # each part is sorted on its own
+    return run_native(rows.plan, arguments, closed)
 
 
 def _is_new_name(path: str) -> bool:

@@ -6,6 +6,7 @@ import argparse
 
 from mrcore.cli.arguments.server_options import names_server
 from mrcore.cli.printing.output import check_open
+from mrcore.cli.rows.row_steps import filtered, needs_all_rows, selected
 from mrcore.errors import UsageError
 from mrcore.notes import note
 
@@ -21,6 +22,8 @@ def check_copy(arguments: argparse.Namespace) -> None:
     if not names_server(*arguments.paths):
         remedy = "name one as kafka://HOST:PORT/TOPIC; to follow files, use 'mrcore stream run'"
         raise UsageError(f"convert --follow reads only topics: {remedy}")
+    if flag := needs_all_rows(arguments):
+        raise UsageError(f"{flag} cannot be used with --follow, whose input has no end: remove one of them")
     if arguments.partition_by:
         raise UsageError("--partition-by cannot be used with --follow: remove it")
     if arguments.output in (None, "-") and (arguments.to not in (None, "jsonl") or arguments.escape_formulas):
@@ -41,10 +44,11 @@ def copy_sink(arguments: argparse.Namespace) -> Sink:
 
     rows = read_topics(arguments)
     names = [column.name for column in columns_of(rows.plan) or ()]
-    if arguments.schema is None and arguments.format != "text" and not arguments.quiet:
+    if arguments.schema is None and arguments.format != "text" and not arguments.quiet and not arguments.select:
         listed = ", ".join(names[:_NAMES_SHOWN]) + ", ..." * (len(names) > _NAMES_SHOWN)
         note(f"only the inferred columns are copied: {listed}: name any that later messages add with --schema")
-    rows = rows.select(*names)
+    rows = filtered(rows, arguments.where)
+    rows = selected(rows, arguments.select) if arguments.select else rows.select(*names)
     if names_server(arguments.output):
         return server_sink(rows, arguments)
     if arguments.output is None:

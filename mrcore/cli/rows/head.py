@@ -9,6 +9,14 @@ from mrcore.cli.arguments.output_options import add_raw_control_chars
 from mrcore.cli.arguments.row_options import add_rows, rows_of
 from mrcore.cli.parser import Commands
 from mrcore.cli.printing.output import write_out, write_pieces
+from mrcore.cli.rows.row_steps import (
+    STEPS_HELP,
+    add_row_steps,
+    check_row_steps,
+    needs_all_rows,
+    sample_size,
+    with_row_steps,
+)
 from mrcore.errors import UsageError
 from mrcore.notes import note
 from mrcore.terminal import needs_escapes
@@ -17,22 +25,30 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
+    from mrcore.dataflow.dataset import Dataset
+
 _EXAMPLES = """\
 mrcore head events.jsonl.gz
 mrcore head -n 3 --type year=string sales.csv
+mrcore head --where "country = 'DE'" --sort amount:desc sales.csv
+mrcore head --sample 20 --select country,amount sales.csv
 mrcore head --metadata kafka://localhost:9092/clicks
 """
+_ROWS = 10
 
 
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     about = (
-        "Print the first rows: on a terminal as a table that fits its width, and otherwise as CSV. Only the start of "
-        "the input is read, even if it is compressed."
+        "Print the first rows: on a terminal as a table that fits its width, and otherwise as CSV. Without row options, "
+        "only the start of the input is read, even if it is compressed."
     )
-    parser = add_verb(verbs, "head [options] [PATH ...]", "print the first rows", _EXAMPLES, about=about)
+    parser = add_verb(verbs, "head [options] [PATH ...]", "print the first rows", _EXAMPLES, STEPS_HELP, about=about)
     parser.set_defaults(run=run, output=None)
-    parser.common.add_argument("-n", "--rows", type=int, default=10, metavar="N", help="number of rows (default: 10)")
+    parser.common.add_argument(
+        "-n", "--rows", type=int, metavar="N", help=f"number of rows (default: {_ROWS}, or all of --sample N)"
+    )
+    add_row_steps(parser)
     parser.common.add_argument("--skip-bad", type=number_or_text, default=0, metavar="N", help="skip N malformed rows")
     add_raw_control_chars(parser.group("output"))
     add_compression(add_rows(parser))
@@ -41,34 +57,51 @@ def add_parser(verbs: Commands) -> None:
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the verb and returns the exit status."""
     from mrcore.dataflow.dataset import Dataset
-    from mrcore.dataflow.executors import Inline, Local
     from mrcore.formats.csv.csv_header import encode_below_header
     from mrcore.formats.csv.csv_single_header import single_header
+    from mrcore.plan.properties import columns_of
 
-    if arguments.rows < 0:
-        raise UsageError(f"invalid --rows {arguments.rows}: write 0 or more")
+    check_row_steps(arguments)
+    count = _count_of(arguments)
     check_streams(arguments, closed)
-    table = rows_of(arguments)
-    names = [column.name for column in table.columns]
-    rows: list[dict[str, Any]] = []
-    if arguments.rows and not arguments.skip_bad:
-        rows = Dataset(table).take(arguments.rows, Inline())
-    elif arguments.rows:
-        from mrcore.dataflow.running import run as run_sinks
-
-        first = Dataset[object](table).take(arguments.rows, run=False)
-        (result,) = run_sinks([first], executor=Local(workers=0, skip_bad=arguments.skip_bad))
-        rows = result.elements or []
-        if skipped := result.counters.get("records_skipped", 0):
-            note(f"{skipped:,} malformed {'row was' if skipped == 1 else 'rows were'} skipped")
+    table = with_row_steps(Dataset[object](rows_of(arguments, arguments.where)), arguments)
+    columns = columns_of(table.plan) or ()
+    names = [column.name for column in columns]
+    rows = _first_rows(table, count, arguments) if count else []
     if needs_escapes(1) and not arguments.raw_control_chars:
         from mrcore.dataflow.display.preview import fit_rows
         from mrcore.dataflow.display.terminal_table import terminal_width
 
-        write_out(*fit_rows(table.columns, rows, terminal_width() or 80))
+        write_out(*fit_rows(columns, rows, terminal_width() or 80))
         return 0
     lines = [single_header(names, b",")]
     lines += [encode_below_header([row.get(name) for name in names], tuple(names)) for row in rows]
     text = b"".join(lines).decode(errors="backslashreplace")  # bytes need not be text
     write_pieces([text.encode()], is_raw=arguments.raw_control_chars)
     return 0
+
+
+def _count_of(arguments: argparse.Namespace) -> int:
+    """Returns how many rows to print. The first ten of a larger sample would be no uniform sample."""
+    if arguments.rows is None:
+        size = None if arguments.sample is None else sample_size(arguments.sample)
+        return size if isinstance(size, int) else _ROWS
+    count: int = arguments.rows
+    if count < 0:
+        raise UsageError(f"invalid --rows {count}: write 0 or more")
+    return count
+
+
+def _first_rows(table: Dataset[Any], count: int, arguments: argparse.Namespace) -> list[dict[str, Any]]:
+    from mrcore.dataflow.executors import Inline, Local
+
+    may_read_all = bool(arguments.where or needs_all_rows(arguments))
+    if not may_read_all and not arguments.skip_bad:
+        return table.take(count, Inline())
+    from mrcore.dataflow.running import run as run_sinks
+
+    executor = Local(workers=None if may_read_all else 0, skip_bad=arguments.skip_bad)
+    (result,) = run_sinks([table.take(count, run=False)], executor=executor)
+    if skipped := result.counters.get("records_skipped", 0):
+        note(f"{skipped:,} malformed {'row was' if skipped == 1 else 'rows were'} skipped")
+    return result.elements or []

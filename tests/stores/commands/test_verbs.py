@@ -132,6 +132,11 @@ def test_streams_write_to_topics_tables_and_folders(run, shell, kafka, database,
     assert run("wordcount", "--follow", "--drain", "--field", "note", clicks)[-2:] == ["be\t6", "to\t6"]
 
 
+def test_a_copy_filters_and_selects(run, clicks):
+    lines = run("convert", "--follow", "--drain", "--where", "n > 3", "--select", "n", clicks)
+    assert sorted(lines) == ['{"n":4}', '{"n":5}']
+
+
 def test_a_copy_keeps_nested_values_and_says_which_columns_it_has(shell, kafka, target):
     rows = [{"a.b": 1, "user": {"id": 2}, "tags": ["x"]}]
     kafka.send(name_of(target), rows)
