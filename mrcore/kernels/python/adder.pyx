@@ -19,6 +19,7 @@ from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
 from mrcore.kernels.python.chain cimport Sink
+from mrcore.kernels.python.codec cimport may_imitate_none
 from mrcore.kernels.python.fold cimport put_floats, put_mean_state
 from mrcore.kernels.python.pairs cimport PairWriter
 from mrcore.kernels.shuffle._c cimport MR_RADIX_ADD_SLACK
@@ -143,7 +144,8 @@ cdef class FloatAdder(Sink):
             for shift in range(8):
                 number[shift] = <uint8_t>(word >> (56 - 8 * shift))
             text, size = number, 8
-        elif self.plain == u"b" and type(key) is bytes and PyBytes_GET_SIZE(key) <= KEY_MAX:
+        elif self.plain == u"b" and type(key) is bytes and PyBytes_GET_SIZE(key) <= KEY_MAX and (
+                not may_imitate_none(PyBytes_AS_STRING(key))):
             text, size = <const uint8_t *>PyBytes_AS_STRING(key), PyBytes_GET_SIZE(key)
         else:
             self.writer.encode_key(key)

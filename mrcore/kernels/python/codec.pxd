@@ -1,15 +1,46 @@
+cimport cython
+
 from mrcore.kernels.base._c cimport uint8_t
 from mrcore.kernels.base.memory cimport Scratch
 
 
+cdef inline bint may_imitate_none(const char *text) noexcept:
+    """Whether only a :class:`KeyCodec` may encode the text of a bytes object, which always has a first byte."""
+    return <uint8_t>text[0] == 0xFF
+
+
 cdef class KeyCodec:
-    cdef str kinds  # the type, with one letter for each element; empty: no key was seen yet
-    cdef size_t at  # position in kinds, while a key is encoded or decoded
+    cdef str kinds            # the type; empty: no key was seen yet
+    cdef const char *letters  # its text
+    # While a key is encoded or decoded:
+    cdef const char *letter   # the next one
+    cdef size_t begun         # number of values and tuples that have begun
+    cdef size_t nones         # how many of them are None
+    cdef size_t high_bytes    # size of the latest largest ints in a row, and
+    cdef size_t high_end      # the offset at which they end
+    cdef bint may_imitate     # a value begins as None does
+    cdef bint has_other_forms  # keys that are equal to this one may look different
+    cdef int set_kinds(self, str kinds) except -1
     cdef int encode(self, object key, Scratch out) except -1
-    cdef int put(self, object key, Scratch out, bint inner) except -1
-    cdef int put_text(self, const uint8_t *text, size_t size, Scratch out, bint inner) except -1
+    cdef int widen(self, str kinds) except -1
+    @cython.final
+    cdef inline bint put_whole(self, object key, Scratch out) except -1
+    @cython.final
+    cdef bint put(self, object key, Scratch out) except -1
+    @cython.final
+    cdef inline int put_text(self, const uint8_t *text, size_t size, Scratch out) except -1
+    @cython.final
+    cdef inline int put_int(self, object key, Scratch out) except -1
+    @cython.final
+    cdef inline bint put_elements(self, tuple key, Scratch out) except -1
+    cdef int put_none(self, Scratch out) except -1
+    cdef bint put_other(self, char kind, object key, Scratch out) except -1
     cdef object decode(self, const uint8_t *key, size_t size)
-    cdef object get(self, const uint8_t **at, const uint8_t *end, bint inner)
+    @cython.final
+    cdef object get(self, const uint8_t **at, const uint8_t *end)
+    cdef bint get_none(self, const uint8_t **at, const uint8_t *end) except -1
+    cdef object get_text(self, char kind, const uint8_t **at, const uint8_t *end)
+    cdef tuple get_elements(self, const uint8_t **at, const uint8_t *end)
 
 
 cdef class ValueCodec:

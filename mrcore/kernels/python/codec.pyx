@@ -1,13 +1,21 @@
 # cython: language_level=3
 """Encodes the keys and values of Python jobs as bytes.
 
-All *keys* of a job are of one type, which is not written with them. The bytes of keys are in the same order as the
-keys::
+All *keys* of a job are of one type (:mod:`mrcore.kernels.python.key_types`), which is not written with them. The bytes
+of a key do not depend on other keys. They are in the same order as the keys, and equal if the keys are::
 
     bytes    as they are                str    UTF-8
     int      int64 with its sign bit inverted, big-endian
-    float    the bits, all inverted if negative, else only the sign bit; big-endian
+    bool     00 | 01
     tuple    its elements one after the other; in bytes and str, 00 becomes 00 FF, and 00 00 ends them
+    None     FF{32} signature:8 ~number:u32
+    others   see :mod:`mrcore.kernels.python.key_scalars`
+
+None must have the same bytes in a task that never sees the type beside it, and every string of bytes is already a key
+of some type. So it takes bytes that sort last, and that no real key has; a key that imitates them is refused. Only keys
+with more than 32 bytes FF in a row follow None. The largest int is FF{8}, so those directly before None count towards
+its 32 bytes, down to 8. ``number`` counts the values and tuples that begin before None, which tells ``None`` from
+``(None,)`` and ``(None, None)`` from ``(largest int, None)``, and puts the earlier None last.
 
 *Values* carry their types, because the values of a job may be of any type::
 
@@ -24,26 +32,37 @@ keys::
 
 Only exact types count. A subclass of int is pickled, because otherwise it would come back as an int.
 """
+cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.float cimport PyFloat_AS_DOUBLE
 from cpython.ref cimport Py_INCREF
 from cpython.tuple cimport PyTuple_GET_ITEM, PyTuple_GET_SIZE, PyTuple_New, PyTuple_SET_ITEM
 from cpython.unicode cimport PyUnicode_DecodeUTF8
-from libc.string cimport memchr, memcpy
+from libc.string cimport memcmp, memcpy, memset
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
-from mrcore.kernels.base._c cimport int64_t, mr_type, uint8_t, uint64_t
-from mrcore.kernels.base.memory cimport Scratch
+from mrcore.kernels.base._c cimport int64_t, mr_type, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.python.key_scalars cimport (
+    get_decimal, get_ended_text, get_number, get_temporal, nan_error, put_decimal, put_double, put_ended_text,
+    put_number, put_temporal,
+)
 from mrcore.kernels.shuffle._c cimport mr_unzigzag, mr_varint_get, mr_varint_put, mr_zigzag
 from mrcore.kernels.values.value cimport count_of, object_of
 
-from mrcore.kernels.python.key_types import KeyTypeError, kinds_of, show_kinds
+from decimal import Decimal
+
+from mrcore.kernels.python.key_types import KeyTypeError, common_kinds, kinds_of, show_kinds
 
 cdef enum:
     NONE, FALSE, TRUE, INT, FLOAT, STR, BYTES, TUPLE, LARGE_INT, PICKLE, STATE  # tags, from 0 on
     COUNTED = 6, LAST = 31  # the tag of a date and so on is that of its type (mr_column.h) and 6
     DEPTH_MAX = 100  # levels of tuples inside tuples
+    NONE_HIGH_BYTES = 32  # so that None also follows the largest digest of 256 bits
+    SIGNATURE_BYTES = 8
+
+cdef const char *SIGNATURE = b"\xfe\x9c\x4e\xd1\x73\xb8\x2a\xe5"  # drawn at random, but for the first byte
 
 TAG_INT, TAG_FLOAT = INT, FLOAT
 
@@ -56,94 +75,144 @@ cdef class KeyCodec:
     """Encodes and decodes keys of one type.
 
     Args:
-        kinds: the letters of the type, if it is known. Otherwise the first key that is encoded determines it.
+        kinds: the letters of the type, as far as it is known. The keys that are encoded widen it.
     """
 
-    def __init__(self, str kinds=""):
+    def __cinit__(self):
+        self.set_kinds("")
+
+    def __init__(self, str kinds not None=""):
+        self.set_kinds(kinds)
+
+    cdef int set_kinds(self, str kinds) except -1:
+        cdef Py_ssize_t size
+        self.letters = _c.PyUnicode_AsUTF8AndSize(kinds, &size)
         self.kinds = kinds
+        return 0
 
     @property
     def type(self):
-        """Letters of the type: ``b`` bytes, ``s`` str, ``i`` int, ``f`` float, ``(...)`` tuple; empty if unknown."""
+        """Letters of the type of all keys so far; empty if there was none."""
         return self.kinds
 
     cdef int encode(self, object key, Scratch out) except -1:
         """Appends a key.
 
         Raises:
-            KeyTypeError: the key is of another type than the keys before, or of a type that keys cannot have.
+            KeyTypeError: the type of the key does not mix with that of the keys before, or keys cannot have it.
             ValueError: the key is NaN, an int outside of int64, or a str that has no UTF-8 form.
         """
-        if not self.kinds:
-            self.kinds = kinds_of(key)
-        self.at = 0
-        try:
-            self.put(key, out, False)
-        except KeyTypeError:
-            raise KeyTypeError(f"a key of type {show_kinds(kinds_of(key))}, but earlier keys were of type "
-                               f"{show_kinds(self.kinds)}: all keys must have one type") from None
+        cdef size_t start = out.used
+        if not self.put_whole(key, out):
+            out.used = start
+            self.widen(kinds_of(key))
+            if not self.put_whole(key, out):
+                raise ValueError("a datetime whose zone has an offset only at times; write str(key)")
+        if self.may_imitate and count_signatures(out.bytes + start, out.used - start) > self.nones:
+            raise ValueError("a key that has the bytes by which mrcore encodes None; write repr(key)")
         return 0
 
-    cdef int put(self, object key, Scratch out, bint inner) except -1:
-        cdef Py_UCS4 kind = self.kinds[self.at]
-        cdef int shift, overflow = 0
+    cdef int widen(self, str kinds) except -1:
+        try:
+            return self.set_kinds(common_kinds(self.kinds, kinds))
+        except KeyTypeError as remedy:
+            raise KeyTypeError(f"a key of type {show_kinds(kinds)}, but earlier keys were of type "
+                               f"{show_kinds(self.kinds)}: {remedy}") from None
+
+    @cython.final
+    cdef inline bint put_whole(self, object key, Scratch out) except -1:
+        self.letter = self.letters
+        self.begun = self.nones = self.high_bytes = 0
+        self.high_end = out.used
+        self.may_imitate = self.has_other_forms = False
+        return self.put(key, out)
+
+    @cython.final
+    cdef bint put(self, object key, Scratch out) except -1:
+        """Appends a key or an element, and moves on in the type. Returns False if the type does not have it."""
+        cdef char kind = self.letter[0]
         cdef const char *text
         cdef Py_ssize_t size
-        cdef uint64_t word
-        cdef double number
-        self.at += 1
-        if kind == u"b" and type(key) is bytes:
-            return self.put_text(<const uint8_t *>PyBytes_AS_STRING(key), PyBytes_GET_SIZE(key), out, inner)
-        if kind == u"s" and type(key) is str:
+        self.letter += 1
+        self.begun += 1
+        if kind == c"b" and type(key) is bytes:
+            text, size = PyBytes_AS_STRING(key), PyBytes_GET_SIZE(key)
+            self.may_imitate |= may_imitate_none(text)
+            self.put_text(<const uint8_t *>text, size, out)
+        elif kind == c"s" and type(key) is str:
             try:
                 text = _c.PyUnicode_AsUTF8AndSize(key, &size)
             except UnicodeEncodeError:
                 raise ValueError(f"a key with a lone surrogate, which UTF-8 has no form for: {key[:100]!r}") from None
-            return self.put_text(<const uint8_t *>text, size, out, inner)
-        out.reserve(8)
-        if kind == u"i" and type(key) is int:
-            word = <uint64_t>_c.PyLong_AsLongLongAndOverflow(key, &overflow)
-            if overflow:
-                raise ValueError(f"a key outside of int64: an int of {key.bit_length()} bits; write str(key)")
-            word ^= <uint64_t>1 << 63
-        elif kind == u"f" and type(key) is float:
-            number = PyFloat_AS_DOUBLE(key) + 0.0  # -0.0 is 0.0
-            if number != number:
-                raise ValueError("a key that is NaN, which has no place in an order; leave it out, or write str(key)")
-            memcpy(&word, &number, 8)
-            word ^= ~<uint64_t>0 if word >> 63 else <uint64_t>1 << 63
-        elif kind == u"(" and type(key) is tuple:
-            for element in <tuple>key:
-                if self.kinds[self.at] == u")":
-                    raise KeyTypeError
-                self.put(element, out, True)
-            if self.kinds[self.at] != u")":
-                raise KeyTypeError
-            self.at += 1
-            return 0
+            self.put_text(<const uint8_t *>text, size, out)
+        elif kind == c"i" and type(key) is int:
+            self.put_int(key, out)
+        elif kind == c"(" and type(key) is tuple:
+            return self.put_elements(<tuple>key, out)
+        elif kind and key is None:
+            self.put_none(out)
+            self.letter = tuple_end(self.letter) if kind == c"(" else self.letter
         else:
-            raise KeyTypeError
-        for shift in range(8):
-            out.bytes[out.used + shift] = <uint8_t>(word >> (56 - 8 * shift))
-        out.used += 8
-        return 0
+            return self.put_other(kind, key, out)
+        return True
 
-    cdef int put_text(self, const uint8_t *text, size_t size, Scratch out, bint inner) except -1:
-        cdef const uint8_t *nul
-        cdef size_t piece
-        if not inner:
-            return out.put(text, size)
-        while True:
-            nul = <const uint8_t *>memchr(text, 0, size) if size else NULL
-            if nul == NULL:
-                break
-            piece = nul - text + 1
-            out.put(text, piece)
-            out.put(<const uint8_t *>b"\xff", 1)
-            text += piece
-            size -= piece
-        out.put(text, size)
-        return out.put(<const uint8_t *>b"\0\0", 2)
+    @cython.final
+    cdef inline int put_text(self, const uint8_t *text, size_t size, Scratch out) except -1:
+        return put_ended_text(text, size, out) if self.begun > 1 else out.put(text, size)
+
+    @cython.final
+    cdef inline int put_int(self, object key, Scratch out) except -1:
+        cdef int overflow = 0
+        cdef uint64_t word = <uint64_t>_c.PyLong_AsLongLongAndOverflow(key, &overflow) ^ <uint64_t>1 << 63
+        if overflow:
+            raise ValueError(f"a key outside of int64: an int of {key.bit_length()} bits; write str(key)")
+        if word == ~<uint64_t>0:
+            self.high_bytes = 8 + (self.high_bytes if self.high_end == out.used else 0)
+            self.high_end = out.used + 8
+            self.may_imitate = True
+        return put_number(word, 8, out)
+
+    @cython.final
+    cdef inline bint put_elements(self, tuple key, Scratch out) except -1:
+        cdef bint may_end = False
+        cdef Py_ssize_t index
+        for index in range(PyTuple_GET_SIZE(key)):
+            if self.letter[0] == c"|":
+                may_end = True
+                self.letter += 1
+            if self.letter[0] == c")" or not self.put(<object>PyTuple_GET_ITEM(key, index), out):
+                return False
+        if not may_end and self.letter[0] not in (c")", c"|"):
+            return False
+        self.letter = tuple_end(self.letter)
+        return True
+
+    cdef int put_none(self, Scratch out) except -1:
+        cdef size_t before = self.high_bytes if self.high_end == out.used else 0
+        cdef size_t size = NONE_HIGH_BYTES - min(before, <size_t>NONE_HIGH_BYTES - 8)
+        memset(room_for(out, size), 0xFF, size)
+        out.used += size
+        out.put(<const uint8_t *>SIGNATURE, SIGNATURE_BYTES)
+        self.nones += 1
+        return put_number(~(self.begun - 1), 4, out)
+
+    cdef bint put_other(self, char kind, object key, Scratch out) except -1:
+        cdef double number
+        if kind == c"f" and type(key) is float:
+            number = PyFloat_AS_DOUBLE(key)
+            if number != number:
+                raise nan_error()
+            self.has_other_forms |= number == 0
+            put_double(number, out)
+        elif kind == c"?" and type(key) is bool:
+            put_number(key is True, 1, out)
+        elif kind == c"m" and type(key) is Decimal:
+            self.has_other_forms = True
+            put_decimal(key, out)
+        else:
+            self.has_other_forms |= kind in (c"t", c"z", c"h")  # which have a zone, or a fold that equality ignores
+            return kind and put_temporal(key, out) == kind
+        return True
 
     cdef object decode(self, const uint8_t *key, size_t size):
         """Returns the key that these bytes encode.
@@ -152,62 +221,100 @@ cdef class KeyCodec:
             CorruptionError: the bytes do not encode a key of this type.
         """
         cdef const uint8_t *at = key
-        self.at = 0
-        found = self.get(&at, key + size, False)
+        self.letter = self.letters
+        self.begun = 0
+        found = self.get(&at, key + size)
         if at != key + size:
             raise CorruptionError(f"a key of {size} bytes is not of type {show_kinds(self.kinds)}")
         return found
 
-    cdef object get(self, const uint8_t **at, const uint8_t *end, bint inner):
-        cdef Py_UCS4 kind
-        cdef int shift
-        cdef uint64_t word = 0
+    @cython.final
+    cdef object get(self, const uint8_t **at, const uint8_t *end):
+        cdef char kind = self.letter[0]
+        cdef uint64_t word
         cdef double number
-        cdef const uint8_t *from_ = at[0]
-        if self.at >= <size_t>len(self.kinds):
+        if not kind:
             raise CorruptionError("keys of an unknown type")
-        kind = self.kinds[self.at]
-        self.at += 1
-        if kind == u"(":
-            elements = []
-            while self.kinds[self.at] != u")":
-                elements.append(self.get(at, end, True))
-            self.at += 1
-            return tuple(elements)
-        if kind in (u"b", u"s"):
-            text = get_text(at, end) if inner else PyBytes_FromStringAndSize(<const char *>from_, end - from_)
-            at[0] = at[0] if inner else end
-            try:
-                return text if kind == u"b" else str(text, "utf-8")
-            except UnicodeDecodeError as error:
-                raise CorruptionError(f"a key is not UTF-8: {error}") from None
-        if end - from_ < 8:
-            raise CorruptionError("a key ends inside a number")
-        for shift in range(8):
-            word = word << 8 | from_[shift]
-        at[0] = from_ + 8
-        if kind == u"i":
-            return <int64_t>(word ^ <uint64_t>1 << 63)
-        word ^= <uint64_t>1 << 63 if word >> 63 else ~<uint64_t>0
-        memcpy(&number, &word, 8)
-        return number
+        self.letter += 1
+        self.begun += 1
+        if at[0] < end and at[0][0] == 0xFF and self.get_none(at, end):
+            self.letter = tuple_end(self.letter) if kind == c"(" else self.letter
+            return None
+        if kind in (c"b", c"s"):
+            return self.get_text(kind, at, end)
+        if kind == c"(":
+            return self.get_elements(at, end)
+        if kind == c"i":
+            return <int64_t>(get_number(at, end, 8) ^ <uint64_t>1 << 63)
+        if kind == c"f":
+            word = get_number(at, end, 8)
+            word ^= <uint64_t>1 << 63 if word >> 63 else ~<uint64_t>0
+            memcpy(&number, &word, 8)
+            return number
+        if kind == c"?":
+            return get_number(at, end, 1) != 0
+        if kind == c"n":
+            raise CorruptionError("a key has a value where all keys were None")
+        try:
+            return get_decimal(at, end) if kind == c"m" else get_temporal(kind, at, end)
+        except (ArithmeticError, ValueError):
+            raise CorruptionError(f"a key is not of type {show_kinds(self.kinds)}") from None
+
+    cdef bint get_none(self, const uint8_t **at, const uint8_t *end) except -1:
+        """Moves behind None if that is next, and not a value or a tuple whose bytes begin in the same way."""
+        cdef const uint8_t *after = at[0]
+        while after < end and after[0] == 0xFF:
+            after += 1
+        if after - at[0] < 8 or end - after < SIGNATURE_BYTES + 4 or memcmp(after, SIGNATURE, SIGNATURE_BYTES):
+            return False
+        after += SIGNATURE_BYTES
+        if get_number(&after, end, 4) != <uint32_t>~(self.begun - 1):
+            return False
+        at[0] = after
+        return True
+
+    cdef object get_text(self, char kind, const uint8_t **at, const uint8_t *end):
+        cdef const char *text = <const char *>at[0]
+        cdef Py_ssize_t size = end - at[0]
+        if self.begun > 1:
+            element = get_ended_text(at, end)
+            if kind == c"b":
+                return element
+            text, size = PyBytes_AS_STRING(element), PyBytes_GET_SIZE(element)
+        else:
+            at[0] = end
+        if kind == c"b":
+            return PyBytes_FromStringAndSize(text, size)
+        try:
+            return PyUnicode_DecodeUTF8(<char *>text, size, NULL)
+        except UnicodeDecodeError as error:
+            raise CorruptionError(f"a key is not UTF-8: {error}") from None
+
+    cdef tuple get_elements(self, const uint8_t **at, const uint8_t *end):
+        cdef bint may_end = False
+        elements = []
+        while self.letter[0] != c")":
+            if self.letter[0] == c"|":
+                may_end = True
+                self.letter += 1
+            if may_end and at[0] == end:
+                break
+            elements.append(self.get(at, end))
+        self.letter = tuple_end(self.letter)
+        return tuple(elements)
 
 
-cdef bytes get_text(const uint8_t **at, const uint8_t *end):
-    """Returns the bytes of a bytes or str element of a tuple, with its zeros restored."""
-    cdef const uint8_t *nul
-    cdef const uint8_t *first = at[0]
-    pieces = []
-    while True:
-        nul = <const uint8_t *>memchr(first, 0, end - first) if end > first else NULL
-        if nul == NULL or nul + 1 >= end or nul[1] not in (0, 0xFF):
-            raise CorruptionError("a key ends inside a string")
-        pieces.append(PyBytes_FromStringAndSize(<const char *>first, nul - first + (nul[1] == 0xFF)))
-        first = nul + 2
-        if nul[1] == 0:
-            break
-    at[0] = first
-    return b"".join(pieces)
+cdef inline const char *tuple_end(const char *letter) noexcept:
+    """Returns the letter behind the tuple that this letter is inside of."""
+    cdef int depth = 1
+    while depth and letter[0]:
+        depth += (letter[0] == c"(") - (letter[0] == c")")
+        letter += 1
+    return letter
+
+
+cdef size_t count_signatures(const uint8_t *key, size_t size) except? 0:
+    return (<const char *>key)[:size].count(b"\xff" * 8 + <bytes>SIGNATURE)
 
 
 cdef class ValueCodec:

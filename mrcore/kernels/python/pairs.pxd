@@ -32,6 +32,7 @@ cdef class PairWriter(Sink):
     cdef int add_sample(self, const uint8_t *key, size_t size) except -1
     cdef int add(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1
     cdef int encode_key(self, object key) except -1
+    cdef int put_partition(self, object key) except -1
     cdef int add_value(self, object value) except -1
     cdef int add_number(self, const uint8_t *key, size_t size, int64_t number) except -1
 

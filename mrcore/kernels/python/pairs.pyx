@@ -17,9 +17,9 @@ from libc.string cimport memcpy
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t
 from mrcore.kernels.base.cpu cimport dispatch
-from mrcore.kernels.base.memory cimport Pages, Scratch
+from mrcore.kernels.base.memory cimport Pages, Scratch, room_for
 from mrcore.kernels.python.chain cimport Chain, Sink
-from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec
+from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec, may_imitate_none
 from mrcore.kernels.shuffle._c cimport MR_RADIX_ADD_SLACK, MR_TABLE_ADD_SLACK
 from mrcore.kernels.shuffle.radix cimport SortBuffer
 from mrcore.kernels.shuffle.table cimport CountTable
@@ -95,7 +95,8 @@ cdef class PairWriter(Sink):
         if type(element) is not tuple or PyTuple_GET_SIZE(element) != 2:
             raise YieldError(f"not a (key, value) pair: {describe(element)}")
         if self.plain and PyTuple_GET_ITEM(element, 1) == <PyObject *>self.last and (
-                PyBytes_CheckExact(<object>PyTuple_GET_ITEM(element, 0))):  # the case of `yield word, 1`
+                PyBytes_CheckExact(<object>PyTuple_GET_ITEM(element, 0)) and
+                not may_imitate_none(PyBytes_AS_STRING(<object>PyTuple_GET_ITEM(element, 0)))):  # `yield word, 1`
             self.pairs += 1
             return self.wait(<const uint8_t *>PyBytes_AS_STRING(<object>PyTuple_GET_ITEM(element, 0)),
                              PyBytes_GET_SIZE(<object>PyTuple_GET_ITEM(element, 0)), self.last_number)
@@ -112,7 +113,7 @@ cdef class PairWriter(Sink):
                 self.encode_key(key)
                 return self.add_value(value)
             self.last, self.last_number = value, number
-        if self.place is None and type(key) is bytes and self.keys.kinds == "b":
+        if self.place is None and type(key) is bytes and self.keys.kinds == "b" and not may_imitate_none(key):
             return self.wait(<const uint8_t *>PyBytes_AS_STRING(key), PyBytes_GET_SIZE(key), number)
         if self.place is None and type(key) is str and self.keys.kinds == "s":
             try:
@@ -125,21 +126,27 @@ cdef class PairWriter(Sink):
 
     cdef int encode_key(self, object key) except -1:
         """Encodes a key into ``self.key``, with readable bytes after it."""
-        cdef uint32_t partition
-        cdef int shift
         self.key.used = 0
-        if self.place is not None:  # errors of place() are passed on as they are
-            partition = self.place(key, self.partitions) % self.partitions
-            self.key.reserve(PREFIX)
-            for shift in range(PREFIX):
-                self.key.bytes[shift] = <uint8_t>(partition >> (8 - 8 * shift))
+        if self.place is not None:
+            room_for(self.key, PREFIX)
             self.key.used = PREFIX
         try:
             self.keys.encode(key, self.key)
         except (KeyTypeError, ValueError) as error:
             raise YieldError(str(error)) from None
-        self.key.reserve(MR_RADIX_ADD_SLACK)
+        room_for(self.key, MR_RADIX_ADD_SLACK)
+        if self.place is not None:
+            self.put_partition(key)
         self.plain = self.table is not None and self.place is None and not self.ones and self.keys.kinds == "b"
+        return 0
+
+    cdef int put_partition(self, object key) except -1:
+        """Writes the partition before the encoded key. Errors of ``place`` are passed on as they are."""
+        if self.keys.has_other_forms:  # or the function could part equal keys, by their zones for example
+            key = self.keys.decode(self.key.bytes + PREFIX, self.key.used - PREFIX)
+        cdef uint32_t partition = self.place(key, self.partitions) % self.partitions
+        self.key.bytes[0] = <uint8_t>(partition >> 8)
+        self.key.bytes[1] = <uint8_t>partition
         return 0
 
     cdef int add_value(self, object value) except -1:
