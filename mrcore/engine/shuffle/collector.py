@@ -23,7 +23,7 @@ from mrcore.engine.text.combiner import BUFFER_BYTES, BYPASS_RATIO, TABLE_BYTES
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.adder import AccumulatorTable, FloatAdder
 from mrcore.kernels.python.chain import YieldError, elements_of_group
-from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec, decode_key
+from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec
 from mrcore.kernels.python.fold import Folder, fold_blocks
 from mrcore.kernels.python.pairs import PREFIX_BYTES, PairWriter
 from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
@@ -102,16 +102,18 @@ class Collector:
     Args:
         run: takes sorted runs.
         key_type: of the keys, as :class:`mrcore.kernels.python.codec.KeyCodec` has it; empty: the first key decides.
+        keys: the codec, in place of one that is made of ``key_type``.
     """
 
     def __init__(
         self, store: PairStore, program: Program, ctx: Context, run: Runs, where: Callable[[], str],
-        key_type: str = "",
+        key_type: str = "", keys: KeyCodec | None = None,
     ) -> None:  # fmt: skip
         assert isinstance(program.shuffle, Shuffle)
         self.store, self.shuffle, self.ctx, self.run = store, program.shuffle, ctx, run
         self._where, self._pid = where, os.getpid()
-        self.keys, self.values = KeyCodec(key_type), ValueCodec(dumps, loads)
+        self.keys = keys or KeyCodec(key_type)
+        self.values = ValueCodec(dumps, loads)
         aggregate = self.shuffle.aggregate
         self.writer = PairWriter(
             self, self.keys, self.values, store.buffer, store.table,
@@ -228,7 +230,7 @@ class Collector:
         return folder_of(aggregate, self.values) or self._aggregate
 
     def _key(self, data: bytes) -> Any:
-        return decode_key(data[PREFIX_BYTES:] if self.shuffle.place is not None else data, self.keys.type)
+        return self.keys.key_of(data[PREFIX_BYTES:] if self.shuffle.place is not None else data)
 
     def _aggregate(self, data: bytes, values: Iterable[Any]) -> Iterator[Any]:
         aggregate = self.shuffle.aggregate

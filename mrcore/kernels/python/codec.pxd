@@ -12,6 +12,9 @@ cdef inline bint may_imitate_none(const char *text) noexcept:
 cdef class KeyCodec:
     cdef str kinds            # the type; empty: no key was seen yet
     cdef const char *letters  # its text
+    cdef bytes descending     # a flag for each of the first elements; None: all ascend
+    cdef Scratch inverted     # holds a descending element while it is decoded
+    cdef size_t first_size    # bytes of the first element of the latest key, if that was a tuple and had one
     # While a key is encoded or decoded:
     cdef const char *letter   # the next one
     cdef size_t begun         # number of values and tuples that have begun
@@ -23,6 +26,7 @@ cdef class KeyCodec:
     cdef int set_kinds(self, str kinds) except -1
     cdef int encode(self, object key, Scratch out) except -1
     cdef int widen(self, str kinds) except -1
+    cdef int check_fixed(self, str kinds) except -1
     @cython.final
     cdef inline bint put_whole(self, object key, Scratch out) except -1
     @cython.final
@@ -33,6 +37,7 @@ cdef class KeyCodec:
     cdef inline int put_int(self, object key, Scratch out) except -1
     @cython.final
     cdef inline bint put_elements(self, tuple key, Scratch out) except -1
+    cdef int orient(self, Py_ssize_t index, size_t start, Scratch out) except -1
     cdef int put_none(self, Scratch out) except -1
     cdef bint put_other(self, char kind, object key, Scratch out) except -1
     cdef object decode(self, const uint8_t *key, size_t size)
@@ -41,6 +46,8 @@ cdef class KeyCodec:
     cdef bint get_none(self, const uint8_t **at, const uint8_t *end) except -1
     cdef object get_text(self, char kind, const uint8_t **at, const uint8_t *end)
     cdef tuple get_elements(self, const uint8_t **at, const uint8_t *end)
+    cdef bint descends(self, Py_ssize_t index) except -1
+    cdef object get_inverted(self, const uint8_t **at, const uint8_t *end)
 
 
 cdef class ValueCodec:
@@ -51,4 +58,5 @@ cdef class ValueCodec:
     cdef tuple elements(self, Py_ssize_t count, const uint8_t **at, const uint8_t *end)
 
 
+cdef bint is_none_key(const uint8_t *key, size_t size) noexcept
 cdef const uint8_t *value_end(const uint8_t *at, const uint8_t *end) noexcept

@@ -45,8 +45,8 @@ from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, mr_type, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch, room_for
 from mrcore.kernels.python.key_scalars cimport (
-    get_decimal, get_ended_text, get_number, get_temporal, nan_error, put_decimal, put_double, put_ended_text,
-    put_number, put_temporal,
+    get_decimal, get_ended_text, get_number, get_temporal, invert, nan_error, put_decimal, put_double,
+    put_ended_text, put_number, put_temporal,
 )
 from mrcore.kernels.shuffle._c cimport mr_unzigzag, mr_varint_get, mr_varint_put, mr_zigzag
 from mrcore.kernels.values.value cimport count_of, object_of
@@ -61,6 +61,7 @@ cdef enum:
     DEPTH_MAX = 100  # levels of tuples inside tuples
     NONE_HIGH_BYTES = 32  # so that None also follows the largest digest of 256 bits
     SIGNATURE_BYTES = 8
+    DESCENDING_END = 0x80  # the last byte of a key with a descending element
 
 cdef const char *SIGNATURE = b"\xfe\x9c\x4e\xd1\x73\xb8\x2a\xe5"  # drawn at random, but for the first byte
 
@@ -76,13 +77,19 @@ cdef class KeyCodec:
 
     Args:
         kinds: the letters of the type, as far as it is known. The keys that are encoded widen it.
+        descending: for the first elements of keys, whether their order is reversed, by inverting their bytes. If one
+            is, keys must be tuples of one length that have all these elements.
     """
 
     def __cinit__(self):
         self.set_kinds("")
 
-    def __init__(self, str kinds not None=""):
+    def __init__(self, str kinds not None="", descending=()):
         self.set_kinds(kinds)
+        if any(descending):
+            self.descending = bytes([bool(flag) for flag in descending])
+            self.inverted = Scratch()
+            self.check_fixed(kinds)  # each map task may have seen one length
 
     cdef int set_kinds(self, str kinds) except -1:
         cdef Py_ssize_t size
@@ -95,6 +102,16 @@ cdef class KeyCodec:
         """Letters of the type of all keys so far; empty if there was none."""
         return self.kinds
 
+    def bytes_of(self, key):
+        """Returns the bytes of a key. Raises the errors of :meth:`encode`."""
+        cdef Scratch out = Scratch()
+        self.encode(key, out)
+        return PyBytes_FromStringAndSize(<const char *>out.bytes, out.used)
+
+    def key_of(self, bytes data not None):
+        """Returns the key that these bytes encode."""
+        return self.decode(<const uint8_t *>PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data))
+
     cdef int encode(self, object key, Scratch out) except -1:
         """Appends a key.
 
@@ -103,21 +120,33 @@ cdef class KeyCodec:
             ValueError: the key is NaN, an int outside of int64, or a str that has no UTF-8 form.
         """
         cdef size_t start = out.used
+        if self.descending is not None and (type(key) is not tuple or len(<tuple>key) < len(self.descending)):
+            raise KeyTypeError(f"a key of type {show_kinds(kinds_of(key))}, but the order has {len(self.descending)} "
+                               "directions: yield tuples with a value for each")
         if not self.put_whole(key, out):
             out.used = start
             self.widen(kinds_of(key))
             if not self.put_whole(key, out):
                 raise ValueError("a datetime whose zone has an offset only at times; write str(key)")
+        if self.descending is not None:  # or the largest int, which is a prefix of None, would precede it
+            put_number(DESCENDING_END, 1, out)
         if self.may_imitate and count_signatures(out.bytes + start, out.used - start) > self.nones:
             raise ValueError("a key that has the bytes by which mrcore encodes None; write repr(key)")
         return 0
 
     cdef int widen(self, str kinds) except -1:
         try:
-            return self.set_kinds(common_kinds(self.kinds, kinds))
+            common = common_kinds(self.kinds, kinds)
+            self.check_fixed(common)
         except KeyTypeError as remedy:
             raise KeyTypeError(f"a key of type {show_kinds(kinds)}, but earlier keys were of type "
                                f"{show_kinds(self.kinds)}: {remedy}") from None
+        return self.set_kinds(common)
+
+    cdef int check_fixed(self, str kinds) except -1:
+        if self.descending is not None and "|" in kinds:
+            raise KeyTypeError("in a descending order, tuples must have one length: fill the shorter ones with None")
+        return 0
 
     @cython.final
     cdef inline bint put_whole(self, object key, Scratch out) except -1:
@@ -175,17 +204,32 @@ cdef class KeyCodec:
     @cython.final
     cdef inline bint put_elements(self, tuple key, Scratch out) except -1:
         cdef bint may_end = False
+        cdef bint is_outermost = self.begun == 1
+        cdef size_t start
         cdef Py_ssize_t index
         for index in range(PyTuple_GET_SIZE(key)):
+            start = out.used
             if self.letter[0] == c"|":
                 may_end = True
                 self.letter += 1
             if self.letter[0] == c")" or not self.put(<object>PyTuple_GET_ITEM(key, index), out):
                 return False
+            if is_outermost and index == 0:
+                self.first_size = out.used - start
+            if is_outermost and self.descending is not None:
+                self.orient(index, start, out)
         if not may_end and self.letter[0] not in (c")", c"|"):
             return False
         self.letter = tuple_end(self.letter)
         return True
+
+    cdef int orient(self, Py_ssize_t index, size_t start, Scratch out) except -1:
+        """Inverts the element that was just written if it descends."""
+        if self.descends(index):
+            invert(out, start)
+        if self.descends(index) != self.descends(index + 1):
+            self.high_bytes = 0  # a row of bytes FF ends where the direction changes
+        return 0
 
     cdef int put_none(self, Scratch out) except -1:
         cdef size_t before = self.high_bytes if self.high_end == out.used else 0
@@ -224,7 +268,7 @@ cdef class KeyCodec:
         self.letter = self.letters
         self.begun = 0
         found = self.get(&at, key + size)
-        if at != key + size:
+        if at + (self.descending is not None) != key + size:
             raise CorruptionError(f"a key of {size} bytes is not of type {show_kinds(self.kinds)}")
         return found
 
@@ -292,16 +336,36 @@ cdef class KeyCodec:
 
     cdef tuple get_elements(self, const uint8_t **at, const uint8_t *end):
         cdef bint may_end = False
-        elements = []
+        cdef bint is_outermost = self.begun == 1
+        cdef const uint8_t *start = at[0]
+        cdef list elements = []
         while self.letter[0] != c")":
             if self.letter[0] == c"|":
                 may_end = True
                 self.letter += 1
             if may_end and at[0] == end:
                 break
-            elements.append(self.get(at, end))
+            if is_outermost and self.descending is not None and self.descends(len(elements)):
+                elements.append(self.get_inverted(at, end))
+            else:
+                elements.append(self.get(at, end))
+            if is_outermost and len(elements) == 1:
+                self.first_size = at[0] - start
         self.letter = tuple_end(self.letter)
         return tuple(elements)
+
+    cdef bint descends(self, Py_ssize_t index) except -1:
+        return index < len(self.descending) and self.descending[index]
+
+    cdef object get_inverted(self, const uint8_t **at, const uint8_t *end):
+        """Decodes an element from an inverted copy of the rest, because only that shows where it ends."""
+        self.inverted.used = 0
+        self.inverted.put(at[0], end - at[0])
+        invert(self.inverted, 0)
+        cdef const uint8_t *copy = self.inverted.bytes
+        element = self.get(&copy, copy + self.inverted.used)
+        at[0] += copy - self.inverted.bytes
+        return element
 
 
 cdef inline const char *tuple_end(const char *letter) noexcept:
@@ -311,6 +375,13 @@ cdef inline const char *tuple_end(const char *letter) noexcept:
         depth += (letter[0] == c"(") - (letter[0] == c")")
         letter += 1
     return letter
+
+
+cdef bint is_none_key(const uint8_t *key, size_t size) noexcept:
+    """Whether these bytes, which may begin with a partition, are those of the key None."""
+    cdef size_t tail = SIGNATURE_BYTES + 4
+    return size >= NONE_HIGH_BYTES + tail and not memcmp(key + size - tail, SIGNATURE, SIGNATURE_BYTES) and (
+        not memcmp(key + size - 4, b"\xff\xff\xff\xff", 4))
 
 
 cdef size_t count_signatures(const uint8_t *key, size_t size) except? 0:
@@ -471,15 +542,13 @@ cdef const uint8_t *value_end(const uint8_t *at, const uint8_t *end) noexcept:
 
 def encode_key(key, str kinds=""):
     """Returns ``(bytes, letters of the type)`` of a key. Raises the errors of :class:`KeyCodec`."""
-    cdef Scratch out = Scratch()
-    cdef KeyCodec codec = KeyCodec(kinds)
-    codec.encode(key, out)
-    return PyBytes_FromStringAndSize(<const char *>out.bytes, out.used), codec.kinds
+    codec = KeyCodec(kinds)
+    return codec.bytes_of(key), codec.type
 
 
 def decode_key(bytes data not None, str kinds not None):
     """Returns the key that these bytes encode."""
-    return KeyCodec(kinds).decode(<const uint8_t *>PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data))
+    return KeyCodec(kinds).key_of(data)
 
 
 def encode_values(values, dumps):

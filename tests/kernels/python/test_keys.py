@@ -10,7 +10,7 @@ from decimal import Decimal, localcontext
 import pytest
 
 from mrcore.errors import CorruptionError
-from mrcore.kernels.python.codec import decode_key, encode_key
+from mrcore.kernels.python.codec import KeyCodec, decode_key, encode_key
 from mrcore.kernels.python.key_types import KeyTypeError, common_kinds, kinds_of, show_kinds
 from tests.sharing.random_keys import INT_MAX, NOON, VALUES, ZONES, none_last, random_key, random_type
 
@@ -39,6 +39,24 @@ def test_bytes_are_ordered_and_equal_as_the_keys_are(seed):
             assert encode_key(key, kinds) == (bytes_of(key), kinds)
             decoded = decode_key(bytes_of(key), kinds)
             assert (decoded, kinds_of(decoded)) == (key, kinds_of(key))
+
+
+def test_descending_elements_are_in_the_reverse_order():
+    draw = random.Random(0)
+    for _ in range(200):
+        kind = (random_type(draw, 0), random_type(draw, 1), random_type(draw, 0))
+        if repr(kind).count("i") > 2:  # the least int, inverted, is as high as the largest
+            continue
+        descending = [draw.random() < 0.5 for _ in kind]
+        keys = [tuple(random_key(draw, element) for element in kind) for _ in range(30)]
+        for at in reversed(range(3)):
+            keys.sort(key=lambda key, at=at: none_last(key[at]), reverse=descending[at])
+        codec = KeyCodec(descending=descending)
+        assert [codec.key_of(data) for data in sorted(map(codec.bytes_of, keys))] == keys
+    codec = KeyCodec("(ii)", [False, True])
+    for key in None, (1,), (1, 2, 3):
+        with pytest.raises(KeyTypeError, match=r"a value for each|one length"):
+            codec.bytes_of(key)
 
 
 def bytes_of_earlier_releases(key, *, is_inner=False):
