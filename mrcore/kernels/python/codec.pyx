@@ -61,7 +61,7 @@ cdef enum:
     DEPTH_MAX = 100  # levels of tuples inside tuples
     NONE_HIGH_BYTES = 32  # so that None also follows the largest digest of 256 bits
     SIGNATURE_BYTES = 8
-    DESCENDING_END = 0x80  # the last byte of a key with a descending element
+    ELEMENT_END = 0x80  # follows each element of a key in which one descends
 
 cdef const char *SIGNATURE = b"\xfe\x9c\x4e\xd1\x73\xb8\x2a\xe5"  # drawn at random, but for the first byte
 
@@ -128,8 +128,6 @@ cdef class KeyCodec:
             self.widen(kinds_of(key))
             if not self.put_whole(key, out):
                 raise ValueError("a datetime whose zone has an offset only at times; write str(key)")
-        if self.descending is not None:  # or the largest int, which is a prefix of None, would precede it
-            put_number(DESCENDING_END, 1, out)
         if self.may_imitate and count_signatures(out.bytes + start, out.used - start) > self.nones:
             raise ValueError("a key that has the bytes by which mrcore encodes None; write repr(key)")
         return 0
@@ -224,12 +222,10 @@ cdef class KeyCodec:
         return True
 
     cdef int orient(self, Py_ssize_t index, size_t start, Scratch out) except -1:
-        """Inverts the element that was just written if it descends."""
+        """Ends the element that was just written, and inverts it if it descends."""
         if self.descends(index):
             invert(out, start)
-        if self.descends(index) != self.descends(index + 1):
-            self.high_bytes = 0  # a row of bytes FF ends where the direction changes
-        return 0
+        return put_number(ELEMENT_END, 1, out)  # or the largest int would be a prefix of None
 
     cdef int put_none(self, Scratch out) except -1:
         cdef size_t before = self.high_bytes if self.high_end == out.used else 0
@@ -268,7 +264,7 @@ cdef class KeyCodec:
         self.letter = self.letters
         self.begun = 0
         found = self.get(&at, key + size)
-        if at + (self.descending is not None) != key + size:
+        if at != key + size:
             raise CorruptionError(f"a key of {size} bytes is not of type {show_kinds(self.kinds)}")
         return found
 
@@ -351,6 +347,8 @@ cdef class KeyCodec:
                 elements.append(self.get(at, end))
             if is_outermost and len(elements) == 1:
                 self.first_size = at[0] - start
+            if is_outermost and self.descending is not None:
+                get_number(at, end, 1)
         self.letter = tuple_end(self.letter)
         return tuple(elements)
 
@@ -482,7 +480,9 @@ cdef class ValueCodec:
             except UnicodeDecodeError as error:
                 raise CorruptionError(f"a str is not UTF-8: {error}") from None
         data = PyBytes_FromStringAndSize(<const char *>body, number)
-        return data if tag == BYTES else self.loads(data) if tag == PICKLE else int.from_bytes(data, "little", signed=True)
+        if tag == LARGE_INT:
+            return int.from_bytes(data, "little", signed=True)
+        return data if tag == BYTES else self.loads(data)
 
     cdef tuple elements(self, Py_ssize_t count, const uint8_t **at, const uint8_t *end):
         cdef Py_ssize_t i

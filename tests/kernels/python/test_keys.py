@@ -45,8 +45,6 @@ def test_descending_elements_are_in_the_reverse_order():
     draw = random.Random(0)
     for _ in range(200):
         kind = (random_type(draw, 0), random_type(draw, 1), random_type(draw, 0))
-        if repr(kind).count("i") > 2:  # the least int, inverted, is as high as the largest
-            continue
         descending = [draw.random() < 0.5 for _ in kind]
         keys = [tuple(random_key(draw, element) for element in kind) for _ in range(30)]
         for at in reversed(range(3)):
