@@ -413,6 +413,26 @@ class CorpusTask(msgspec.Struct, frozen=True, array_like=True, tag="corpus"):
     code: Code | None = None
 
 
+class StreamingTask(msgspec.Struct, frozen=True, array_like=True, tag="streaming"):
+    """Runs the programs of a Hadoop Streaming job. The other fields are what they are told.
+
+    Attributes:
+        job: a :class:`mrcore.hadoop.job.StreamingJob` in MessagePack, whose module other jobs do not load.
+        number: of the task, as Hadoop counts them.
+        maps: how many map tasks the job has.
+        output, input: URLs of the job's output and of the file of a map task.
+        start, length: the bytes of its split.
+    """
+
+    job: bytes
+    number: int
+    maps: int
+    output: bytes
+    input: bytes = b""
+    start: int = 0
+    length: int = 0
+
+
 # ---- where the result goes --------------------------------------------------------------------
 
 
@@ -556,7 +576,7 @@ class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
 Source = TextSource | ElementSource | RowSource | RunSource
 Operator = (
     CountKeys | IndexKeys | SortLines | GroupRows | FindSessions | FindRows | RunOperators | CopyText | MergeLines
-    | WriteRows | BuildTable | GroupPartitions | CorpusTask | AnalyticTask | KeyedTask
+    | WriteRows | BuildTable | GroupPartitions | CorpusTask | AnalyticTask | KeyedTask | StreamingTask
 )  # fmt: skip
 Target = ShuffleWrite | PartWrite | SketchWrite | NumberOnly
 

@@ -25,6 +25,7 @@ from mrcore.engine.spec import (
     RunOperators,
     RunSource,
     SortLines,
+    StreamingTask,
     TaskResult,
     WriteRows,
 )
@@ -55,6 +56,8 @@ RUNNERS: dict[tuple[object, ...], str] = {
     ("map", CopyText): "mrcore.engine.copy_task.run_copy",
     ("map", FindRows): "mrcore.engine.scan.boundary_task.run_find_rows",
     ("map", CorpusTask): "mrcore.corpus.runner.run_corpus_task",
+    ("map", StreamingTask): "mrcore.hadoop.map_task.run_streaming_map",
+    ("reduce", StreamingTask): "mrcore.hadoop.reduce_task.run_streaming_reduce",
     ("reduce", CountKeys): "mrcore.engine.text.reduce_task.run_reduce",
     ("reduce", IndexKeys): "mrcore.engine.text.reduce_task.run_reduce",
     ("reduce", SortLines): "mrcore.engine.text.reduce_task.run_reduce",

@@ -87,12 +87,14 @@ def modules_of(
     from mrcore.engine.spec import REGEX
     from mrcore.formats.row_form import Columnar
     from mrcore.plan.physical.partitions import is_index
-    from mrcore.plan.physical.reducers import Analytic, KeyedByTime, MultiPass
+    from mrcore.plan.physical.reducers import Analytic, HadoopStreaming, KeyedByTime, MultiPass
     from mrcore.plan.physical.scans import Text
 
     names = [*EVERY_JOB]
     for packing in sorted(_DECOMPRESSORS.keys() & packings):
         names += ["engine.scan.pieces", _DECOMPRESSORS[packing]]
+    if any(isinstance(stage.reducer, HadoopStreaming) for stage in graph.stages):
+        return (*names, "hadoop.map_task", "hadoop.reduce_task")
     if any(isinstance(stage.reducer, MultiPass) for stage in graph.stages):
         names += ["corpus.runner", "storage.intermediate.run_index", "engine.parts.list_part"]
         names += [PYARROW, "corpus.tables"] if needs_pyarrow else []

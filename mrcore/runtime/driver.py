@@ -24,7 +24,7 @@ from mrcore.gc_pause import PausedGC
 from mrcore.notes import note
 from mrcore.plan.physical.describe import describe, describe_folders, describe_inputs
 from mrcore.plan.physical.outputs import Records, Runs
-from mrcore.plan.physical.reducers import KeyedByTime, LineSort, MultiPass
+from mrcore.plan.physical.reducers import KeyedByTime, LineSort, MultiPass, OwnTasks
 from mrcore.plan.physical.scans import Files, Shuffled, Stored, Text
 from mrcore.plan.physical.sizing import LEGACY, size_for_cluster, size_graph
 from mrcore.runtime.job_control import JobControl
@@ -385,7 +385,7 @@ def _located(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRec
 
 def _halves(stage: Stage) -> int:
     """Returns 1 for a stage with map tasks or reduce tasks alone, and 2 for a stage with both."""
-    if isinstance(stage.reducer, MultiPass):
+    if isinstance(stage.reducer, OwnTasks):
         return stage.reducer.phases
     is_merge = stage.is_fused and isinstance(stage.sources[0].read, Shuffled)
     return 1 if is_merge or stage.is_sketched or isinstance(stage.emit, Runs) else 2

@@ -32,7 +32,17 @@ from mrcore.formats.discovery.paths import messages_of
 from mrcore.plan.physical.describe import describe
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.partitions import decides_parts
-from mrcore.plan.physical.reducers import Analytic, Count, Distinct, Index, KeyedByTime, LineSort, MultiPass, Size
+from mrcore.plan.physical.reducers import (
+    Analytic,
+    Count,
+    Distinct,
+    HadoopStreaming,
+    Index,
+    KeyedByTime,
+    LineSort,
+    MultiPass,
+    Size,
+)
 from mrcore.plan.physical.scans import Earlier, Files, LeftRows, Rows, Stored, Text
 from mrcore.storage.filesystem.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
 from mrcore.storage.inputs.mapped import shown_name
@@ -196,6 +206,8 @@ def _texts_of_operators(graph: StageGraph, index: int) -> list[str]:
             return [repr(order)]
         case Size():
             return ["None"]
+        case HadoopStreaming():
+            return [repr(stage.reducer)]
     from mrcore.engine.udf.fingerprint import fingerprint
     from mrcore.plan.physical.task_plans import task_plans
 

@@ -23,7 +23,7 @@ LAYERS = {
     "distributed": 9,
     "runtime": 10,
     "streaming": 11, "bench": 11,
-    "corpus": 12,
+    "corpus": 12, "hadoop": 12,
     "dataflow": 13,
     "testing": 14, "service": 14,
     "client": 15,

@@ -47,6 +47,7 @@ class Paths(tuple[str | bytes, ...]):
         hive_partitioning: see :func:`mrcore.read_csv`.
         is_followed: a stream reads them.
         is_from_shell: several of them may be what a shell has made of a pattern.
+        skips_hidden: names that begin with ``.`` or ``_`` are no data, as in Hadoop, although the files are no table.
         is_quiet: no notes are printed, because a later listing prints them.
         told: the notes about them so far.
         logs: by URL, the first names in each folder of a store that might be the log of a table.
@@ -67,6 +68,7 @@ class Paths(tuple[str | bytes, ...]):
     hive_partitioning: bool | None = None
     is_followed = False
     is_from_shell = False
+    skips_hidden = False
     is_quiet = False
     known: KnownFiles | None = None  # pickles of earlier releases have none
     listing: list[ObjectListing] | None = None

@@ -133,6 +133,7 @@ class Skipping:
             raise _versioned(kind, folder or b".")
         is_skipped = name in _FOLDERS if is_folder else _is_bookkeeping(name)
         is_skipped |= name == b"_work" and os.path.lexists(path + b"/lock")  # of an unfinished job of mrcore
+        is_skipped |= self._paths.skips_hidden and name.startswith((b".", b"_"))
         if self._is_table and not is_skipped:
             is_skipped = is_beside_tables(name, is_folder=is_folder)
             is_skipped |= name == _STATE and _DESCRIPTION in _names(path.removesuffix(name) or b".", self._names_in)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 
 from mrcore.plan.physical.outputs import Number, Top
-from mrcore.plan.physical.reducers import FusedReducer, MultiPass
+from mrcore.plan.physical.reducers import FusedReducer, MultiPass, OwnTasks
 from mrcore.plan.physical.scans import Rows, Text
 from mrcore.urls import without_secrets
 
@@ -59,7 +59,7 @@ def operators_of(graph: StageGraph, index: int, phase: str = "") -> str:
     The text has names of methods alone: no path, column or value.
     """
     stage = graph.stages[index]
-    if isinstance(stage.reducer, MultiPass):  # each of its passes runs all steps so far
+    if isinstance(stage.reducer, OwnTasks):  # each of its phases runs all steps so far
         return f"{stage.sources[0].read.method}, {stage.reducer.method}"
     sources = reversed(stage.sources) if stage.join else stage.sources  # the left input of a join is its last source
     unkeyed = [(source.read, *source.operators[: -1 if source.key else None]) for source in sources]

@@ -6,7 +6,7 @@ from mrcore.config import show_size
 from mrcore.kernels.values.cell_types import logical_type
 from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.outputs import Number, Runs, Top
-from mrcore.plan.physical.reducers import Count, Index, MultiPass
+from mrcore.plan.physical.reducers import Count, HadoopStreaming, Index, MultiPass, OwnTasks
 from mrcore.plan.physical.scans import Documents, Objects, Shuffled, Text
 
 TYPE_CHECKING = False
@@ -25,7 +25,7 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
     """
     lines = [*_show_inputs(graph, sizing)]
     for index, stage in enumerate(graph.stages):
-        if isinstance(stage.reducer, MultiPass):
+        if isinstance(stage.reducer, OwnTasks):
             lines += stage.reducer.dry_run()
         elif stage.is_fused:
             lines += _show_fused(graph, index, sizing)
@@ -91,7 +91,7 @@ def _show_files(source: Source) -> str:
 
 
 def _show_made(stage: Stage) -> str:
-    if not stage.is_fused:
+    if not stage.is_fused or isinstance(stage.reducer, HadoopStreaming):
         return ""
     if stage.grouping is not None:
         return ", grouped"

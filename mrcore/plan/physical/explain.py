@@ -11,7 +11,7 @@ from mrcore.engine.expr.expressions import show
 from mrcore.engine.operators.user_functions import MapRowBatches
 from mrcore.engine.row_spec import Lookup
 from mrcore.plan.physical.outputs import Runs
-from mrcore.plan.physical.reducers import Analytic, Count, HashAggregate, KeyedByTime, MultiPass
+from mrcore.plan.physical.reducers import Analytic, Count, HadoopStreaming, HashAggregate, KeyedByTime, OwnTasks
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import Rows, Shuffled, Stored
 from mrcore.tuples import NamedTuple
@@ -60,7 +60,7 @@ def show_stages(graph: StageGraph) -> str:
 def stage_text(stage: Stage, sources_max: int | None = None) -> StageText:
     """Returns the text of a stage, with at most so many of its sources."""
     has_reduce_tasks = stage.exchange is not None and not isinstance(stage.emit, Runs)
-    has_reduce_tasks |= isinstance(stage.reducer, MultiPass | Analytic | KeyedByTime)
+    has_reduce_tasks |= isinstance(stage.reducer, OwnTasks | Analytic | KeyedByTime)
     maps = [_show_source(stage, source) for source in stage.sources[:sources_max]]
     reduce = _show_reduce(stage) if has_reduce_tasks else None
     tier = _show_tier(stage)
@@ -112,7 +112,7 @@ def _count_native(stage: Stage, source: Source) -> int:
 
 def _show_reduce(stage: Stage) -> str:
     assert stage.reducer is not None
-    if isinstance(stage.reducer, Analytic | KeyedByTime):
+    if isinstance(stage.reducer, Analytic | KeyedByTime | HadoopStreaming):
         return stage.reducer.describe()
     if stage.exchange is None:
         return _joined(["in passes", stage.reducer.describe()])
@@ -123,6 +123,9 @@ def _show_reduce(stage: Stage) -> str:
     from mrcore.plan.physical.fusion import native_reduce
 
     in_python = native_reduce(stage) is None
+    if stage.merge is None and stage.after and stage.after[0].method == "sort":  # whose one partition is divided
+        texts = ["sort", *[operator.describe() for operator in stage.after]]
+        return _joined(["by key range", *[_marked(text, in_python) for text in texts]])
     operators = stage.after if stage.merge is not None else (stage.reducer, *stage.after)
     return _joined([stage.exchange.describe(), *[_marked(operator.describe(), in_python) for operator in operators]])
 

@@ -9,6 +9,7 @@ from collections import Counter
 from msgspec.structs import replace
 
 from mrcore import config
+from mrcore.engine.operators.text import delimiter_of
 from mrcore.engine.row_spec import Select, Where
 from mrcore.engine.scan.splits import FILE_COST, plan_equal_splits, plan_splits
 from mrcore.engine.spec import Span
@@ -104,7 +105,7 @@ def is_read_natively(stage: Stage, source: Source) -> bool:
 
 def find_source(
     files: Text | Rows, options: Options, *, is_index: bool, where: tuple[Expression, ...] = (),
-    snapshots: Snapshots | None = None, order: LineOrder | None = None,
+    snapshots: Snapshots | None = None, order: LineOrder | None = None, looks: bool = False,
 ) -> Splits:  # fmt: skip
     """Finds the inputs of a source; they have no tasks yet.
 
@@ -113,6 +114,7 @@ def find_source(
         where: conditions on rows, without which nobody needs them.
         snapshots: of the job's files, which may grow; None: the files must stay as they are.
         order: by which the lines are sorted, if they are.
+        looks: the packing of small files has to be known, too.
 
     Raises:
         InputError: see :func:`mrcore.formats.discovery.inputs.find_inputs`.
@@ -130,7 +132,7 @@ def find_source(
     stated = files.encoding if isinstance(files, Text) and files.form is None else None
     stated = options_of(files.paths).decoding.partition(":")[0] or stated
     is_foreign = stated is not None and codecs.lookup(stated).name not in ("utf-8", "utf-8-sig", "ascii")
-    look = files.form is not None or order is not None or is_fine or is_foreign or bool(states)
+    look = looks or files.form is not None or order is not None or is_fine or is_foreign or bool(states)
     inputs = find_inputs(states if files.cut else files.paths, raw=files.raw, look=look)
     if is_foreign and (marked := next((source for source in inputs if source.packing in UNICODE), None)):
         how = "mrcore reads it as UTF-8: write encoding='utf-8'"
@@ -144,7 +146,8 @@ def find_source(
         if files.form.encoding:
             inputs = [source if source.packing else source._replace(packing=RECODED) for source in inputs]
     if snapshots is not None and not states and not isinstance(files.form, Columnar):
-        inputs = snapshots.pin(inputs, files.form, keeps_last=isinstance(files.paths, Operands))
+        has_no_lines = isinstance(files, Text) and bool(delimiter_of(files.keys))
+        inputs = snapshots.pin(inputs, files.form, keeps_last=has_no_lines or isinstance(files.paths, Operands))
     if order is not None and order.record_size:
         _check_records(inputs, order.record_size)
     return splits_of(inputs, files, is_index=is_index, where=where)._replace(logs=tuple(logs))
@@ -235,6 +238,8 @@ def split_inputs(
     whole = in_order or (isinstance(files, Text) and files.keys.cross_lines)
     continuing = _continuing(inputs, splits.logs) if in_order and splits.logs and not is_index else ()
     uncut = () if order is None else _uncut(inputs, order)
+    if isinstance(files, Text) and delimiter_of(files.keys):  # the pieces of a compressed file end at LF
+        uncut = {source.path for source in inputs if source.packing}
 
     def has_entries(source: Input) -> bool:
         """Whether a task could begin in the middle of a compressed file: in CSV it cannot know what is in quotes."""

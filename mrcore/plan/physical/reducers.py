@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import FirstRows, KeyExtraction
     from mrcore.formats.row_form import Column, RowForm
     from mrcore.plan.physical.input_splits import Splits
+    from mrcore.plan.physical.scans import Files
     from mrcore.plan.physical.stages import Stage
 
 COUNT_MAX = (1 << 63) - 1
@@ -349,11 +350,8 @@ class KeyedByTime(FusedReducer, frozen=True):
         return None
 
 
-class MultiPass(FusedReducer, frozen=True):
-    """Reads the same splits in several passes, with shuffles of its own between them, so its stage has no exchange.
-
-    A chain of corpus steps is one; see :class:`mrcore.corpus.job.CorpusJob`. Its input has to be files, and no pipe.
-    """
+class OwnTasks(FusedReducer, frozen=True):
+    """Divides its input and runs its shuffles by itself, so its stage has no exchange."""
 
     combines = False
 
@@ -361,6 +359,20 @@ class MultiPass(FusedReducer, frozen=True):
     def phases(self) -> int:
         """How many sets of tasks run one after the other, if the memory is ample."""
         raise NotImplementedError
+
+    def dry_run(self) -> list[str]:
+        """Returns its lines in the text of ``--dry-run``."""
+        raise NotImplementedError
+
+    def parser(self, stage: Stage) -> None:
+        return None
+
+
+class MultiPass(OwnTasks, frozen=True):
+    """Reads the same splits in several passes, with shuffles between them.
+
+    A chain of corpus steps is one; see :class:`mrcore.corpus.job.CorpusJob`. Its input has to be files, and no pipe.
+    """
 
     @property
     def slowdown(self) -> int:
@@ -375,9 +387,10 @@ class MultiPass(FusedReducer, frozen=True):
         """Divides the inputs of one of its sources among tasks. ``split`` is the size that the user asks for."""
         raise NotImplementedError
 
-    def dry_run(self) -> list[str]:
-        """Returns its lines in the text of ``--dry-run``."""
-        raise NotImplementedError
 
-    def parser(self, stage: Stage) -> None:
-        return None
+class HadoopStreaming(OwnTasks, frozen=True):
+    """Runs the user's programs as mapper and reducer; see :class:`mrcore.hadoop.plan.StreamingStage`."""
+
+    def split(self, found: Splits, read: Files, split: int | None) -> Splits:
+        """Divides the inputs among tasks. Mappers see their splits, so these do not follow the workers."""
+        raise NotImplementedError

@@ -39,7 +39,7 @@ from mrcore.plan.physical.input_splits import (
 )
 from mrcore.plan.physical.outputs import Lines, Runs, Top
 from mrcore.plan.physical.partitions import is_index, is_stream, native_partitions, parts_of
-from mrcore.plan.physical.reducers import COUNT_MAX, Count, FusedReducer, Index, MultiPass, TimedRows
+from mrcore.plan.physical.reducers import COUNT_MAX, Count, FusedReducer, HadoopStreaming, Index, MultiPass, TimedRows
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import Files, Objects, Rows, Stored, Text
 from mrcore.plan.physical.stages import Exchange
@@ -128,7 +128,7 @@ def size_graph(
     splits = {
         at: with_scan(find_source(
             read, options, is_index=is_index(stage), where=conditions_on(stage, source), snapshots=snapshots,
-            order=stage.line_order,
+            order=stage.line_order, looks=isinstance(stage.reducer, HadoopStreaming),
         ), stage, source)
         for at, stage, source, read in _file_sources(graph)
     }  # fmt: skip
@@ -171,6 +171,8 @@ def _split(graph: StageGraph, at: tuple[int, int], source_splits: Splits, option
     source = stage.sources[at[1]]
     read = source.read
     assert isinstance(read, Files)
+    if isinstance(stage.reducer, HadoopStreaming):
+        return stage.reducer.split(source_splits, read, options.split)
     if isinstance(stage.reducer, MultiPass):
         assert read.form is not None
         return stage.reducer.split(source_splits, read.form, options.split, max(1, slots))
@@ -287,9 +289,11 @@ def _memory(options: Options) -> int:
 def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: Options) -> bool:
     """Whether the calling process is done with a job in about the time that workers take to start.
 
-    Functions of the user's always get workers: they may be slow, crash, or change the state of their process.
+    Code of the user's always gets workers: it may be slow, crash, or change the state of its process.
     """
     if graph.calls_user or not all(source_splits.is_known for source_splits in splits.values()):
+        return False
+    if any(isinstance(stage.reducer, HadoopStreaming) for stage in graph.stages):
         return False
     work_bytes = 0
     slowdowns = [stage.reducer.slowdown for stage in graph.stages if isinstance(stage.reducer, MultiPass)]
@@ -401,6 +405,8 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     sizing = sizing._replace(workers=workers, memory=memory, share=share, memory_least=memory_least, ceiling=ceiling)
     sizing = sizing._replace(available=available)
     if not is_native or any(source.files_of is not None for stage in graph.stages for source in stage.sources):
+        return sizing
+    if any(isinstance(stage.reducer, HadoopStreaming) for stage in graph.stages):
         return sizing
     estimates = [_estimate_tmp(graph, index, sizing) for index in range(len(graph.stages))]
     return sizing._replace(tmp_estimate=sum(estimates))

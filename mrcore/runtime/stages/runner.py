@@ -12,7 +12,15 @@ import importlib
 from mrcore.executors.base import Step
 from mrcore.notes import note
 from mrcore.plan.physical.outputs import Lines, Runs
-from mrcore.plan.physical.reducers import Analytic, FusedReducer, HashAggregate, KeyedByTime, MultiPass, TimedRows
+from mrcore.plan.physical.reducers import (
+    Analytic,
+    FusedReducer,
+    HadoopStreaming,
+    HashAggregate,
+    KeyedByTime,
+    MultiPass,
+    TimedRows,
+)
 from mrcore.plan.physical.scans import Earlier, Shuffled
 from mrcore.runtime.stages.joiner import PartJoiner
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
@@ -32,6 +40,7 @@ QUIET_PYTHON_ROWS_MAX = 1_000_000  # that may fall back to Python in a stage wit
 
 STAGE_TASKS: dict[type, str] = {
     MultiPass: "mrcore.corpus.passes.Passes",
+    HadoopStreaming: "mrcore.hadoop.stage_tasks.StreamingTasks",
     HashAggregate: "mrcore.runtime.stages.aggregate_tasks.AggregateTasks",
     Analytic: "mrcore.runtime.stages.analytic_tasks.AnalyticTasks",
     KeyedByTime: "mrcore.runtime.stages.keyed_tasks.KeyedTasks",

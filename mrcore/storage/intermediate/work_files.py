@@ -2,7 +2,8 @@
 
 Anybody can guess the name of the folder, so somebody else may have made it: a folder with a thesis in it, or a link to
 one. Before a job resumes what is there, mrcore checks all of it. It removes only files with names of its own, in the
-folder that it has opened, and one level of folders deep. A file with another name stays, and so does the folder.
+folder that it has opened, and one level of folders deep. A file with another name stays, and so does the folder. The
+working directory of an attempt's programs goes with all that is in it.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from mrcore.errors import OutputExistsError, reason, shown
 from mrcore.ids import FileKind, kind_of_file, parse_step
 from mrcore.storage.filesystem.files import closing_fd
 from mrcore.storage.filesystem.ownership import open_own_folder, others_may_write, why_not_own
-from mrcore.storage.filesystem.removal import is_leftover, remove_empty
+from mrcore.storage.filesystem.removal import is_leftover, remove_empty, remove_tree
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -37,6 +38,8 @@ MOVES = b"moves"
 """Says which files were about to be published in folders; see :mod:`mrcore.runtime.sinks.publication`."""
 OLD = b"old-"
 """Begins the names of the output that a job replaces: it is here until the new one is in its place."""
+PROGRAM_FOLDER = b".cwd"
+"""Follows the name of an attempt: the working directory of the programs that it runs."""
 _JOURNAL_FILES = rb"journal(?:\.new|\.lock)?"
 
 
@@ -68,6 +71,9 @@ def check_work(fd: int, path: bytes, remedies: Remedies, *, alone: bool) -> None
             continue
         if kind_of_file(name) is FileKind.JOURNAL and stat.S_ISDIR(status.st_mode):
             _check_journal(fd, name, where, remedies, alone=alone)
+        elif _is_program_folder(name) and stat.S_ISDIR(status.st_mode):
+            if why := why_not_own(status, b".", fd):
+                raise foreign(where, why, f"move it away, or {remedies.elsewhere}")
         elif not _is_known(name):
             raise foreign(where, "no mrcore job created it", f"move it away, or {remedies.elsewhere}")
         else:
@@ -130,6 +136,8 @@ def remove_known(fd: int, path: bytes, but: bytes = b"") -> None:
     for name in sorted(_names(fd), key=lambda name: name == DONE):
         if kind_of_file(name) is FileKind.JOURNAL:
             _remove_journal(fd, path, name)
+        elif _is_program_folder(name):
+            remove_tree(os.path.join(path, name), ignore_errors=True)
         elif _is_known(name) and name != but:
             with contextlib.suppress(FileNotFoundError, IsADirectoryError):
                 os.unlink(name, dir_fd=fd)
@@ -142,6 +150,8 @@ def remove_steps(fd: int, path: bytes, but: Container[int]) -> None:
         OSError: something cannot be removed.
     """
     for name in _names(fd):
+        if _is_program_folder(name):  # of a killed attempt, whose number a resumed job may use again
+            remove_tree(os.path.join(path, name), ignore_errors=True)
         kind = kind_of_file(name)
         step = parse_step(os.fsdecode(name).removeprefix("journal-").partition(".")[0])
         if kind is FileKind.OTHER or step is None or step[0] in but:
@@ -165,6 +175,10 @@ def _remove_journal(fd: int, path: bytes, name: bytes) -> None:
         remove_empty(os.path.join(path, name))
 
 
+def _is_program_folder(name: bytes) -> bool:
+    return name.endswith(PROGRAM_FOLDER) and kind_of_file(name.removesuffix(PROGRAM_FOLDER)) is FileKind.PASSING
+
+
 def _is_known(name: bytes) -> bool:
     return re.fullmatch(_FILES, name) is not None or kind_of_file(name) in (FileKind.FINAL, FileKind.PASSING)
 
@@ -183,4 +197,6 @@ def remove_output(path: bytes) -> int:
                 with contextlib.suppress(FileNotFoundError, IsADirectoryError):  # a folder is not ours
                     freed += entry.stat(follow_symlinks=False).st_size
                     os.unlink(entry.path)
+            elif entry.name == name + PROGRAM_FOLDER:
+                remove_tree(entry.path, ignore_errors=True)
     return freed

@@ -1,0 +1,169 @@
+"""``mrcore streaming``: runs a job of Hadoop Streaming, with Hadoop's command line."""
+
+from __future__ import annotations
+
+import argparse
+import re
+
+from mrcore.cli.arguments.options import add_compression, add_execution
+from mrcore.cli.parser import Commands, Parser, add_command
+from mrcore.errors import did_you_mean, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+_EXAMPLES = """\
+mrcore streaming -input books/ -output counts -mapper map.py -reducer sum.py
+mrcore streaming -input 'logs/*.gz' -output urls -mapper 'cut -d " " -f 7'
+mrcore streaming -D mapreduce.job.reduces=8 -files map.py,stop.txt \\
+    -input books/ -output counts -mapper 'python3 map.py' -reducer aggregate
+"""
+_NOTES = """\
+Put 'mrcore streaming' in the place of 'hadoop jar hadoop-streaming.jar' or 'mapred streaming'. Programs read lines from
+standard input and write 'key TAB value' lines. A reducer gets its lines sorted by key, and a key's values in input
+order. Partitions, order, counters and variables such as map_input_file are Hadoop's.
+
+A COMMAND runs without a shell: it is split at spaces and quotes, and | is an ordinary character. For a pipeline, write
+"sh -c 'a | b'". It runs in a directory of its own, with the shipped files and those that its words name.
+
+The memory budget covers mrcore's processes, not the programs. An attempt fails if its program exits with a status other
+than 0, is silent for mapreduce.task.timeout (10 minutes), floods standard error, or leaves processes behind.
+"""
+_SEVERAL = ("-input", "-file", "-cacheFile")  # take all words up to the next option
+_PROPERTIES = {  # options that set a property, and win over -D
+    "-numReduceTasks": ("N", "part files (default: 1); 0: map tasks write them, unsorted"),
+    "-partitioner": ("NAME", "HashPartitioner (default) or KeyFieldBasedPartitioner"),
+    "-inputformat": ("NAME", "only TextInputFormat"),
+    "-outputformat": ("NAME", "only TextOutputFormat"),
+}
+_UNPACK = "unpack the archive, and ship its directory with -files"
+_REFUSED = {
+    "-io": "programs read and write lines of text",
+    "-inputreader": "records are lines, or end in -D textinputformat.record.delimiter=TEXT",
+    "-archives": _UNPACK,
+    "-cacheArchive": _UNPACK,
+    "-libjars": "no Java class can run here",
+    "-conf": "give each property with -D NAME=VALUE",
+    **dict.fromkeys(("-fs", "-dfs"), "write whole URLs in -input and -output, such as hdfs://HOST:8020/PATH"),
+    **dict.fromkeys(("-jt", "-cluster"), "name a cluster with --coordinator"),
+    "-tokenCacheFile": "see --store for the credentials of stores",
+    "-lazyOutput": "each partition gets its part file, even if that is empty",
+    "-background": "end the command line with &, or use --detach on a cluster",
+    **dict.fromkeys(("-mapdebug", "-reducedebug"), "the error has the last lines of the program's log"),
+}
+_HARMLESS = (("-fs", "local"), ("-fs", "file:///"), ("-jt", "local"), ("-io", "text"))
+_SECRET = re.compile(r"(?i)secret|passw|token|credential|(?:access|account|api|private)[._-]?key")
+
+
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    parser = add_command(
+        verbs, "streaming -input PATH -output DIR -mapper COMMAND [options]", "run a Hadoop Streaming job", _EXAMPLES,
+        _NOTES, about="Run any programs as mapper, combiner and reducer, with the options of Hadoop Streaming.",
+        is_grouped=True,
+    )  # fmt: skip
+    parser.set_defaults(run=run, skip_bad=0, skipped=None)
+    parser.parse_words = parse
+    add = parser.common.add_argument
+    add(
+        "-input", action="append", default=[], dest="inputs", metavar="PATH",
+        help="files, directories, quoted patterns or URLs, separated by commas; may be repeated",
+    )  # fmt: skip
+    add("-o", "-output", dest="output", metavar="PATH", help="directory or URL for the part files")
+    add("-mapper", metavar="CMD", help="the program that makes pairs of the input's lines")
+    add("-reducer", metavar="CMD", help="a program, aggregate, or NONE for no sort (default: write the sorted pairs)")
+    add("-combiner", metavar="CMD", help="a reducer for the output of each map task")
+    add("-files", action="append", default=[], metavar="FILE", help="ship files and directories: a.py,b.txt#name")
+    add(
+        "-D",
+        action="append",
+        default=[],
+        dest="properties",
+        metavar="NAME=VALUE",
+        help="set one of Hadoop's properties",
+    )
+    add("--overwrite", action="store_true", help="replace existing output")
+    add("--resume", action="store_true", help="resume the job in -output; do nothing if it is done")
+    add("-j", "--workers", type=int, metavar="N", help="tasks that run at a time (default: cores)")
+    add("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    add = parser.group("Hadoop").add_argument
+    for flag, (metavar, text) in _PROPERTIES.items():
+        add(flag, metavar=metavar, help=text)
+    add("-file", action="append", default=[], metavar="FILE", help="ship a file or directory; may be repeated")
+    add("-cacheFile", action="append", dest="files", metavar="FILE", help="the same as -files")
+    add("-cmdenv", action="append", default=[], metavar="NAME=VALUE", help="set a variable for the programs")
+    add("--env", action="append", metavar="NAME", help="pass on a variable of this process, such as a secret")
+    add("-jobconf", action="append", default=[], metavar="NAME=VALUE", help="the same as -D")
+    add_compression(parser.group("input"))
+    add_execution(parser, may_skip=False)
+
+
+def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
+    """Returns the arguments of the words after ``streaming``. Hadoop's options may have one dash or two."""
+    actions = parser._option_string_actions
+    spelled: list[str] = []  # for argparse, each value joined to its option
+    given: list[str] = []
+    left = list(reversed(words))
+    while left:
+        word = left.pop()
+        flag, equals, value = ("-D", "=", word[2:]) if word.startswith("-D") and word != "-D" else word.partition("=")
+        flag = {"-verbose": "--verbose", "-help": "--help", "-info": "--help"}.get(flag, flag)
+        if flag not in actions and flag[1:] in (*actions, *_REFUSED):
+            flag = flag[1:]
+        if left and (flag, left[-1]) in _HARMLESS:
+            left.pop()
+        elif flag in _REFUSED:
+            parser.error(f"{flag} is not supported: {_REFUSED[flag]}")
+        elif re.fullmatch(r"-j\d+", word):
+            spelled.append(word)
+        elif flag not in actions:
+            _refuse_word(parser, flag)
+        elif actions[flag].nargs == 0:
+            spelled.append(flag + equals + value)
+        else:
+            if not equals and not left:
+                parser.error(f"{flag} needs a value")
+            if flag in ("-output", "-mapper", "-reducer", "-combiner") and flag in given:
+                parser.error(f"{flag} is given twice: remove one")
+            given.append(flag)
+            spelled.append(f"{flag}={value if equals else left.pop()}")
+            while flag in _SEVERAL and left and not left[-1].startswith("-"):
+                spelled.append(f"{flag}={left.pop()}")
+    arguments = parser.parse_args(spelled)
+    for flag, is_missing in (("-input PATH", not arguments.inputs), ("-output DIR", not arguments.output)):
+        if is_missing:
+            parser.error(f"add {flag}")
+    from mrcore.hadoop.syntax import input_paths_of, path_of
+
+    arguments.paths = [path for text in arguments.inputs for path in input_paths_of(text)]
+    arguments.output = path_of(arguments.output)
+    return arguments
+
+
+def _refuse_word(parser: Parser, word: str) -> None:
+    if word.endswith(".jar"):
+        parser.error(f"unexpected argument: {shown(word)}: remove it, because streaming jobs need no jar here")
+    if not word.startswith("-"):
+        parser.error(f"unexpected argument: {shown(word)}: put quotes around a command that has several words")
+    parser.error(f"unknown option {shown(word)}{did_you_mean(word, parser._option_string_actions)}")
+
+
+def without_values(command: Sequence[str]) -> tuple[str, ...]:
+    """Returns a command line for the job's history, without the values of ``-cmdenv`` and of secret properties."""
+    words = []
+    for before, word in zip(["", *command], command, strict=False):
+        found = re.fullmatch(r"(--?(?:cmdenv|jobconf)=|-D=?)?([^=]*)=.*", word, re.DOTALL)
+        option = before if found is None or found[1] is None else found[1]
+        is_secret = found is not None and ("cmdenv" in option or _SECRET.search(found[2]) is not None)
+        words.append(f"{word[: found.end(2)]}=..." if found is not None and is_secret else word)
+    return tuple(words)
+
+
+def run(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Runs the verb and returns the exit status."""
+    from mrcore.cli.jobs.streaming_run import run_streaming
+
+    arguments.command = without_values(arguments.command)
+    run_streaming(arguments)
+    return 0

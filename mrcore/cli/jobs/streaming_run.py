@@ -1,0 +1,148 @@
+"""Runs ``mrcore streaming``: makes a job of the arguments, and prints its counters as Hadoop does."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import hashlib
+import json
+import os
+from collections.abc import Mapping
+
+import msgspec
+
+from mrcore.cli.arguments.input_options import input_paths
+from mrcore.cli.arguments.options import options_of
+from mrcore.cli.jobs.graph_run import perform, report, sink_of
+from mrcore.cli.printing.output import check_open, write_note
+from mrcore.errors import UsageError, shown
+from mrcore.hadoop import configuration
+from mrcore.hadoop.job import FRAMEWORK, VARIABLES, StreamingJob
+from mrcore.hadoop.plan import StreamingStage, graph_of
+from mrcore.hadoop.properties import Properties
+from mrcore.hadoop.shipped_files import ShippedFiles
+from mrcore.notes import note
+from mrcore.plan.options import ATTEMPTS_MAX, Options
+from mrcore.storage.inputs.attachments import Attachments, variables_of
+from mrcore.storage.inputs.remote_files import dataset_of
+
+_PHASES = ("map", "reduce")
+_RECORDS = (  # in the order in which Hadoop prints them
+    "Map input records", "Map output records", "Combine input records", "Combine output records", "Reduce input groups",
+    "Reduce input records", "Reduce output records",
+)  # fmt: skip
+
+
+def run_streaming(arguments: argparse.Namespace) -> None:
+    """Does what the arguments say."""
+    if arguments.json or arguments.dry_run:
+        check_open()
+    properties = _properties_of(arguments)
+    programs = configuration.Programs(arguments.mapper, arguments.combiner, arguments.reducer)
+    job = configuration.job_of(programs, properties)
+    compression = configuration.compression_of(properties)
+    options = _options_of(arguments, properties)
+    variables = _variables_of(arguments, properties)
+    maps = properties.number("mapreduce.job.maps", 1)
+    split_bytes_least = properties.number("mapreduce.input.fileinputformat.split.minsize", 1)
+    name = properties.text("mapreduce.job.name")
+    if ignored := properties.ignored():
+        note(f"properties that have no effect here, beside being variables of the programs: {', '.join(ignored)}")
+    with contextlib.ExitStack() as copies:
+        job, files = _with_files(job, arguments, ShippedFiles(copies))
+        if variables or files:
+            options = options._replace(attachments=Attachments(variables, files))
+        stage = StreamingStage(job, maps, split_bytes_least, _digest_of(job, variables), name)
+        paths = input_paths(arguments, is_table=False)
+        graph = graph_of(stage, paths, raw=arguments.compression == "none", compression=compression)
+        if dataset_of(os.fsencode(arguments.output)) is None:  # whatever its name looks like, it is a directory
+            arguments.output = arguments.output.rstrip("/") + "/"
+        arguments.single = False
+        arguments.output_compression = compression or "none"
+        sink = sink_of(arguments)
+        result = None if arguments.dry_run else perform(graph, options, arguments, sink, may_log=True)
+    if result is not None and not arguments.quiet:
+        write_note(show_counters(result.counters))
+    report(graph, options, arguments, result)
+
+
+def _properties_of(arguments: argparse.Namespace) -> Properties:
+    timeout_ms = round(1000 * arguments.task_timeout) if 0 <= arguments.task_timeout < 1e9 else arguments.task_timeout
+    of_options = {
+        configuration.REDUCERS: arguments.numReduceTasks,
+        configuration.PARTITIONER: arguments.partitioner,
+        configuration.INPUT_FORMAT: arguments.inputformat,
+        configuration.OUTPUT_FORMAT: arguments.outputformat,
+        configuration.TIMEOUT: max(1, timeout_ms) if timeout_ms > 0 else None,
+    }
+    given = [f"{name}={value}" for name, value in of_options.items() if value is not None]
+    return Properties([*arguments.properties, *arguments.jobconf, *given])
+
+
+def _options_of(arguments: argparse.Namespace, properties: Properties) -> Options:
+    options = options_of(arguments)
+    retries = options.retries
+    names = [name for phase in _PHASES if (name := f"mapreduce.{phase}.maxattempts") in properties.values]
+    attempts = [properties.number(name, 4, 1, ATTEMPTS_MAX) for name in names]
+    speculates = [properties.switch(f"mapreduce.{phase}.speculative", default=True) for phase in _PHASES]
+    retries = retries._replace(
+        attempts_max=max(attempts, default=retries.attempts_max),
+        speculate=retries.speculate and all(speculates),
+        timeout_s=min(0, retries.timeout_s),  # tasks watch their programs themselves; a negative one is still refused
+    )
+    # Only a worker can adopt and end all that a program leaves behind, also if this process is killed.
+    return options._replace(retries=retries, workers=1 if options.workers == 0 else options.workers)
+
+
+def _variables_of(arguments: argparse.Namespace, properties: Properties) -> dict[str, str]:
+    """Returns the variables of the workers; none if the user has given no property and no variable."""
+    given = variables_of(arguments.env)
+    for assignment in arguments.cmdenv:
+        name, equals, value = assignment.partition("=")
+        if not equals or not name:
+            raise UsageError(f"-cmdenv needs a name and a value: {shown(name)}: write -cmdenv NAME=VALUE")
+        given[name] = value
+    by_phase = {phase: configuration.variables_of_phase(properties, phase) | given for phase in _PHASES}
+    # Without variables, workers are forked, which is faster. Tasks know the number of reducers anyway.
+    values = {name: value for name, value in properties.values.items() if name != configuration.REDUCERS}
+    if not values and not given:
+        return {}
+    return variables_of({VARIABLES: json.dumps([values, by_phase])})
+
+
+def _with_files(
+    job: StreamingJob, arguments: argparse.Namespace, shipped: ShippedFiles
+) -> tuple[StreamingJob, dict[str, str]]:
+    """Returns the job with its working directory, and the paths of its data files by name."""
+    for path in arguments.file:
+        shipped.add(path, may_rename=False)
+    for text in arguments.files:
+        for path in [text] if os.path.lexists(text) else filter(None, text.split(",")):
+            shipped.add(path, may_rename=True)
+    mapper, combiner, reducer = map(shipped.for_command, (job.mapper, job.combiner, job.reducer))
+    files = shipped.data_files(is_local=arguments.executor == "local")
+    names = tuple([(path, name) for path, (name, _) in files.items()])
+    job = msgspec.structs.replace(job, mapper=mapper, combiner=combiner, reducer=reducer, files=names)
+    return job, dict(files.values())
+
+
+def _digest_of(job: StreamingJob, variables: Mapping[str, str]) -> str:
+    """Covers what a resumed job would otherwise not know to have changed. Shipped files have their own checksums."""
+    words = [
+        word for word in (*job.mapper, *job.combiner, *job.reducer) if os.path.isabs(word) and os.path.isfile(word)
+    ]
+    states = [(status.st_size, status.st_mtime_ns) for status in map(os.stat, words)]
+    return hashlib.sha256(json.dumps([variables, states]).encode()).hexdigest()
+
+
+def show_counters(counters: Mapping[str, int]) -> str:
+    """Returns Hadoop's counters of records and those of the programs, whose names are ``GROUP,NAME``."""
+    groups = {FRAMEWORK: {name: counters[key] for name in _RECORDS if (key := f"{FRAMEWORK},{name}") in counters}}
+    for key, value in sorted(counters.items()):
+        group, comma, name = key.partition(",")
+        if comma:
+            groups.setdefault(group, {})[name] = value
+    lines = [f"Counters: {sum(map(len, groups.values()))}"]
+    for group, values in groups.items():
+        lines += [f"\t{group}", *[f"\t\t{name}={value}" for name, value in values.items()]]
+    return "\n".join(lines)

@@ -1,0 +1,120 @@
+"""Takes what a program writes to standard error: counters and a status in Hadoop's syntax, and lines for the log.
+
+::
+
+    reporter:counter:GROUP,NAME,AMOUNT      adds to the counter "GROUP,NAME"
+    reporter:status:TEXT                    sets the status of the task
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import os
+import re
+import time
+
+from mrcore.engine.context import COUNT_MAX
+from mrcore.errors import shown
+from mrcore.findings import Kind, report
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.context import Context
+
+REPORTER = b"reporter:"
+KEPT_BYTES = 1 << 20
+"""Of the beginning of a program's log. The end is kept, too."""
+_TAIL_BYTES = 2 << 10
+_TAIL_LINES = 20
+_STATUS_INTERVAL_S = 0.1  # each status is a message to the driver
+_GROUP_CHARS_MAX = 128  # Hadoop cuts names so
+_NAME_CHARS_MAX = 64
+_COUNTER = re.compile(rb"counter:[\0- ]*([^,]*),([^,]*),([-+]?[0-9]{1,19}),*[\0- ]*")
+_MALFORMED = Kind(
+    "reports_malformed", "lines of standard error that are no valid counter or status were ignored",
+    "write reporter:counter:GROUP,NAME,AMOUNT or reporter:status:TEXT",
+)  # fmt: skip
+
+
+class ProgramLog:
+    """The standard error of one program.
+
+    Args:
+        ctx: takes counters and the status.
+        prefix: of the lines that report them.
+
+    Attributes:
+        logged_bytes: of all other lines.
+    """
+
+    def __init__(self, ctx: Context, prefix: bytes = REPORTER) -> None:
+        self.logged_bytes = 0
+        self._ctx = ctx
+        self._prefix = prefix
+        self._tail = b""
+        self._status: bytes | None = None  # that the driver has not been told
+        self._status_due = 0.0
+
+    def take(self, text: bytes) -> None:
+        """Takes whole lines."""
+        if self._prefix in text:
+            text = self._without_reports(text)
+        if (room := KEPT_BYTES - self.logged_bytes) > 0:
+            _write(text[:room])
+        self.logged_bytes += len(text)
+        self._tail = (self._tail + text[-_TAIL_BYTES:])[-_TAIL_BYTES:]
+        self.tell_status()
+
+    def tell_status(self) -> None:
+        """Passes a new status on, unless the last one is very recent."""
+        if self._status is not None and time.monotonic() >= self._status_due:
+            self._ctx.status(self._status.decode(errors="replace"))
+            self._status = None
+            self._status_due = time.monotonic() + _STATUS_INTERVAL_S
+
+    def close(self) -> None:
+        """Writes the end of a log that was too long to be kept whole."""
+        self._status_due = 0.0
+        self.tell_status()
+        if (unwritten := self.logged_bytes - KEPT_BYTES) > len(self._tail):
+            _write(b"\n[mrcore: %d bytes of this log are left out]\n" % (unwritten - len(self._tail)))
+        if unwritten > 0:
+            _write(self._tail[-unwritten:])
+
+    def last_lines(self) -> list[str]:
+        """Returns the end of the log, as printable text."""
+        return [shown(line.expandtabs()) for line in self._tail.splitlines()[-_TAIL_LINES:]]
+
+    def _without_reports(self, text: bytes) -> bytes:
+        lines = text.splitlines(keepends=True)
+        status_prefix = self._prefix + b"status:"
+        statuses = set()
+        has_others = False
+        # Many programs report once for each record, in few distinct lines.
+        for line, times in collections.Counter(lines).items():
+            if line.startswith(status_prefix):
+                statuses.add(line)
+            elif line.startswith(self._prefix):
+                self._count(line, times)
+            else:
+                has_others = True
+        if statuses:
+            self._status = next(line for line in reversed(lines) if line in statuses)[len(status_prefix) :].strip()
+        return b"".join([line for line in lines if not line.startswith(self._prefix)]) if has_others else b""
+
+    def _count(self, line: bytes, times: int) -> None:
+        if (found := _COUNTER.fullmatch(line, len(self._prefix))) is not None:
+            group, name, amount = found.groups()
+            counter = self._ctx.counter(f"{shown(group)[:_GROUP_CHARS_MAX]},{shown(name)[:_NAME_CHARS_MAX]}")
+            if abs(counter.value + int(amount) * times) <= COUNT_MAX:
+                counter.add(int(amount) * times)
+                return
+        report(_MALFORMED, times, repr(shown(line.rstrip(b"\n")[:100])))
+
+
+def _write(text: bytes) -> None:
+    """Writes to the log of the task, whose failure is no failure of the job."""
+    with contextlib.suppress(OSError):
+        while text:
+            text = text[os.write(2, text) :]

@@ -1,0 +1,189 @@
+"""Hadoop's reducer ``aggregate``. A key is ``TYPE:NAME``, and its type says what becomes of its values.
+
+The kernel hands over a key's values in batches, each value with an LF behind it. A result does not depend on where
+the batches end.
+"""
+
+from __future__ import annotations
+
+import collections
+import itertools
+import math
+import operator
+import re
+from collections.abc import Callable, Iterable, Iterator
+
+from mrcore.errors import BudgetError, UserCodeError, shown
+from mrcore.hadoop.job import StreamingJob
+from mrcore.kernels.shuffle.hadoop_lines import LineJoiner
+
+_LONG_MAX = (1 << 63) - 1
+_LONGS = re.compile(rb"(?:[-+]?[0-9]{1,100}\n)*")
+_BLANK = rb"[\0-\t\v- ]"  # as Java trims them
+_DECIMAL = rb"(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?[dDfF]?"
+_DOUBLES = re.compile(rb"(?:%b*[-+]?(?:NaN|Infinity|%b)%b*\n)*" % (_BLANK, _DECIMAL, _BLANK))
+_DOUBLE_SUFFIX = re.compile(rb"(?<=[0-9.])[dDfF]|" + _BLANK)  # and blanks, of which float() knows only some
+_ENTRY_BYTES = 120  # of a set or a dict, beside the bytes of the value
+_LINES_A_WRITE = 1024
+
+Batches = Iterator[bytes]
+
+
+class _BadValue(Exception):
+    """Its arguments are the value, and what it should have been."""
+
+
+class _TooManyValues(Exception):
+    """The distinct values of a key exceed the memory."""
+
+
+def write_aggregates(
+    job: StreamingJob, blocks: Iterable[memoryview], write: Callable[[bytes], None], task: str, memory: int
+) -> tuple[int, int, int]:
+    """Writes a line for each key of some sorted records. Returns the numbers of keys, values and lines.
+
+    Raises:
+        UserCodeError: a key has no known type, or a value does not fit it.
+        BudgetError: the distinct values of a key exceed ``memory``.
+    """
+    reader = LineJoiner(job.shuffled, b"", bool(job.sort_fields))
+    value_count = 0
+    key_count = 0
+    lines: list[bytes] = []
+
+    def counted(group: Iterable[tuple[bytes, bytes]]) -> Batches:
+        nonlocal value_count
+        for _, batch in group:
+            value_count += batch.count(b"\n")
+            yield batch
+
+    pairs = itertools.chain.from_iterable(map(reader.values_by_key, blocks))
+    for key, group in itertools.groupby(pairs, operator.itemgetter(0)):
+        kind, colon, name = key.partition(b":")
+        aggregator = _BY_LOWER_NAME.get(kind.lower()) if colon else None
+        if aggregator is None:
+            remedy = f"begin each key with one of {', '.join(_AGGREGATORS)}, and a colon"
+            raise UserCodeError(f"a key for -reducer aggregate has no type: {shown(key[:100])!r}, {task}: {remedy}")
+        try:
+            lines.append(b"%b%b%b\n" % (name, job.output_separator, aggregator(counted(group), memory)))
+        except _BadValue as error:
+            value, wanted = error.args
+            where = f"{shown(value[:100])!r} of the key {shown(key[:100])!r}, {task}"
+            raise UserCodeError(f"a value is not {wanted}: {where}: correct the mapper") from None
+        except _TooManyValues:
+            where = f"{shown(key[:100])!r}, {task}"
+            raise BudgetError(f"too many distinct values for one key: {where}: raise --memory, or lower -j") from None
+        key_count += 1
+        if len(lines) == _LINES_A_WRITE or len(lines[-1]) > _LINES_A_WRITE:
+            write(b"".join(lines))
+            lines.clear()
+    write(b"".join(lines))
+    return key_count, value_count, key_count
+
+
+def _values(batch: bytes) -> list[bytes]:
+    return batch[:-1].split(b"\n")
+
+
+def _checked(batch: bytes, pattern: re.Pattern[bytes], wanted: str) -> bytes:
+    found = pattern.match(batch)
+    assert found is not None  # it matches no value at worst
+    if found.end() < len(batch):
+        raise _BadValue(batch[found.end() :].partition(b"\n")[0], wanted)
+    return batch
+
+
+def _of_longs(fold: Callable[[Iterable[int]], int]) -> Callable[[Batches, int], bytes]:
+    def aggregate(batches: Batches, memory: int) -> bytes:
+        result = fold(fold(map(int, _checked(batch, _LONGS, "a whole number").split())) for batch in batches)
+        if not -_LONG_MAX - 1 <= result <= _LONG_MAX:  # Hadoop's sum would wrap around
+            raise _BadValue(b"%d" % result, "within 64 bits")
+        return b"%d" % result
+
+    return aggregate
+
+
+def _double_sum(batches: Batches, memory: int) -> bytes:
+    total = 0.0
+    for batch in batches:
+        numbers = map(float, _DOUBLE_SUFFIX.sub(b"", _checked(batch, _DOUBLES, "a number")).split())
+        (total,) = collections.deque(itertools.accumulate(numbers, initial=total), 1)  # sum() may compensate
+    return _java_double(total)
+
+
+def _of_strings(choose: Callable[..., bytes]) -> Callable[[Batches, int], bytes]:
+    def java_order(value: bytes) -> bytes:
+        """Java compares UTF-16, in which the characters from U+E000 on come after all that need four bytes here."""
+        return value.replace(b"\xee", b"\xf5").replace(b"\xef", b"\xf6")
+
+    def best_of(batch: bytes) -> bytes:
+        return choose(_values(batch), key=None if batch.isascii() else java_order)
+
+    return lambda batches, memory: choose(map(best_of, batches), key=java_order)
+
+
+def _occurrences(batches: Batches, memory: int, *, has_counts: bool) -> collections.Counter[bytes]:
+    """Returns how often each value occurs. With ``has_counts``, a value may end in a TAB and how often it counts."""
+    occurrences = collections.Counter[bytes]()
+    held_bytes = 0
+    for batch in batches:
+        values = _values(batch)
+        known = len(occurrences)
+        if has_counts and b"\t" in batch:
+            for value in values:
+                item, _, count = value.rpartition(b"\t") if b"\t" in value else (value, b"", b"1")
+                occurrences[item] += int(_checked(count + b"\n", _LONGS, "a whole number"))
+        else:
+            occurrences.update(values)
+        added = itertools.islice(reversed(occurrences), len(occurrences) - known)
+        held_bytes += sum(map(len, added)) + _ENTRY_BYTES * (len(occurrences) - known)
+        if held_bytes > memory:
+            raise _TooManyValues
+    return occurrences
+
+
+def _unique_count(batches: Batches, memory: int) -> bytes:
+    return b"%d" % len(_occurrences(batches, memory, has_counts=False))
+
+
+def _histogram(batches: Batches, memory: int) -> bytes:
+    """Returns the number of distinct values, and the least, median, greatest, mean and deviation of their counts."""
+    counts = sorted(_occurrences(batches, memory, has_counts=True).values())
+    mean = sum(counts) / len(counts)
+    squares = 0.0
+    for count in counts:
+        squares += (count - mean) * (count - mean)
+    deviation = math.sqrt(squares / len(counts))
+    figures = (
+        len(counts),
+        counts[0],
+        counts[len(counts) // 2],
+        counts[-1],
+        _java_double(mean),
+        _java_double(deviation),
+    )
+    return b"%d\t%d\t%d\t%d\t%b\t%b" % figures
+
+
+def _java_double(number: float) -> bytes:
+    """Returns the text that Java gives a double."""
+    if not math.isfinite(number):
+        return b"NaN" if math.isnan(number) else b"Infinity" if number > 0 else b"-Infinity"
+    if not number or 1e-3 <= abs(number) < 1e7:
+        return repr(number).encode()
+    text = next(text for digits in range(1, 17) if float(text := f"{number:.{digits}E}") == number)
+    mantissa, _, exponent = text.partition("E")
+    return f"{mantissa}E{int(exponent)}".encode()
+
+
+_AGGREGATORS: dict[str, Callable[[Batches, int], bytes]] = {
+    "LongValueSum": _of_longs(sum),
+    "LongValueMax": _of_longs(max),
+    "LongValueMin": _of_longs(min),
+    "DoubleValueSum": _double_sum,
+    "StringValueMax": _of_strings(max),
+    "StringValueMin": _of_strings(min),
+    "UniqValueCount": _unique_count,
+    "ValueHistogram": _histogram,
+}
+_BY_LOWER_NAME = {name.lower().encode(): aggregator for name, aggregator in _AGGREGATORS.items()}

@@ -1,0 +1,197 @@
+"""Makes a job of the programs and properties that the user has given.
+
+What would change the output in Hadoop, and cannot be done here, is refused by its name. Properties that only tune a
+Hadoop cluster are ignored, with a note.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from dataclasses import dataclass
+
+from mrcore.config import PARTITIONS_LIMIT
+from mrcore.errors import UsageError, shown
+from mrcore.hadoop.job import KeyField, KeySplit, StreamingJob, Words
+from mrcore.hadoop.properties import Properties
+from mrcore.hadoop.syntax import key_fields_of, words_of
+from mrcore.notes import note
+
+REDUCERS = "mapreduce.job.reduces"
+PARTITIONER = "mapred.partitioner.class"
+INPUT_FORMAT = "mapred.input.format.class"
+OUTPUT_FORMAT = "mapred.output.format.class"
+TIMEOUT = "mapreduce.task.timeout"
+_COMPARATOR = "mapreduce.job.output.key.comparator.class"
+_SORT_OPTIONS = "mapreduce.partition.keycomparator.options"
+_PARTITION_OPTIONS = "mapreduce.partition.keypartitioner.options"
+_PARTITION_COUNT = "num.key.fields.for.partition"
+_CODEC = "mapreduce.output.fileoutputformat.compress.codec"
+_CODECS = {"GzipCodec": "gzip", "BZip2Codec": "bzip2", "ZStandardCodec": "zstd"}
+_JAVA_CLASS = re.compile(r"(?:[a-z][a-z0-9_]*\.){2,}[A-Z][\w$]*[a-z][\w$]*|Identity(?:Mapper|Reducer)")
+_FIELDS_MAX = 1 << 30
+_AS_LINES = "programs read and write lines of text: remove it"
+_UNSUPPORTED = {  # with the values that change nothing
+    **{f"stream.{phase}.{way}": (("text",), _AS_LINES) for phase in ("map", "reduce") for way in ("input", "output")},
+    "stream.map.input.ignoreKey": (("true",), "mappers get no offsets of lines: remove it"),
+    "stream.recordreader.class": ((), _AS_LINES),
+    "mapred.mapper.class": ((), "name a program with -mapper"),
+    "mapred.reducer.class": ((), "name a program with -reducer"),
+    "mapred.combiner.class": ((), "name a program with -combiner"),
+    "mapreduce.job.partitioner.class": ((), "name it with -partitioner"),
+    "mapreduce.job.cache.files": ((), "ship them with -files"),
+    "mapreduce.job.cache.archives": ((), "unpack them, and ship the directories with -files"),
+    "mapreduce.input.pathFilter.class": ((), "choose the files by a pattern in -input"),
+    "mapreduce.input.linerecordreader.line.maxlength": ((), "let the mapper skip long lines"),
+    "mapreduce.input.fileinputformat.input.dir.nonrecursive.ignore.subdirs": (
+        ("false",),
+        "choose the files by a pattern",
+    ),
+    "aggregate.max.num.unique.values": ((), "UniqValueCount counts all values: remove it"),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Programs:
+    """The values of ``-mapper``, ``-combiner`` and ``-reducer``; None: the option is not given."""
+
+    mapper: str | None
+    combiner: str | None
+    reducer: str | None
+
+
+def job_of(programs: Programs, properties: Properties) -> StreamingJob:
+    """Returns the job, without its files.
+
+    Raises:
+        UsageError: something is invalid or not supported.
+    """
+    _check_supported(properties)
+    reducers = properties.number(REDUCERS, 1, most=PARTITIONS_LIMIT)
+    if programs.reducer == "NONE":
+        reducers = 0
+    aggregates = reducers > 0 and (programs.reducer or "").lower() == "aggregate"
+    has_reducer = reducers > 0 and not aggregates
+    mapper = _program_of("-mapper", programs.mapper)
+    if not mapper:
+        raise UsageError("a streaming job needs a mapper: add -mapper COMMAND, such as -mapper cat")
+    return StreamingJob(
+        mapper=mapper,
+        combiner=_program_of("-combiner", programs.combiner) if has_reducer else (),
+        reducer=_program_of("-reducer", programs.reducer) if has_reducer else (),
+        aggregates=aggregates,
+        reducers=reducers,
+        map_output=_split_of(properties, "map"),
+        reduce_input_separator=os.fsencode(properties.text("stream.reduce.input.field.separator", "\t")),
+        reduce_output=_split_of(properties, "reduce"),
+        output_separator=os.fsencode(properties.text("mapreduce.output.textoutputformat.separator", "\t")),
+        field_separator=_separator_of(properties, "mapreduce.map.output.key.field.separator"),
+        sort_fields=_sort_fields_of(properties),
+        partition_fields=_partition_fields_of(properties),
+        record_delimiter=os.fsencode(properties.text("textinputformat.record.delimiter")),
+        timeout_s=properties.number(TIMEOUT, 600_000) / 1000,
+        checks_status=properties.switch("stream.non.zero.exit.is.failure", default=True),
+        limits_log=not properties.number("mapreduce.task.userlog.limit.kb", 0),
+        reporter_prefix=_separator_of(properties, "stream.stderr.reporter.prefix", "reporter:"),
+    )
+
+
+def compression_of(properties: Properties) -> str:
+    """Returns that of the part files; empty if they are plain."""
+    codec = _class_name(properties.text(_CODEC, "GzipCodec"))
+    if not properties.switch("mapreduce.output.fileoutputformat.compress", default=False):
+        return ""
+    if codec not in _CODECS:
+        remedy = f"choose one of {', '.join(_CODECS)} in org.apache.hadoop.io.compress"
+        raise properties.error(_CODEC, remedy, "unsupported codec")
+    return _CODECS[codec]
+
+
+def variables_of_phase(properties: Properties, phase: str) -> dict[str, str]:
+    """Returns the variables that ``mapreduce.map.env`` or its relatives set, as in ``A=x,B=y``."""
+    text = properties.text(f"mapreduce.{phase}.env", properties.text("mapred.child.env"))
+    return dict(re.findall(r"(?:^|,)\s*([A-Za-z_]\w*)=(.*?)(?=,\s*[A-Za-z_]\w*=|$)", text, re.DOTALL))
+
+
+def _check_supported(properties: Properties) -> None:
+    for name, (harmless, remedy) in _UNSUPPORTED.items():
+        if name in properties.values and properties.text(name).strip().lower() not in harmless:
+            raise properties.error(name, remedy, "unsupported property")
+    for name, option, wanted in (
+        (INPUT_FORMAT, "-inputformat", "TextInputFormat"),
+        (OUTPUT_FORMAT, "-outputformat", "TextOutputFormat"),
+    ):
+        if _class_name(text := properties.text(name, wanted)) != wanted:
+            raise UsageError(f"unsupported Java class: {option} {shown(text)}: files are lines of text: remove it")
+    properties.switch("mapreduce.input.fileinputformat.input.dir.recursive", default=True)  # directories always are
+
+
+def _class_name(text: str) -> str:
+    """Returns the last part of the name of one of Hadoop's classes, and the whole name of any other."""
+    return text.strip().rpartition(".")[2] if text.strip().startswith("org.apache.hadoop.") else text.strip()
+
+
+def _program_of(option: str, command: str | None) -> Words:
+    if command is None or (option != "-mapper" and _class_name(command) == "IdentityReducer"):
+        return ()
+    if _JAVA_CLASS.fullmatch(command) and not os.path.exists(command):
+        remedy = "write cat" if "Identity" in command else "name a program"
+        raise UsageError(f"unsupported Java class: {option} {shown(command)}: {remedy} instead")
+    if not (words := words_of(command)):
+        raise UsageError(f"{option} has an empty command: name a program, such as cat")
+    return words
+
+
+def _separator_of(properties: Properties, name: str, default: str = "\t") -> bytes:
+    separator = properties.text(name, default)
+    if not separator:
+        raise properties.error(name, "write at least one character, or remove it")
+    if separator == "\\t":
+        note(f"{properties.spelling(name)} is a backslash and a t, as in Hadoop: for a TAB, write $'\\t' in the shell")
+    return os.fsencode(separator)
+
+
+def _split_of(properties: Properties, phase: str) -> KeySplit:
+    fields = properties.number(f"stream.num.{phase}.output.key.fields", 1, most=_FIELDS_MAX)
+    return KeySplit(_separator_of(properties, f"stream.{phase}.output.field.separator"), max(1, fields))
+
+
+def _sort_fields_of(properties: Properties) -> tuple[KeyField, ...]:
+    comparator = _class_name(properties.text(_COMPARATOR))
+    if comparator == "KeyFieldBasedComparator":
+        return _fields_of(properties, _SORT_OPTIONS)
+    if comparator not in ("", "Text$Comparator"):
+        raise properties.error(_COMPARATOR, "only KeyFieldBasedComparator is built in", "unsupported Java class")
+    if properties.text(_SORT_OPTIONS):
+        how = f"add -D {_COMPARATOR}=org.apache.hadoop.mapreduce.lib.partition.KeyFieldBasedComparator"
+        note(f"{properties.spelling(_SORT_OPTIONS)} has no effect, as in Hadoop, so keys are sorted by bytes: {how}")
+    return ()
+
+
+def _partition_fields_of(properties: Properties) -> tuple[KeyField, ...] | None:
+    text = properties.text(PARTITIONER, "HashPartitioner")
+    if _class_name(text) == "KeyFieldBasedPartitioner":
+        if _PARTITION_COUNT not in properties.values:
+            return _fields_of(properties, _PARTITION_OPTIONS)
+        count = properties.number(_PARTITION_COUNT, 0, most=_FIELDS_MAX)
+        return (KeyField(end_field=count),) if count else ()
+    if _class_name(text) != "HashPartitioner":
+        remedy = "only HashPartitioner and KeyFieldBasedPartitioner are built in"
+        raise UsageError(f"unsupported Java class: -partitioner {shown(text)}: {remedy}")
+    for name in (_PARTITION_OPTIONS, _PARTITION_COUNT):
+        if properties.text(name):
+            how = "add -partitioner org.apache.hadoop.mapred.lib.KeyFieldBasedPartitioner"
+            note(f"{properties.spelling(name)} has no effect, as in Hadoop, so whole keys are hashed: {how}")
+    return None
+
+
+def _fields_of(properties: Properties, name: str) -> tuple[KeyField, ...]:
+    try:
+        fields, ignored = key_fields_of(properties.text(name))
+    except ValueError as error:
+        remedy = f"{shown(str(error))} is not -kFIELD[.CHAR][,FIELD[.CHAR]], from 1 on, with the letters n and r"
+        raise properties.error(name, remedy) from None
+    if ignored:
+        what = f"{shown(' '.join(ignored))} in {properties.spelling(name)}"
+        note(f"{what} is ignored, as in Hadoop: write -n, -r, -nr or -k")
+    return fields

@@ -1,0 +1,77 @@
+"""A job of Hadoop Streaming as plain data, which travels in the specs of its tasks."""
+
+from __future__ import annotations
+
+import msgspec
+
+Words = tuple[bytes, ...]
+VARIABLES = "HADOOP_STREAMING_VARIABLES"
+"""A variable of the workers with the user's properties and ``-cmdenv``, as JSON. They may be secrets, so no spec has
+them."""
+FRAMEWORK = "Map-Reduce Framework"
+"""The group of the counters of records."""
+
+
+class KeySplit(msgspec.Struct, frozen=True):
+    """The key of a line is what stands before its ``fields``-th separator, or all of a line that has fewer."""
+
+    separator: bytes = b"\t"
+    fields: int = 1
+
+
+class KeyField(msgspec.Struct, frozen=True):
+    """One ``-k`` of ``KeyFieldBasedComparator`` or ``KeyFieldBasedPartitioner``. Positions count from 1.
+
+    Attributes:
+        end_field, end_char: field 0 is the end of the key, and character 0 the end of the field.
+    """
+
+    start_field: int = 1
+    start_char: int = 1
+    end_field: int = 0
+    end_char: int = 0
+    is_numeric: bool = False
+    is_reversed: bool = False
+
+
+class StreamingJob(msgspec.Struct, frozen=True):
+    """All that decides what the tasks do with their input.
+
+    Attributes:
+        combiner, reducer: empty: there is no such program. The sorted lines are then written as they are.
+        aggregates: the reducer is Hadoop's ``aggregate``.
+        reducers: 0: map tasks write the parts.
+        reduce_input_separator, reduce_output: apply to the combiner, too.
+        output_separator: between key and value in part files.
+        field_separator: between the fields of a key.
+        sort_fields: empty: keys are sorted by their bytes.
+        partition_fields: None: Hadoop's default partitioner; empty: ``KeyFieldBasedPartitioner`` on whole keys.
+        record_delimiter: ends the records of the input instead of the ends of lines, unless it is empty.
+        files: for each path in the working directory, the name of the data file that is there.
+        timeout_s, checks_status: as of :class:`mrcore.engine.programs.program.Command`.
+        limits_log: a flood of standard error fails the attempt.
+    """
+
+    mapper: Words
+    combiner: Words = ()
+    reducer: Words = ()
+    aggregates: bool = False
+    reducers: int = 1
+    map_output: KeySplit = KeySplit()
+    reduce_input_separator: bytes = b"\t"
+    reduce_output: KeySplit = KeySplit()
+    output_separator: bytes = b"\t"
+    field_separator: bytes = b"\t"
+    sort_fields: tuple[KeyField, ...] = ()
+    partition_fields: tuple[KeyField, ...] | None = None
+    record_delimiter: bytes = b""
+    files: tuple[tuple[bytes, str], ...] = ()
+    timeout_s: float = 600.0
+    checks_status: bool = True
+    limits_log: bool = True
+    reporter_prefix: bytes = b"reporter:"
+
+    @property
+    def shuffled(self) -> KeySplit:
+        """How the lines that reach reduce tasks were split."""
+        return self.reduce_output if self.combiner else self.map_output

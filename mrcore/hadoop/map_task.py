@@ -1,0 +1,207 @@
+"""A map task of a streaming job: runs the mapper on one split, and sorts its lines, or writes them as a part.
+
+A combiner runs once for each partition, on all that the mapper has written for it. If it ran whenever the buffer is
+full, as in Hadoop, the result of a combiner that is not associative would depend on the memory of the task.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Callable, Iterable
+
+from mrcore.engine.environment import TaskEnv
+from mrcore.engine.parts import open_part
+from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking
+from mrcore.engine.shuffle.merging import Limits, Merging
+from mrcore.engine.spec import PartWrite, ShuffleWrite, StreamingTask, TaskResult, TaskSpec, TextSource
+from mrcore.engine.text.combiner import BUFFER_BYTES
+from mrcore.errors import shown
+from mrcore.hadoop.job import KeySplit, StreamingJob
+from mrcore.hadoop.mapper_input import MapperInput
+from mrcore.hadoop.task_programs import TaskPrograms
+from mrcore.kernels.shuffle.hadoop_lines import LineJoiner, LineSorter
+from mrcore.kernels.shuffle.radix import SortBuffer, bytes_min
+from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
+
+_SAMPLE_BYTES = 256 << 10  # of a program's first lines, from which the key ranges of the sort are chosen
+_RECORD_OVERHEAD = 4  # bytes in the buffer beside the line, about
+
+
+def run_streaming_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a map task; see :func:`mrcore.engine.task.run_task`."""
+    task = spec.operator
+    assert isinstance(task, StreamingTask)
+    (span,) = spec.spans
+    properties = {
+        "mapreduce.map.input.file": os.fsdecode(task.input),
+        "mapreduce.map.input.start": str(task.start),
+        "mapreduce.map.input.length": str(task.length),
+    }
+    with TaskPrograms(spec, env, "map", f"map task {task.number} of {shown(span.path)}", properties) as programs:
+        mapping = _MapTask(spec, env, programs)
+        return mapping.write_part(spec.target) if isinstance(spec.target, PartWrite) else mapping.write_runs()
+
+
+class _MapTask:
+    def __init__(self, spec: TaskSpec, env: TaskEnv, programs: TaskPrograms) -> None:
+        assert isinstance(spec.source, TextSource)
+        self._spec = spec
+        self._source = spec.source
+        self._env = env
+        self._programs = programs
+        self._job = programs.job
+        self._bytes_in = 0
+        self._records_in = 0
+
+    def write_part(self, target: PartWrite) -> TaskResult:
+        spec = self._spec
+        joiner = LineJoiner(self._job.map_output, self._job.output_separator)
+        with open_part(self._env.output, target, sync=spec.sync, disk=self._env.disk) as part:
+
+            def write(lines: memoryview) -> None:
+                for text in joiner.of_lines(lines):
+                    part.write(text)
+
+            self._run_mapper(write)
+        self._programs.count("Map output records", joiner.lines)
+        return TaskResult(
+            spec.task, self._env.output, self._bytes_in, part.size, self._records_in, joiner.lines, part.check,
+            joiner.lines, counters=self._programs.ctx.counts(),
+        )  # fmt: skip
+
+    def write_runs(self) -> TaskResult:
+        spec = self._spec
+        env = self._env
+        job = self._job
+        assert isinstance(spec.target, ShuffleWrite)
+        # The other half is for long lines, and for the merge that feeds a combiner.
+        memory = (spec.memory - held_by_unpacking(self._source, spec.memory)) // 2
+        buffer_bytes = max(min(BUFFER_BYTES, memory), bytes_min(job.reducers))
+        buffer = SortBuffer(buffer_bytes, job.reducers, kind="values")
+        with contextlib.ExitStack() as stack:
+            run = mappers_run = stack.enter_context(RunWriter(
+                env.output, job.reducers, kind="values", sync=spec.sync, disk=env.disk, compress=spec.target.compress
+            ))  # fmt: skip
+            with contextlib.ExitStack() as mapping:
+                if job.combiner:
+                    path = env.output + b".merge-0"
+                    mappers_run = RunWriter(
+                        path, job.reducers, kind="values", sync=False, disk=env.disk, compress=False
+                    )
+                    stack.callback(self._remove, path)
+                    mapping.enter_context(mappers_run)
+                mapped = written = _SortedRuns(buffer, buffer_bytes, job, job.map_output, mappers_run)
+                self._run_mapper(mapped.add)
+                mapped.finish()
+            if job.combiner:
+                written = _SortedRuns(buffer, buffer_bytes, job, job.reduce_output, run, has_ranges=True)
+                self._combine(path, written, memory // 2)
+        self._programs.count("Map output records", mapped.lines)
+        return TaskResult(
+            spec.task, env.output, self._bytes_in, run.size, self._records_in, written.lines, run.check, mapped.lines,
+            mapped.spills, memory=buffer.memory_bytes, counters=self._programs.ctx.counts(),
+        )  # fmt: skip
+
+    def _run_mapper(self, take: Callable[[memoryview], None]) -> None:
+        (span,) = self._source.spans
+        with self._programs.running("mapper", self._job.mapper) as mapper:
+
+            def write(text: memoryview) -> None:
+                for lines in mapper.feed(text):
+                    take(lines)
+
+            feed = MapperInput(write, self._spec.memory, self._job.record_delimiter, is_file_start=not span.start)
+            if span.size:
+                self._bytes_in = feed_text(feed, span, self._source, self._env, copied=True)  # type: ignore[arg-type]
+            feed.finish()
+            for lines in mapper.finish():
+                take(lines)
+        self._records_in = feed.records
+        self._programs.count("Map input records", feed.records)
+
+    def _combine(self, path: bytes, combined: _SortedRuns, memory: int) -> None:
+        """Runs the combiner on each partition of a run file. Its lines stay there, whatever their keys are."""
+        job = self._job
+        joiner = LineJoiner(job.map_output, job.reduce_input_separator, bool(job.sort_fields))
+        numbers = iter(range(1, 1 << 62))  # the file itself has the number 0
+        for partition in range(job.reducers):
+            with Merging(
+                [], Limits(memory), self._env.output, kind="values", disk=self._env.disk, numbers=numbers
+            ) as runs:
+                runs.add([path], partition)
+                if runs.runs:
+                    texts = (text for block in runs.final("records", None) for text in joiner.of_records(block))
+                    self._run_combiner(texts, combined, partition)
+        combined.finish()
+        self._programs.count("Combine input records", joiner.lines)
+        self._programs.count("Combine output records", combined.lines)
+
+    def _run_combiner(self, texts: Iterable[memoryview], combined: _SortedRuns, partition: int) -> None:
+        with self._programs.running("combiner", self._job.combiner) as combiner:
+            for text in texts:
+                for lines in combiner.feed(text):
+                    combined.add(lines, partition)
+            for lines in combiner.finish():
+                combined.add(lines, partition)
+
+    def _remove(self, path: bytes) -> None:
+        with contextlib.suppress(FileNotFoundError):
+            size = os.path.getsize(path)
+            os.unlink(path)
+            if self._env.disk is not None:
+                self._env.disk.give(size)
+
+
+class _SortedRuns:
+    """Writes lines to a run file, sorted, whenever a buffer is full.
+
+    Args:
+        has_ranges: the key ranges of the buffer are chosen already.
+    """
+
+    def __init__(
+        self, buffer: SortBuffer, buffer_bytes: int, job: StreamingJob, split: KeySplit, run: RunWriter, *,
+        has_ranges: bool = False,
+    ) -> None:  # fmt: skip
+        self.spills = 0
+        self._buffer = buffer
+        self._buffer_bytes = buffer_bytes
+        self._sorter = LineSorter(buffer, job, split)
+        self._run = run
+        self._sample = None if has_ranges else bytearray()
+
+    @property
+    def lines(self) -> int:
+        return self._sorter.lines
+
+    def add(self, lines: memoryview | bytearray, partition: int = -1) -> None:
+        """Takes whole lines, for the given partition or that of each key."""
+        if self._sample is not None:
+            self._sample += lines
+            if len(self._sample) < _SAMPLE_BYTES:
+                return
+            lines = self._sample
+            self._sample = None
+            record_bytes = len(lines) // lines.count(b"\n") + _RECORD_OVERHEAD
+            self._sorter.choose_ranges(lines, self._buffer_bytes // record_bytes)
+        position = 0
+        while (position := self._sorter.add(lines, position, partition)) < len(lines):
+            self.spills += 1
+            self._buffer.choose_largest()
+            self._write()
+
+    def finish(self) -> None:
+        """Writes what is left."""
+        if self._sample is not None:
+            lines = self._sample
+            self._sample = None
+            self.add(lines)
+        self._write()
+
+    def _write(self) -> None:
+        buffer = self._buffer
+        while buffer.begin_run():
+            for partition in range(buffer.partitions):
+                self._run.segment(partition, buffer.blocks(partition, BLOCK_SIZE), lambda: buffer.records)
+        buffer.clear()

@@ -1,0 +1,87 @@
+"""Turns a split into the standard input of a mapper: its records, each with an LF behind it."""
+
+from __future__ import annotations
+
+import codecs
+import re
+from collections.abc import Callable
+
+from mrcore.engine.programs.pipe_lines import LineEnds
+
+_LINE_END = re.compile(rb"\r\n?|\n")
+
+
+class MapperInput:
+    """Takes text as :class:`mrcore.engine.text.keys.KeyFeed` does, in copies, and passes it on. It holds no line.
+
+    Args:
+        write: takes the next bytes for the mapper.
+        is_file_start: the text may begin with a byte order mark, which is dropped.
+        delimiter: of the records; empty: they are lines.
+
+    Attributes:
+        records: how many it has passed on.
+    """
+
+    unit = "line"
+    can_cut = True
+    skipped = 0
+    key_share = 1
+
+    def __init__(
+        self, write: Callable[[memoryview], None], memory: int, delimiter: bytes, *, is_file_start: bool
+    ) -> None:
+        self.memory = memory
+        self.records = 0
+        self._write = write
+        self._delimiter = delimiter
+        self._is_file_start = is_file_start
+        self._line_ends = LineEnds()
+        self._is_in_record = False  # some of a record was passed on, but not its end
+
+    @property
+    def sink(self) -> MapperInput:
+        """Has the limits of a sink: ``memory`` and ``key_share``."""
+        return self
+
+    def locate(self, base: int) -> None:
+        """Is told the offset of the next data, which no mapper sees."""
+
+    def align(self, data: bytes, start: int) -> int:
+        """Returns the first offset from ``start`` on at which a line begins, or the size of the data."""
+        if not 0 < start < len(data):
+            return min(start, len(data))
+        found = _LINE_END.search(data, start - 1)
+        return len(data) if found is None else found.end()
+
+    def feed(self, data: bytearray, start: int, stop: int, final: bool) -> int:
+        """Takes ``data[start:stop]``, which it may change, and returns the offset to continue from."""
+        if self._is_file_start:
+            if stop - start < len(codecs.BOM_UTF8) and not final:
+                return start
+            self._is_file_start = False
+            if data.startswith(codecs.BOM_UTF8, start, stop):
+                start += len(codecs.BOM_UTF8)
+        if self._delimiter:
+            return self._feed_records(data, start, stop, final=final)
+        end = self._line_ends.unify(data, start, stop)
+        if end > start:
+            self.records += data.count(b"\n", start, end)
+            self._is_in_record = data[end - 1] != ord("\n")
+            self._write(memoryview(data)[start:end])
+        return stop
+
+    def finish(self) -> None:
+        """Ends a last record that lacks its end."""
+        if self._is_in_record:
+            self.records += 1
+            self._write(memoryview(b"\n"))
+
+    def _feed_records(self, data: bytearray, start: int, stop: int, *, final: bool) -> int:
+        *records, last = data[start:stop].split(self._delimiter)
+        held = 0 if final else min(len(last), len(self._delimiter) - 1)  # they may begin a delimiter
+        del last[len(last) - held :]
+        self.records += len(records)
+        self._is_in_record = bool(last) or (self._is_in_record and not records)
+        self._write(memoryview(b"\n".join([*records, last])))
+        return stop - held

@@ -1,0 +1,109 @@
+"""The stage of a streaming job. It is a job by itself, with nothing to rewrite, so it has no logical plan."""
+
+from __future__ import annotations
+
+import os
+import shlex
+
+from mrcore.config import MIB
+from mrcore.engine.least_memory import MERGE_LEAST, combiner_least
+from mrcore.errors import shown
+from mrcore.formats.discovery.inputs import Input, find_inputs
+from mrcore.formats.discovery.paths import Paths, like
+from mrcore.formats.text.text_options import TextOptions
+from mrcore.hadoop.job import StreamingJob, Words
+from mrcore.hadoop.splits import spans_of, split_bytes_of
+from mrcore.plan.physical.input_splits import Splits
+from mrcore.plan.physical.outputs import Lines
+from mrcore.plan.physical.reducers import HadoopStreaming
+from mrcore.plan.physical.scans import Files, Text
+from mrcore.plan.physical.stages import Source, Stage, StageGraph
+
+_PIPE_BUFFERS_BYTES = 4 * MIB  # of the input, and of two programs' pipes and lines
+
+
+class StreamingStage(HadoopStreaming, frozen=True):
+    """The reducer of the stage. Its ``repr`` is a part of the digest by which the job resumes.
+
+    Attributes:
+        maps, split_bytes_least: see :func:`mrcore.hadoop.splits.split_bytes_of`.
+        surroundings: a digest of what else the programs see: their variables, and scripts that are not shipped.
+        name: of the job, for people; may be empty.
+    """
+
+    job: StreamingJob
+    maps: int = 1
+    split_bytes_least: int = 1
+    surroundings: str = ""
+    name: str = ""
+
+    @property
+    def method(self) -> str:
+        return "streaming"
+
+    @property
+    def phases(self) -> int:
+        return 2 if self.job.reducers else 1
+
+    def describe(self) -> str:
+        job = self.job
+        steps = [f"mapper {_show(job.mapper)}"]
+        steps += [f"combiner {_show(job.combiner)}"] if job.combiner else []
+        steps += [f"by key hash in {job.reducers}", self._show_reducer()] if job.reducers else []
+        return " ▸ ".join(steps)
+
+    def manifest(self, stage: Stage) -> dict[str, object]:
+        return {"verb": "streaming"} | ({"name": shown(self.name)} if self.name else {})
+
+    def split(self, found: Splits, read: Files, split: int | None) -> Splits:
+        inputs = _as_often_as_named(found.inputs, read)
+        if self.job.record_delimiter:  # a task could not tell where a record begins
+            split = 0
+        elif split is None:
+            split = split_bytes_of(sum([source.size or 0 for source in inputs]), self.maps, self.split_bytes_least)
+        return found._replace(tasks=[(span,) for span in spans_of(inputs, split)], split_bytes=split)
+
+    def dry_run(self) -> list[str]:
+        job = self.job
+        lines = [f"mapper     {_show(job.mapper)}"]
+        lines += [f"combiner   {_show(job.combiner)}"] if job.combiner else []
+        lines += [f"reduce     {job.reducers:,} task{'s' * (job.reducers > 1)}: {self._show_reducer()}"] * (
+            job.reducers > 0
+        )
+        return lines + [f"ships      {shown(path)}" for path, _ in job.files]
+
+    def least_memory(self, stage: Stage, splits: Splits, partitions: int) -> int:
+        sorting = combiner_least(self.job.reducers) if self.job.reducers else 0
+        return _PIPE_BUFFERS_BYTES + max(sorting, (4 if self.job.combiner else 2) * MERGE_LEAST)
+
+    def _show_reducer(self) -> str:
+        if self.job.reducer:
+            return f"reducer {_show(self.job.reducer)}"
+        return "aggregate" if self.job.aggregates else "sorted lines"
+
+
+def graph_of(reducer: StreamingStage, paths: Paths, *, raw: bool, compression: str) -> StageGraph:
+    """Returns the graph of a job that reads these paths, and writes part files with this compression or none."""
+    paths = like(paths, paths)
+    paths.reader = "copy"  # programs may take any bytes
+    paths.skips_hidden = True
+    lines = Lines("text", reducer.job.reducers or None, text=TextOptions("", compression) if compression else None)
+    return StageGraph((Stage((Source(Text(paths, raw=raw)),), reducer=reducer, emit=lines),), (0,))
+
+
+def _as_often_as_named(inputs: list[Input], read: Files) -> list[Input]:
+    """Hadoop reads a file once for each path that stands for it, and mrcore's listing has it once."""
+    if len(read.paths) < 2:
+        return inputs
+    by_path = {source.path: source for source in inputs}
+    by_inode = {source.state[:2]: source for source in inputs if source.state is not None}
+    named = []
+    for path in read.paths:
+        for listed in find_inputs(like(read.paths, [path]), raw=True):
+            source = by_path.get(listed.path) or (listed.state and by_inode.get(listed.state[:2]))
+            named += [source] if source else []
+    return named if len(named) > len(inputs) else inputs
+
+
+def _show(words: Words) -> str:
+    return shown(shlex.join(map(os.fsdecode, words)))

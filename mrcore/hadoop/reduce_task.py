@@ -1,0 +1,97 @@
+"""A reduce task of a streaming job: merges its partition, and writes what the reducer makes of the lines."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Callable, Iterator
+
+from mrcore.engine.context import Context
+from mrcore.engine.environment import TaskEnv
+from mrcore.engine.parts import open_part
+from mrcore.engine.shuffle.reduce_input import open_merge
+from mrcore.engine.spec import PartWrite, TaskResult, TaskSpec
+from mrcore.hadoop.task_programs import TaskPrograms
+from mrcore.kernels.shuffle.hadoop_lines import LineJoiner
+from mrcore.tuples import NamedTuple
+
+_BLOCK_BYTES = 128 << 10  # of merged records; with their lines, they stay in the cache
+
+Write = Callable[[bytes | memoryview], None]
+
+
+class _Counts(NamedTuple):
+    groups: int
+    records_in: int
+    records_out: int
+
+
+def run_streaming_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a reduce task; see :func:`mrcore.engine.task.run_task`."""
+    assert isinstance(spec.target, PartWrite)
+    place = f"reduce task {spec.task}"
+    memory = spec.memory // 2  # the other half is for long lines, or for the state of an aggregate
+    with TaskPrograms(spec, env, "reduce", place, {}) as programs, open_merge(spec, env, memory, "values") as merging:
+        job = programs.job
+        merge = iter(merging.final("records", None, _BLOCK_BYTES))
+        first = next(merge, None)  # passes over temporary files come before it, and may need every descriptor
+        blocks = itertools.chain([] if first is None else [first], merge)
+        with open_part(env.output, spec.target, sync=spec.sync, disk=env.disk) as part:
+
+            def write(text: bytes | memoryview) -> None:
+                part.write(text)
+                env.progress(0)
+
+            if job.aggregates:
+                from mrcore.hadoop.aggregate import write_aggregates
+
+                counts = _Counts(*write_aggregates(job, blocks, write, place, memory))
+            elif not job.reducer:
+                counts = _copy(programs, blocks, write)
+            elif first is None:
+                counts = _run_reducer_in_vain(programs)
+            else:
+                counts = _run_reducer(programs, blocks, write)
+    programs.count("Reduce input groups", counts.groups)
+    programs.count("Reduce input records", counts.records_in)
+    programs.count("Reduce output records", counts.records_out)
+    return TaskResult(
+        spec.task, env.output, merging.bytes_in, part.size, counts.records_in, counts.records_out, part.check,
+        passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
+        counters=programs.ctx.counts(),
+    )  # fmt: skip
+
+
+def _copy(programs: TaskPrograms, blocks: Iterator[memoryview], write: Write) -> _Counts:
+    job = programs.job
+    joiner = LineJoiner(job.shuffled, job.output_separator, bool(job.sort_fields))
+    for block in blocks:
+        for text in joiner.of_records(block):
+            write(text)
+    return _Counts(joiner.groups, joiner.lines, joiner.lines)
+
+
+def _run_reducer(programs: TaskPrograms, blocks: Iterator[memoryview], write: Write) -> _Counts:
+    job = programs.job
+    to_reducer = LineJoiner(job.shuffled, job.reduce_input_separator, bool(job.sort_fields))
+    to_part = LineJoiner(job.reduce_output, job.output_separator)
+
+    def write_all(outputs: Iterator[memoryview]) -> None:
+        for lines in outputs:
+            for text in to_part.of_lines(lines):
+                write(text)
+
+    with programs.running("reducer", job.reducer) as reducer:
+        for block in blocks:
+            for text in to_reducer.of_records(block):
+                write_all(reducer.feed(text))
+        write_all(reducer.finish())
+    return _Counts(to_reducer.groups, to_reducer.lines, to_part.lines)
+
+
+def _run_reducer_in_vain(programs: TaskPrograms) -> _Counts:
+    """Hadoop starts the reducer of an empty partition, which may fail, but drops its output and its counters."""
+    discarded = Context(programs.ctx.task, "reduce", lambda kind, text: None)
+    with programs.running("reducer", programs.job.reducer, discarded) as reducer:
+        for _ in reducer.finish():
+            pass
+    return _Counts(0, 0, 0)

@@ -1,0 +1,104 @@
+"""Finds the files that a job's programs get in their working directory. They travel as the job's data files."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+
+from mrcore.engine.programs.program import find_program
+from mrcore.errors import InputError, UsageError, shown
+from mrcore.hadoop.job import Words
+from mrcore.hadoop.syntax import path_of
+from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.attachments import FILES_BYTES_MAX, FILES_MAX
+from mrcore.storage.inputs.remote_files import local_copy
+from mrcore.urls import is_url
+
+
+class ShippedFiles:
+    """The files of one job.
+
+    Args:
+        copies: keeps the local copies of objects until the job has ended.
+
+    Raises:
+        InputError: a method is given a file that cannot be read.
+        UsageError: two files have one name, or there are too many.
+    """
+
+    def __init__(self, copies: contextlib.ExitStack) -> None:
+        self._copies = copies
+        self._sources: dict[bytes, bytes] = {}  # absolute, by the path in the working directory
+
+    def add(self, text: str, *, may_rename: bool) -> None:
+        """Adds a file, a directory or an object. With ``may_rename``, ``PATH#NAME`` gives it another name."""
+        path, mark, name = text.rpartition("#")
+        if not mark or not may_rename or os.path.lexists(text):
+            path = text
+            name = os.path.basename(path if is_url(path) else os.path.abspath(path_of(path)))
+        if name in ("", ".", "..") or "/" in name:
+            raise UsageError(f"invalid name for a shipped file: {shown(text)}: write PATH#NAME, with no / in NAME")
+        source = self._copies.enter_context(local_copy(os.fsencode(path_of(path)), must_exist=True))
+        if not os.path.isdir(source):
+            self._add_file(os.fsencode(name), source)
+            return
+        with reading(source):
+            for folder, subfolders, names in os.walk(source, onerror=_raise):
+                subfolders[:] = sorted(set(subfolders) - {b"__pycache__"})
+                for file in [os.path.join(folder, each) for each in sorted(names)]:
+                    self._add_file(os.path.join(os.fsencode(name), os.path.relpath(file, source)), file)
+
+    def for_command(self, words: Words) -> Words:
+        """Returns a command as it runs in the working directory, and adds the files here that its words name.
+
+        Hadoop's local mode runs programs in the user's directory, so many commands name scripts that are not shipped.
+        """
+        if not words:
+            return words
+        program, *arguments = words
+        name = os.path.basename(program)
+        if b"/" in program and self._sources.get(name) == os.path.abspath(program):
+            program = name
+        elif b"/" in program or find_program(program) is None:
+            program = self._named(program)
+        return (program, *map(self._named, arguments))
+
+    def data_files(self, *, is_local: bool) -> dict[bytes, tuple[str, str]]:
+        """Returns for each path in the working directory the name of a data file, and where that is here."""
+        size = sum(map(os.path.getsize, self._sources.values()))
+        if size > FILES_BYTES_MAX and not is_local:
+            largest = max(self._sources.values(), key=os.path.getsize)
+            what = f"more than {FILES_BYTES_MAX >> 20} MiB of shipped files: {shown(largest)} is the largest"
+            raise UsageError(f"{what}: put it where all workers can read it, and name it by its absolute path")
+        ordered = sorted(self._sources.items())
+        return {path: (f"shipped-{number}", os.fsdecode(source)) for number, (path, source) in enumerate(ordered)}
+
+    def _named(self, word: bytes) -> bytes:
+        path = os.path.normpath(word)
+        if os.path.isabs(path) or not os.path.isfile(word):
+            return word
+        if b".." in word.split(b"/"):  # there is no place for it inside the working directory
+            return os.path.abspath(word)
+        top = path.partition(b"/")[0]
+        if path not in self._sources and top not in self._sources:
+            self._add_file(path, word)
+        return word
+
+    def _add_file(self, path: bytes, source: bytes) -> None:
+        with reading(source):
+            os.stat(source)
+        if not os.path.isfile(source):
+            raise InputError(f"cannot ship: {shown(source)}: it is not a regular file: save it as one")
+        source = os.path.abspath(source)
+        for other_path, other in self._sources.items():
+            is_inside = (path + b"/").startswith(other_path + b"/") or other_path.startswith(path + b"/")
+            if is_inside and (other_path, other) != (path, source):
+                what = f"two shipped files named {shown(min(path, other_path))}: {shown(other)} and {shown(source)}"
+                raise UsageError(f"{what}: give one another name with -files PATH#NAME")
+        self._sources[path] = source
+        if len(self._sources) > FILES_MAX:
+            raise UsageError(f"more than {FILES_MAX} shipped files: {shown(source)}: ship a zip file, or install them")
+
+
+def _raise(error: OSError) -> None:
+    raise error

@@ -1,0 +1,107 @@
+"""Reads the small languages inside Hadoop's options: commands, key fields and lists of paths."""
+
+from __future__ import annotations
+
+import glob
+import os
+import re
+
+from mrcore.errors import UsageError, shown
+from mrcore.hadoop.job import KeyField, Words
+from mrcore.urls import is_url
+
+_WORD = re.compile(r"""'([^']*)'?|"([^"]*)"?|([^ '"]+)""")
+_POSITION = r"([0-9]{1,9})(?:\.([0-9]{1,9}))?([nr]*)"
+_KEY_FIELD = re.compile(f"{_POSITION}(?:,{_POSITION})?")
+_BRACES = re.compile(r"\{([^{}]*)\}")
+_ALTERNATIVES_MAX = 10_000  # of a pattern with braces
+
+
+def words_of(command: str) -> Words:
+    """Splits a command as Hadoop does: at spaces, and at both ends of a quoted text. Empty words vanish."""
+    return tuple([os.fsencode(word) for found in _WORD.findall(command) if (word := "".join(found))])
+
+
+def key_fields_of(options: str) -> tuple[tuple[KeyField, ...], list[str]]:
+    """Returns the keys of options such as ``-k2,2nr -k1,1``, and the words of which Hadoop takes no notice.
+
+    Raises:
+        ValueError: its argument is an invalid ``-k``.
+    """
+    texts: list[str] = []
+    ignored: list[str] = []
+    global_letters = ""
+    words = iter(options.split())
+    for word in words:
+        if word in ("-n", "-r", "-nr"):
+            global_letters += word
+        elif word.startswith("-k") and (text := word[2:] or next(words, "")):
+            texts.append(text)
+        else:
+            ignored.append(word)
+    if options and not texts:
+        texts = ["1"]
+    return tuple([_key_field_of(text, global_letters) for text in texts]), ignored
+
+
+def _key_field_of(text: str, global_letters: str) -> KeyField:
+    if (found := _KEY_FIELD.fullmatch(text)) is None:
+        raise ValueError(f"-k{text}")
+    start_field, start_char, start_letters, end_field, end_char, end_letters = found.groups("")
+    letters = start_letters + end_letters or global_letters
+    field = KeyField(
+        int(start_field), int(start_char or 1), int(end_field or 0), int(end_char or 0), "n" in letters, "r" in letters
+    )
+    if not field.start_field or not field.start_char:
+        raise ValueError(f"-k{text}")
+    return field
+
+
+def path_of(text: str) -> str:
+    """Returns the path of a ``file:`` URL, and any other path or URL as it is."""
+    return re.sub(r"^file:(?://(?:localhost)?)?(?=/)", "", text)
+
+
+def input_paths_of(text: str) -> list[str]:
+    """Returns the paths and patterns of an ``-input``, which commas separate, with their braces expanded.
+
+    Raises:
+        UsageError: a path is empty, or the braces stand for too many.
+    """
+    if os.path.lexists(text):  # its commas and braces are then a part of its name
+        return [text]
+    paths: list[str] = []
+    for pattern in map(path_of, _split_at_commas(text)):
+        if not pattern:
+            raise UsageError(f"-input has an empty path: {shown(text)!r}: remove the comma")
+        alternatives = list(dict.fromkeys(_expanded(pattern.replace("[^", "[!"))))
+        # Like a wildcard, braces may stand for names that do not exist.
+        present = [path for path in alternatives if is_url(path) or next(glob.iglob(path), None) is not None]
+        paths += present or alternatives[:1]
+    return paths
+
+
+def _split_at_commas(text: str) -> list[str]:
+    pieces = [""]
+    depth = 0
+    for character in text:
+        depth += (character == "{") - (character == "}")
+        if character == "," and depth <= 0:
+            pieces.append("")
+        else:
+            pieces[-1] += character
+    return pieces
+
+
+def _expanded(pattern: str) -> list[str]:
+    done: list[str] = []
+    waiting = [pattern]
+    while waiting:
+        text = waiting.pop()
+        if (found := _BRACES.search(text)) is None:
+            done.append(text)
+        else:
+            waiting += [text[: found.start()] + word + text[found.end() :] for word in reversed(found[1].split(","))]
+        if len(done) > _ALTERNATIVES_MAX:
+            raise UsageError(f"braces stand for more than {_ALTERNATIVES_MAX:,} paths: {shown(pattern)}: use * or ?")
+    return done

@@ -1,0 +1,521 @@
+"""The lines of Hadoop Streaming's programs: splits them into keys and values, partitions them, and joins them again.
+
+All text is whole lines that end in LF. In the sort buffer and in run files, a line is a record of values
+(``csrc/shuffle/mr_record.h``), which is delimited by its LF:
+
+    in the order of bytes        key: the line's key         value: the line's value, LF
+    in the order of key fields   key: the sort key           value: the whole line, LF
+
+    sort key := field+                  one for each ``-k``; all bytes of a reversed field are inverted
+    field    := 0                       the key lacks it
+              | 1 byte* 0               text, whose bytes below LF are raised by one
+              | 1 number                as ``mr_line_key`` writes it for ``sort -n``
+
+The options are the structs of :mod:`mrcore.hadoop.job`.
+"""
+from libc.string cimport memchr, memcmp, memcpy, memset
+
+from mrcore.errors import CorruptionError
+from mrcore.kernels.base._c cimport uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.shuffle cimport _c
+from mrcore.kernels.shuffle.radix cimport SortBuffer
+
+cdef extern from "base/mr_key.h" nogil:
+    uint64_t mr_word_at(const uint8_t *key, size_t size, size_t depth)
+
+cdef extern from "shuffle/mr_record.h" nogil:
+    const uint8_t *mr_record_decode_bytes(const uint8_t *at, const uint8_t *end, const uint8_t **key, size_t *size,
+                                          const uint8_t **value, size_t *value_size)
+
+cdef extern from "shuffle/mr_line_key.h" nogil:
+    _c.mr_ordering MR_ORDERING_NUMERIC
+
+cdef enum:
+    LF = 10
+    KEY_SLACK = 16  # MR_RADIX_ADD_SLACK
+    SAMPLE_KEYS = 8192  # as many as SortBuffer.sampled() takes
+    OUT_BYTES = 256 << 10
+    REPLACEMENT = 0xFFFD
+
+cdef struct Text:
+    const uint8_t *at
+    size_t size
+
+cdef struct KeySplit:
+    Text separator
+    size_t fields
+
+cdef struct KeyField:
+    size_t start_field
+    size_t start_char
+    size_t end_field
+    size_t end_char
+    bint is_numeric
+    bint is_reversed
+
+
+cdef inline Text text_of(bytes data):
+    return Text(<const uint8_t *>data, len(data))
+
+
+cdef KeySplit split_of(split) except *:
+    if not split.separator or split.fields < 1:
+        raise ValueError(f"invalid split of lines: {split!r}")
+    cdef KeySplit converted
+    converted.separator = text_of(split.separator)
+    converted.fields = split.fields
+    return converted
+
+
+cdef bytearray fields_of(keys):
+    cdef bytearray memory = bytearray(len(keys) * sizeof(KeyField))
+    cdef KeyField *fields = <KeyField *><char *>memory
+    for index, key in enumerate(keys):
+        if key.start_field < 1 or key.start_char < 1:
+            raise ValueError(f"invalid key field: {key!r}")
+        fields[index] = KeyField(key.start_field, key.start_char, key.end_field, key.end_char, key.is_numeric,
+                                 key.is_reversed)
+    return memory
+
+
+# ---- lines and fields
+
+cdef inline const uint8_t *find(const uint8_t *at, const uint8_t *end, Text separator) noexcept nogil:
+    """Returns the first separator in a text, or NULL."""
+    while <size_t>(end - at) >= separator.size:
+        at = <const uint8_t *>memchr(at, separator.at[0], end - at - separator.size + 1)
+        if at == NULL or separator.size == 1 or memcmp(at, separator.at, separator.size) == 0:
+            return at
+        at += 1
+    return NULL
+
+
+cdef inline const uint8_t *line_end(const uint8_t *at, const uint8_t *end) except NULL:
+    at = <const uint8_t *>memchr(at, LF, end - at)
+    if at == NULL:
+        raise CorruptionError("a line of a streaming job lacks its end: run the job again")
+    return at
+
+
+cdef inline const uint8_t *split_line(const KeySplit *split, const uint8_t *line, const uint8_t *end,
+                                      size_t *key_size) noexcept nogil:
+    """Returns where the value begins. A line with too few separators is all key."""
+    cdef const uint8_t *at = line
+    for _ in range(split.fields):
+        at = find(at, end, split.separator)
+        if at == NULL:
+            key_size[0] = end - line
+            return end
+        at += split.separator.size
+    key_size[0] = at - split.separator.size - line
+    return at
+
+
+cdef bint locate(Text key, Text separator, size_t number, size_t *start, size_t *size) noexcept nogil:
+    """Finds a field, which counts from 1. Returns False if the key has fewer.
+
+    Hadoop goes on one byte behind the start of a separator, but counts the whole separator for each field. So with a
+    longer separator its fields are shifted. Partitions depend on that, and so this does the same.
+    """
+    cdef const uint8_t *at = key.at
+    cdef const uint8_t *end = key.at + key.size
+    cdef const uint8_t *found
+    start[0] = 0
+    for _ in range(number - 1):
+        found = find(at, end, separator)
+        if found == NULL:
+            return False
+        start[0] += found - at + separator.size
+        at = found + 1
+    found = find(at, end, separator)
+    size[0] = (end if found == NULL else found) - at
+    return True
+
+
+cdef bint select(Text key, Text separator, const KeyField *field, Text *selected) noexcept nogil:
+    """Finds the bytes of a key that a ``-k`` names. Returns False if they begin behind the key's last byte."""
+    cdef size_t start, stop, size
+    if not locate(key, separator, field.start_field, &start, &size):
+        return False
+    start += field.start_char - 1
+    if start >= key.size:
+        return False
+    if field.end_field and locate(key, separator, field.end_field, &stop, &size):
+        stop = min(key.size, stop + (field.end_char or size))
+    else:
+        stop = key.size
+    selected[0] = Text(key.at + start, max(start, stop) - start)
+    return True
+
+
+# ---- partitions
+
+cdef inline uint32_t hash_bytes(uint32_t hashed, Text text) noexcept nogil:
+    cdef size_t index
+    for index in range(text.size):
+        hashed = 31 * hashed + <uint32_t><signed char>text.at[index]
+    return hashed
+
+
+cdef inline size_t decode(const uint8_t *at, const uint8_t *end, uint32_t *point) noexcept nogil:
+    """Reads a character as Java does, and returns its bytes. An invalid sequence is one REPLACEMENT."""
+    cdef uint8_t first = at[0]
+    cdef size_t index, size
+    cdef uint32_t value
+    if first < 0x80:
+        point[0] = first
+        return 1
+    point[0] = REPLACEMENT
+    if first < 0xC2 or first > 0xF4:
+        return 1
+    size = 2 if first < 0xE0 else 3 if first < 0xF0 else 4
+    cdef uint8_t low = 0xA0 if first == 0xE0 else 0x90 if first == 0xF0 else 0x80
+    cdef uint8_t high = 0x8F if first == 0xF4 else 0xBF
+    value = first & (0x7F >> size)
+    for index in range(1, size):
+        if at + index == end or not low <= at[index] <= high:
+            return index
+        value = value << 6 | (at[index] & 0x3F)
+        low = 0x80
+        high = 0xBF
+    if not 0xD800 <= value <= 0xDFFF:
+        point[0] = value
+    return size
+
+
+cdef uint32_t hash_string(Text key) noexcept nogil:
+    """Returns Java's hash of the decoded key, which is over the units of UTF-16."""
+    cdef const uint8_t *at = key.at
+    cdef uint32_t point
+    cdef uint32_t hashed = 0
+    while at < key.at + key.size:
+        at += decode(at, key.at + key.size, &point)
+        if point > 0xFFFF:
+            hashed = 31 * hashed + 0xD7C0 + (point >> 10)
+            point = 0xDC00 + (point & 0x3FF)
+        hashed = 31 * hashed + point
+    return hashed
+
+
+cdef Text repaired(Text key, Scratch scratch) except *:
+    """Returns the key with REPLACEMENT in place of invalid UTF-8."""
+    cdef size_t index, size
+    cdef uint8_t all_bits = 0
+    cdef uint32_t point
+    for index in range(key.size):
+        all_bits |= key.at[index]
+    if all_bits < 0x80:
+        return key
+    scratch.used = 0
+    index = 0
+    while index < key.size:
+        size = decode(key.at + index, key.at + key.size, &point)
+        if point == REPLACEMENT:
+            scratch.put(b"\xef\xbf\xbd", 3)
+        else:
+            scratch.put(key.at + index, size)
+        index += size
+    return Text(scratch.bytes, scratch.used)
+
+
+cdef class LineSorter:
+    """Adds lines to a sort buffer of values, in the partitions and the order of a job.
+
+    Args:
+        job: a :class:`mrcore.hadoop.job.StreamingJob`.
+        split: how the program that writes the lines separates keys from values.
+
+    Attributes:
+        lines: how many were added.
+    """
+
+    cdef SortBuffer buffer
+    cdef object options  # owns the separators
+    cdef KeySplit split
+    cdef Text field_separator
+    cdef bytearray sort_fields, partition_fields
+    cdef size_t sort_count, partition_count
+    cdef bint has_field_partitioner
+    cdef _c.mr_key_field number_field
+    cdef _c.mr_line_order number_order
+    cdef Scratch scratch
+    cdef readonly uint64_t lines
+
+    def __init__(self, SortBuffer buffer not None, job, split):
+        if not job.field_separator:
+            raise ValueError("the separator of key fields is empty")
+        self.buffer = buffer
+        self.options = (job, split)
+        self.split = split_of(split)
+        self.field_separator = text_of(job.field_separator)
+        self.sort_fields = fields_of(job.sort_fields)
+        self.sort_count = len(job.sort_fields)
+        self.has_field_partitioner = job.partition_fields is not None
+        self.partition_fields = fields_of(job.partition_fields or ())
+        self.partition_count = len(job.partition_fields or ())
+        self.scratch = Scratch()
+        memset(&self.number_field, 0, sizeof(_c.mr_key_field))
+        self.number_field.start_field = 1
+        self.number_field.start_char = 1
+        self.number_field.ordering = MR_ORDERING_NUMERIC
+        self.number_order = _c.mr_line_order(&self.number_field, 1, -1, LF, 0)
+
+    def choose_ranges(self, const uint8_t[::1] text not None, uint64_t records):
+        """Chooses the key ranges of the empty buffer from some lines, for about so many records."""
+        cdef uint64_t *words = self.buffer.sampled()
+        cdef size_t count = 0
+        cdef size_t position = 0
+        cdef const uint8_t *end
+        cdef Text key
+        cdef size_t step = text.shape[0] // SAMPLE_KEYS
+        while position < <size_t>text.shape[0] and count < SAMPLE_KEYS:
+            key.at = &text[position]
+            end = line_end(key.at, &text[0] + text.shape[0])
+            if position >= count * step:
+                split_line(&self.split, key.at, end, &key.size)
+                if self.sort_count:
+                    key = self.sort_key(key)
+                words[count] = mr_word_at(key.at, key.size, 0)
+                count += 1
+            position = end + 1 - &text[0]
+        self.buffer.set_ranges(count, records)
+
+    def add(self, const uint8_t[::1] text not None, size_t start, long partition=-1):
+        """Adds the lines from ``start`` on, and returns where it stopped: before the end only if the buffer is full.
+
+        Args:
+            partition: of all lines; -1: their keys decide.
+
+        Raises:
+            MemoryError: a line is larger than the whole buffer.
+        """
+        if start >= <size_t>text.shape[0]:
+            return start
+        cdef const uint8_t *line = &text[start]
+        cdef const uint8_t *stop = &text[0] + text.shape[0]
+        cdef const uint8_t *end
+        cdef const uint8_t *value
+        cdef Text key
+        cdef uint8_t padded[KEY_SLACK]
+        cdef uint32_t want = 0
+        cdef uint64_t place = max(partition, 0)
+        cdef bint is_hashed = partition < 0 and self.buffer.radix.hashed > 1
+        while line < stop:
+            end = line_end(line, stop)
+            key.at = line
+            value = split_line(&self.split, line, end, &key.size)
+            if is_hashed:
+                place = self.hash_of(key) & 0x7FFFFFFF
+            if self.sort_count:
+                key = self.sort_key(key)
+                value = line
+            elif stop - line < KEY_SLACK:
+                memset(padded, 0, KEY_SLACK)
+                key.at = <const uint8_t *>memcpy(padded, line, key.size)
+            if _c.mr_radix_add(&self.buffer.radix, key.at, key.size, &place, value, end + 1 - value, &want) != _c.MR_OK:
+                if want > self.buffer.radix.chunks:
+                    raise MemoryError(f"a line of {end - line} bytes is larger than the sort buffer")
+                break
+            self.lines += 1
+            line = end + 1
+        return line - &text[0]
+
+    cdef uint32_t hash_of(self, Text key) except? 0xFFFFFFFF:
+        cdef const KeyField *fields = <const KeyField *><char *>self.partition_fields
+        cdef uint32_t hashed = 0
+        cdef Text selected
+        cdef size_t index
+        if not self.has_field_partitioner:
+            return hash_bytes(1, key)
+        if not self.partition_count:
+            return hash_string(key)
+        key = repaired(key, self.scratch)
+        for index in range(self.partition_count):
+            if select(key, self.field_separator, &fields[index], &selected):
+                hashed = hash_bytes(hashed, selected)
+        return hashed
+
+    cdef Text sort_key(self, Text key) except *:
+        cdef const KeyField *fields = <const KeyField *><char *>self.sort_fields
+        cdef Text selected
+        cdef uint8_t *out
+        cdef size_t number, index, size
+        self.scratch.used = 0
+        for number in range(self.sort_count):
+            if not select(key, self.field_separator, &fields[number], &selected):
+                out = room_for(self.scratch, 1 + KEY_SLACK)
+                out[0] = 0
+                size = 1
+            elif fields[number].is_numeric:
+                if selected.size and selected.at[0] in b" \t":  # unlike GNU sort, Hadoop skips no blanks
+                    selected.size = 0
+                out = room_for(self.scratch, 1 + _c.mr_line_key_bound(&self.number_order, selected.size) + KEY_SLACK)
+                out[0] = 1
+                size = 1 + _c.mr_line_key(&self.number_order, selected.at, selected.size, out + 1)
+            else:
+                size = selected.size + 2
+                out = room_for(self.scratch, size + KEY_SLACK)
+                out[0] = 1
+                for index in range(selected.size):
+                    out[1 + index] = selected.at[index] + (selected.at[index] < LF)
+                out[size - 1] = 0
+            if fields[number].is_reversed:
+                for index in range(size):
+                    out[index] = ~out[index]
+            self.scratch.used += size
+        return Text(self.scratch.bytes, self.scratch.used)
+
+
+cdef class LineJoiner:
+    """Writes keys and values as lines, with a separator between them even if the value is empty.
+
+    Each block that it yields is a view of one buffer, which the next block overwrites.
+
+    Args:
+        split: how the lines that it is given, or those inside of records, separate keys from values.
+        separator: for the lines that it writes.
+        has_sort_keys: the records are in the order of key fields.
+
+    Attributes:
+        lines: how many it has written.
+        groups: the runs of equal keys among the records.
+    """
+
+    cdef object options  # owns the separators
+    cdef KeySplit split
+    cdef Text separator
+    cdef bint has_sort_keys
+    cdef bytearray out
+    cdef size_t filled
+    cdef Scratch last_key
+    cdef readonly uint64_t lines, groups
+
+    def __init__(self, split, bytes separator not None, bint has_sort_keys=False):
+        self.options = (split, separator)
+        self.split = split_of(split)
+        self.separator = text_of(separator)
+        self.has_sort_keys = has_sort_keys
+        self.out = bytearray(OUT_BYTES)
+        self.last_key = Scratch()
+
+    cdef inline bint put(self, Text key, const uint8_t *value, const uint8_t *end) except -1:
+        """Appends a line whose value ends at the LF at ``end``. Returns False if the buffer must be taken first."""
+        cdef size_t value_size = end + 1 - value
+        cdef size_t size = key.size + self.separator.size + value_size
+        if self.filled + size > <size_t>len(self.out):
+            if self.filled:
+                return False
+            self.out = bytearray(size)
+        cdef uint8_t *out = <uint8_t *><char *>self.out + self.filled
+        memcpy(out, key.at, key.size)
+        if self.separator.size == 1:
+            out[key.size] = self.separator.at[0]
+        else:
+            memcpy(out + key.size, self.separator.at, self.separator.size)
+        memcpy(out + size - value_size, value, value_size)
+        self.filled += size
+        self.lines += 1
+        return True
+
+    cdef object take(self):
+        block = memoryview(self.out)[:self.filled]
+        self.filled = 0
+        if len(self.out) > OUT_BYTES:  # it had grown for one long line
+            self.out = bytearray(OUT_BYTES)
+        return block
+
+    cdef inline int count_group(self, Text key) except -1:
+        cdef Scratch last = self.last_key
+        if not self.groups or key.size != last.used or (key.size and memcmp(key.at, last.bytes, key.size)):
+            self.groups += 1
+            last.used = 0
+            if key.size:
+                last.put(key.at, key.size)
+        return 0
+
+    cdef const uint8_t *put_lines(self, const uint8_t *line, const uint8_t *stop, bint counts_groups) except NULL:
+        """Appends lines until the buffer is full, and returns the next one."""
+        cdef const uint8_t *end
+        cdef const uint8_t *value
+        cdef Text key
+        while line < stop:
+            end = line_end(line, stop)
+            key.at = line
+            value = split_line(&self.split, line, end, &key.size)
+            if not self.put(key, value, end):
+                break
+            if counts_groups:
+                self.count_group(key)
+            line = end + 1
+        return line
+
+    cdef const uint8_t *put_values(self, Text key, const uint8_t *value, const uint8_t *stop) except NULL:
+        """Appends a line for each value until the buffer is full, and returns the next value."""
+        cdef const uint8_t *end
+        if self.has_sort_keys:
+            return self.put_lines(value, stop, True)
+        self.count_group(key)
+        while value < stop:
+            end = line_end(value, stop)
+            if not self.put(key, value, end):
+                break
+            value = end + 1
+        return value
+
+    def of_lines(self, const uint8_t[::1] text not None):
+        """Yields the lines of a program, with the other separator."""
+        if not text.shape[0]:
+            return
+        cdef const uint8_t *line = &text[0]
+        cdef const uint8_t *stop = line + text.shape[0]
+        while line < stop:
+            line = self.put_lines(line, stop, False)
+            yield self.take()
+
+    def of_records(self, const uint8_t[::1] block not None):
+        """Yields the lines of a block of records.
+
+        Raises:
+            CorruptionError: a record is malformed.
+        """
+        if not block.shape[0]:
+            return
+        cdef const uint8_t *at = &block[0]
+        cdef const uint8_t *stop = at + block.shape[0]
+        cdef Text key, values
+        while at < stop:
+            at = next_record(at, stop, &key, &values)
+            values.at = self.put_values(key, values.at, at)
+            while values.at < at:
+                yield self.take()
+                values.at = self.put_values(key, values.at, at)
+        if self.filled:
+            yield self.take()
+
+    def values_by_key(self, const uint8_t[::1] block not None):
+        """Yields the keys of a block of records, each with some of its values, which end in LF. Keys may repeat."""
+        if not block.shape[0]:
+            return
+        cdef const uint8_t *at = &block[0]
+        cdef const uint8_t *stop = at + block.shape[0]
+        cdef const uint8_t *end
+        cdef const uint8_t *value
+        cdef Text key, values
+        while at < stop:
+            at = next_record(at, stop, &key, &values)
+            if not self.has_sort_keys:
+                yield key.at[:key.size], values.at[:values.size]
+                continue
+            while values.at < at:
+                end = line_end(values.at, at)
+                value = split_line(&self.split, values.at, end, &key.size)
+                yield values.at[:key.size], value[:end + 1 - value]
+                values.at = end + 1
+
+
+cdef inline const uint8_t *next_record(const uint8_t *at, const uint8_t *stop, Text *key, Text *values) except NULL:
+    at = mr_record_decode_bytes(at, stop, &key.at, &key.size, &values.at, &values.size)
+    if at == NULL:
+        raise CorruptionError("a record of a streaming job is malformed: run the job again")
+    return at
