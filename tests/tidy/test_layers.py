@@ -11,7 +11,7 @@ from source_tree import Breach, Rule, Tree, breaches, imports, module_name, pyth
 LAYERS = {
     "errors": 0, "notes": 0, "ids": 0, "version": 0, "config": 0, "resources": 0, "states": 0, "urls": 0,
     "terminal": 0, "skip_limit": 0, "moved": 0, "gc_pause": 0, "tuples": 0, "tracebacks": 0, "extras": 0,
-    "importing": 0, "server_urls": 0,
+    "importing": 0, "server_urls": 0, "spelling": 0,
     "kernels": 1, "scheduler": 1, "cluster": 1, "wire": 1, "windowing": 1, "findings": 1,
     "storage": 2,
     "formats": 3, "telemetry": 3, "views": 3,
