@@ -8,7 +8,6 @@ import os
 from msgspec.structs import replace
 
 from mrcore.engine.spec import ElementSource, PartWrite, RunOperators, RunSource, ShuffleWrite, TaskSpec
-from mrcore.errors import UserCodeError
 from mrcore.executors.base import Merge, Step
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.plan.physical.outputs import Lines, RowSlice, Runs
@@ -16,6 +15,7 @@ from mrcore.plan.physical.partitions import python_partitions, shuffle_of
 from mrcore.plan.physical.scans import LeftRows, Objects, Shuffled, Stored
 from mrcore.plan.physical.stages import Source
 from mrcore.plan.physical.task_plans import task_plans
+from mrcore.runtime.stages.key_types import guess_key_type, key_type_of
 from mrcore.runtime.stages.left_parts import LeftPart, left_part
 from mrcore.runtime.stages.reduce_ranges import with_samples
 from mrcore.runtime.stages.runner import StageTasks
@@ -235,14 +235,14 @@ class OperatorTasks(StageTasks):
     def reduce_half(self, specs: list[TaskSpec]) -> Merge:
         runs = self.earlier_runs
 
-        def typed(maps: Sequence[TaskResult]) -> list[TaskSpec]:
-            source = replace(specs[0].source, key_type=_key_type(runs, maps))
+        def typed(key_type: str) -> list[TaskSpec]:
+            source = replace(specs[0].source, key_type=key_type)
             return [replace(spec, source=source) for spec in specs]
 
-        def guess(maps: Sequence[TaskResult]) -> list[TaskSpec] | None:  # all keys have the type of the first
-            return typed(maps) if runs or any(result.key_type for result in maps) else None
+        def guess(maps: Sequence[TaskResult]) -> list[TaskSpec] | None:
+            return typed(key_type) if (key_type := guess_key_type(runs, maps)) else None
 
-        return Merge("reduce", len(specs), typed, guess=guess)
+        return Merge("reduce", len(specs), lambda maps: typed(key_type_of(runs, maps)), guess=guess)
 
     # ---- other ways to run
 
@@ -280,25 +280,3 @@ class OperatorTasks(StageTasks):
         self.count_maps(maps)
         leave_slice(self.steps, self.index, [left_part(result) for result in maps], replace(wanted, start=0, stop=None))
         return len(maps)
-
-
-def _key_type(runs: Sequence[LeftPart], maps: Sequence[TaskResult]) -> str:
-    """Returns the one type of the keys that map tasks and an earlier stage made.
-
-    Raises:
-        UserCodeError: the keys have two types.
-    """
-    types = [("an earlier stage", run.key_type) for run in runs]
-    types += [(f"map task {result.task}", result.key_type) for result in maps if result.key_type]
-    if not types:
-        return ""
-    first_place, first_type = types[0]
-    for place, key_type in types:
-        if key_type != first_type:
-            from mrcore.kernels.python.codec import show_kinds
-
-            raise UserCodeError(
-                f"keys of two types: {show_kinds(first_type)} in {first_place}, {show_kinds(key_type)} in {place}: "
-                "the keys of a job are of one type"
-            )
-    return first_type
