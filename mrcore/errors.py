@@ -241,15 +241,14 @@ def reason(error: OSError) -> str:
 
 
 def did_you_mean(name: str, known: Iterable[str], then: str = "") -> str:
-    """Returns ``: did you mean 'this'?`` for a message about a mistyped name; empty if no known name is similar.
+    """Returns ``: did you mean 'this'?`` for a message about a mistyped name; empty if it is no likely slip for any.
 
     Args:
         then: the rest of the message, which follows as a sentence of its own, or else after a colon.
     """
-    import difflib
+    from mrcore.spelling import likely_meant
 
-    folded = {word.casefold(): word for word in known}
-    near = difflib.get_close_matches(name.casefold(), folded, 1)
-    if not near:
+    meant = likely_meant(name, known)
+    if meant is None:
         return then and f": {then}"
-    return f": did you mean {folded[near[0]]!r}? {then[:1].upper()}{then[1:]}".rstrip()
+    return f": did you mean {meant!r}? {then[:1].upper()}{then[1:]}".rstrip()

@@ -13,7 +13,16 @@ import sys
 
 from mrcore.cli.printing.output import write_note, write_out
 from mrcore.cli.stop_requests import Requests, Stopped
-from mrcore.errors import BudgetError, DiskFullError, JobDetached, MrcoreError, UserCodeError, shown
+from mrcore.errors import (
+    BudgetError,
+    DiskFullError,
+    InputError,
+    JobDetached,
+    MrcoreError,
+    UsageError,
+    UserCodeError,
+    shown,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -94,6 +103,7 @@ def _perform(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.verb != "submit":  # whose job runs elsewhere
         _get_ready(arguments)
         _skip_reports(arguments)
+        _note_tables(arguments)
         if has_urls:
             from mrcore.cli.arguments.store_urls import start_workers
 
@@ -111,6 +121,15 @@ def _skip_reports(arguments: argparse.Namespace) -> None:
 
         if len(data_paths := text_paths(arguments.paths)) < len(arguments.paths):
             arguments.paths = list(data_paths)
+
+
+def _note_tables(arguments: argparse.Namespace) -> None:
+    if arguments.verb in ("sort", "wordcount", "top", "distinct") and not arguments.quiet:
+        for path in arguments.paths[:1]:
+            if path.removesuffix(".gz").endswith((".csv", ".parquet")) and os.path.exists(path):
+                from mrcore.cli.guesses.tables_as_text import note_table_as_text
+
+                note_table_as_text(arguments, path)
 
 
 def _load_msgspec() -> None:
@@ -144,13 +163,13 @@ def _get_ready(arguments: argparse.Namespace) -> None:
 
 def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
     verbose, failure_status = False, 0
+    words = sys.argv[1:] if argv is None else argv
 
     def fail(text: str, status: int, error: Exception) -> int:
         return _fail(text, failure_status or status, error if verbose else None)
 
     try:
         closed = _open_standard_descriptors()
-        words = sys.argv[1:] if argv is None else argv
         if words in (["--help"], ["-h"]) and sys.stdout is not None:
             from mrcore.cli.overview import overview
 
@@ -167,6 +186,10 @@ def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
         if error.user_traceback:
             write_note(error.user_traceback)
         return fail(str(error), error.exit_code, error)
+    except (InputError, UsageError) as error:
+        from mrcore.cli.guesses.advice import for_failure
+
+        return fail(for_failure(words, str(error)) or str(error), error.exit_code, error)
     except MrcoreError as error:
         return fail(str(error), error.exit_code, error)
     except BrokenPipeError:

@@ -84,8 +84,11 @@ class Parser(argparse.ArgumentParser):
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         if action.choices is None or value in action.choices:
             return
+        from mrcore.cli.guesses.equivalents import SYNONYMS
+
         known = [str(choice) for choice in action.choices]
-        choose = did_you_mean(str(value), known) or f": choose one of {', '.join(known)}"
+        meant = next((name for name in SYNONYMS.get(str(value), "").split() if name in known), str(value))
+        choose = did_you_mean(meant, known) or f": choose one of {', '.join(known)}"
         if isinstance(action, argparse._SubParsersAction):
             raise argparse.ArgumentError(None, f"unknown command {value!r}{choose}")
         raise argparse.ArgumentError(action, f"invalid choice: {value!r}{choose}")

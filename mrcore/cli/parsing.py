@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import argparse
 import importlib
+import os
 import re
 import sys
 
 from mrcore.cli.overview import ABOUT, COMMANDS, overview
 from mrcore.cli.parser import Parser, Unstated, below, parser_of, print_help
 from mrcore.cli.printing.output import write_out
-from mrcore.errors import did_you_mean
+from mrcore.errors import UsageError, did_you_mean
 from mrcore.version import __version__
 
 TYPE_CHECKING = False
@@ -60,18 +61,35 @@ def parse(given: Sequence[str]) -> argparse.Namespace:
     """Returns the arguments of a command line. Their ``run`` is the function that runs the command.
 
     Raises:
-        UsageError: the command line is not valid.
+        UsageError: the command line is not valid. If it is one of another tool, the message has the equivalent.
         SystemExit: the user asked for help or the version, and it was printed.
     """
-    cut = given.index("--") if "--" in given else len(given)
     parser = build_parser(given[0] if given and given[0] in _VERBS else None)
+    try:
+        return _parse(parser, given)
+    except UsageError as error:
+        from mrcore.cli.guesses.advice import for_bad_usage, for_unknown_command
+
+        advice = None
+        if given[0] in _VERBS:
+            flags = below(parser)[given[0]]._option_string_actions
+            advice = for_bad_usage(given, str(error), flags, lambda words: _parse(parser, words))
+        elif str(error).startswith("bad usage: unknown command"):
+            advice = for_unknown_command(given)
+        if advice is None:
+            raise
+        raise UsageError(advice) from None
+
+
+def _parse(parser: Parser, given: Sequence[str]) -> argparse.Namespace:
+    cut = given.index("--") if "--" in given else len(given)
     try:
         if given and (named := below(parser).get(given[0])) is not None and named.parse_words is not None:
             arguments = named.parse_words(named, given[1:])
             arguments.verb, arguments.parser = given[0], parser
             return _with_executor(arguments)
         # argparse puts all paths before the first option into `paths`, and does not recognise those after it.
-        arguments, more = parser.parse_known_args(_with_numbers(parser, given[:cut]))
+        arguments, more = parser.parse_known_args(_with_count(_with_numbers(parser, given[:cut])))
         chosen = parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))
         _check_unknown(chosen, arguments, [*more, *([] if "paths" in arguments else given[cut + 1 :])])
     except SystemExit:  # argparse has printed the help or the version
@@ -101,6 +119,13 @@ def _with_numbers(parser: Parser, words: Sequence[str]) -> list[str]:
     ]
 
 
+def _with_count(words: list[str]) -> list[str]:
+    """Makes ``head -5`` mean ``head -n 5``, unless a file has that name."""
+    if words[:1] == ["head"] and words[1:] and re.fullmatch(r"-[0-9]+", words[1]) and not os.path.lexists(words[1]):
+        return ["head", f"--rows={words[1][1:]}", *words[2:]]
+    return words
+
+
 def _with_executor(arguments: argparse.Namespace) -> argparse.Namespace:
     """Lets ``--coordinator`` imply a cluster, unless ``--executor`` is given."""
     if isinstance(getattr(arguments, "executor", None), Unstated):
@@ -116,4 +141,4 @@ def _check_unknown(parser: argparse.ArgumentParser, arguments: argparse.Namespac
         parser.error(f"unexpected argument: {unknown[0]}")
     name = unknown[0].partition("=")[0]
     known = [flag for action in parser._actions for flag in action.option_strings if flag.startswith("--")]
-    parser.error(f"unknown option {name}{did_you_mean(name.replace('_', '-'), known)}")
+    parser.error(f"unknown option {name}{did_you_mean(name, known) if len(name) > 2 else ''}")

@@ -14,17 +14,24 @@ from mrcore.formats.registry import COLUMNAR, FORMATS, SUFFIXES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from mrcore.formats.discovery.inputs import Input
+
+    StartCheck = Callable[[bytes, bytes], None]
 
 _SUFFIXES = {**SUFFIXES, b".txt": "csv"}
 _START_BYTES = 4 << 10
 _JSON = rb"(\xef\xbb\xbf)?\s*(\{|\[\s*(\{|\]\s*\Z))"
 
 
-def format_of(paths: tuple[str | bytes, ...], *, raw: bool) -> str:
+def format_of(paths: tuple[str | bytes, ...], *, raw: bool, check_start: StartCheck | None = None) -> str:
     """Returns the format of files: a key of :data:`mrcore.formats.registry.FORMATS`.
 
     Magic bytes decide, then the names, and then the first bytes of the text.
+
+    Args:
+        check_start: gets the path and the first bytes of each file that only these can tell, and may refuse it.
 
     Raises:
         UsageError: there are files of several formats.
@@ -34,7 +41,7 @@ def format_of(paths: tuple[str | bytes, ...], *, raw: bool) -> str:
     listed.reader = "table"
     found: dict[str, bytes] = {}
     for source in _named_or_sampled(find_inputs(listed, raw=raw)):
-        if form := _format_of(source):
+        if form := _format_of(source, check_start):
             found.setdefault(form, source.path)
     if len(found) > 1:
         names = ", ".join([shown(path) for path in found.values()])
@@ -78,7 +85,7 @@ def output_format(name: str | None, path: str | bytes | os.PathLike[str]) -> str
     return "tsv" if suffix == b".tsv" else SUFFIXES[suffix]
 
 
-def _format_of(source: Input) -> str:
+def _format_of(source: Input, check_start: StartCheck | None = None) -> str:
     """Returns the format of a file; empty if it is empty and its name does not tell."""
     if source.content:
         return READABLE[source.content].name
@@ -91,4 +98,7 @@ def _format_of(source: Input) -> str:
     from mrcore.formats.json.json_documents import read_up_to
 
     with open_start(source, _START_BYTES) as read:
-        return "jsonl" if re.match(_JSON, read_up_to(read, _START_BYTES)) else "csv"
+        start = read_up_to(read, _START_BYTES)
+    if check_start is not None:
+        check_start(source.path, start)
+    return "jsonl" if re.match(_JSON, start) else "csv"

@@ -7,7 +7,7 @@ import mrcore
 
 
 @pytest.mark.parametrize(("args", "said"), [
-    (("count",), "unknown command 'count': did you mean 'wordcount'?"), (("wordcount", "--bogus"), "--bogus"),
+    (("count",), "unknown command 'count': to count rows"), (("wordcount", "--bogus"), "--bogus"),
     (("wordcount", "--to"), "--to"), (("wordcount", "-j", "two"), "invalid int value: 'two'"),
     (("wordcount", "--top"), "expected one argument"), (("wordcount", "--new\nline"), "--new\\nline"),
     (("wordcount", "-R", "0", "x"), "reducers out of range: 0"), (("wordcount", "-R", "-1", "x"), "reducers"),

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import argparse
 import functools
+import os
 
 from mrcore.cli.arguments.input_options import columnar_form_of, delimiter_of, input_paths, types_of
 from mrcore.cli.arguments.options import add_form
 from mrcore.cli.arguments.server_options import add_topic_input, names_server
 from mrcore.cli.parser import Parser
-from mrcore.errors import UsageError
+from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.registry import COLUMNAR
 from mrcore.urls import is_url
 
@@ -89,7 +90,7 @@ def _table_of(arguments: argparse.Namespace, types: Mapping[str, str], paths: Pa
 
     nulls = tuple([one if isinstance(one, str) else "--" for one in arguments.null])  # old argparse drops that value
     raw = arguments.compression == "none"
-    form = arguments.format or format_of(paths, raw=raw)
+    form = arguments.format or format_of(paths, raw=raw, check_start=_refuse_warc)
     given = [option for option in csv_options_in(arguments) if (form, option) != ("jsonl", "--null")]
     if form != "csv" and given:
         raise UsageError(f"{given[0]} applies only to CSV, but the input is {form}: remove it")
@@ -112,6 +113,22 @@ def _table_of(arguments: argparse.Namespace, types: Mapping[str, str], paths: Pa
         arguments.drop_empty_rows, not arguments.no_detect, arguments.errors,
     )  # fmt: skip
     return csv_table(paths, options, types, raw, arguments.schema)
+
+
+def _refuse_warc(path: bytes, start: bytes) -> None:
+    """Refuses a WET or WARC file, which would pass for CSV with one column."""
+    if b"WARC/" not in start:
+        return
+    import shlex
+
+    from mrcore.corpus.warc import is_warc
+    from mrcore.storage.inputs.mapped import STDIN, shown_name
+
+    if is_warc(start):
+        is_piped = shown_name(path) == STDIN
+        command = shlex.join(["mrcore", "extract", "-o", "pages/", "-" if is_piped else os.fsdecode(path)])
+        name = "standard input" if is_piped else shown(path)
+        raise InputError(f"a WET or WARC file, not a table: {name}: to make JSON Lines of it, run: {command}")
 
 
 def _header_of(arguments: argparse.Namespace) -> bool | tuple[str, ...] | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 
 from mrcore.cli.arguments.options import add_common, add_verb
 from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
@@ -156,8 +157,7 @@ def _result_of(text: str) -> tuple[str, Any]:
     name, _, what = text.rpartition("=")
     function, _, column = what.partition(":")
     if function not in AGGREGATES:
-        near = did_you_mean(function, AGGREGATES, f"there are {', '.join(AGGREGATES)}")
-        raise UsageError(f"no aggregate {function!r}{near}")
+        raise _no_aggregate(function, column)
     name, definition = name or what.replace(":", "_"), AGGREGATES[function]
     if (wanted := definition.argument) is None:
         if not column and function != "count":
@@ -171,3 +171,19 @@ def _result_of(text: str) -> tuple[str, Any]:
     if not column:
         raise UsageError(f"{function} needs a column and {wanted.what}: write {function}:COLUMN:{wanted.example}")
     return name, definition.build(column, argument)
+
+
+def _no_aggregate(given: str, column: str) -> UsageError:
+    """Returns the error for an unknown function. One of SQL, such as ``avg(amount)``, gets its equivalent."""
+    from mrcore.cli.guesses.equivalents import AGGREGATES as OUR_NAMES
+    from mrcore.engine.aggregates.registry import AGGREGATES
+
+    function = given.lower()
+    if call := re.fullmatch(r"(?i)(\w+) *\( *(distinct +)?(.*?) *\)", given):
+        function = "distinct" if call[2] and call[1].lower() == "count" else "" if call[2] else call[1].lower()
+        column = call[3].strip("*")
+    function = OUR_NAMES.get(function, function)
+    if function in AGGREGATES:
+        return UsageError(f"no aggregate {given!r}: write {function}{':' * bool(column)}{column}")
+    known = f"there are {', '.join(AGGREGATES)}"
+    return UsageError(f"no aggregate {given!r}{did_you_mean(function, AGGREGATES, known)}")

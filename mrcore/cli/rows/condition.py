@@ -243,6 +243,8 @@ class _Parser:
         token = self._next
         if token.text in ("'", '"', "`"):
             return self._error(token, "the quote is not closed: close it, and write a quote inside it twice")
+        if token.text == "$":  # as in awk and Miller
+            return self._error(token, f"expected {what}: write the name of a column without $")
         instead = f": write '{_INSTEAD[token.text]}'" if token.text in _INSTEAD else ""
         return self._error(token, f"expected {what}{instead}")
 

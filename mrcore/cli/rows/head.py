@@ -40,8 +40,8 @@ _ROWS = 10
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     about = (
-        "Print the first rows: on a terminal as a table that fits its width, and otherwise as CSV. Without row options, "
-        "only the start of the input is read, even if it is compressed."
+        "Print the first rows: on a terminal as a table that fits its width, and otherwise as CSV. Without row "
+        "options, only the start of the input is read, even if it is compressed."
     )
     parser = add_verb(verbs, "head [options] [PATH ...]", "print the first rows", _EXAMPLES, STEPS_HELP, about=about)
     parser.set_defaults(run=run, output=None)

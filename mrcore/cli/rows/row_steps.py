@@ -187,11 +187,8 @@ def _order_of(rows: Rows, given: Sequence[str], read_names: Sequence[str]) -> di
 
 def _unique(rows: Rows, *, is_sorted_later: bool) -> Rows:
     """Returns the first of equal rows. Restoring their order takes a sort, which one by all columns makes needless."""
-    from mrcore.dataflow.methods.row_methods import with_known_columns
-
     for name in rows.columns:
         _check_comparable("--unique", rows, name, "leave it out with --select")
-    rows = with_known_columns("unique", rows)  # which notes keys of JSON that no column has: they are not compared
     return rows.unique(maintain_order=not is_sorted_later)
 
 
@@ -221,17 +218,24 @@ def _sorted_sample(rows: Rows, arguments: argparse.Namespace, order: Mapping[str
 
     A uniform sample that keeps the order commutes with a stable sort, so only the sample is sorted.
     """
-    from mrcore.dataflow.methods.row_methods import column, new_name
+    from mrcore.dataflow.methods.row_methods import column, new_name, with_known_columns
 
     size = sample_size(arguments.sample)
     seed = arguments.seed or 0
     if isinstance(size, float) and not arguments.unique:  # behind a shuffle, sample() calls Python for each row
         return _sorted(rows.sample(size, seed), order)
+    # Native code numbers only rows without other keys of JSON. Fields by which they are sorted become columns for that.
+    names = rows.columns
+    if fields := [column(name) for name in order if name not in names]:
+        rows = rows.with_columns(*fields)
+    rows = with_known_columns("sample", rows)
     position = new_name(rows, "row number")
     rank = new_name(rows, "random rank")
     rows = rows.with_row_index(position)
     random = column(position).hash(seed % _HASHES)
     if isinstance(size, float):
-        return _sorted(rows.where(random <= int(size * _HASHES) - 1), order).drop(column(position))
-    chosen = rows.with_columns(random.alias(rank)).sort_by(rank).limit(size)
-    return _sorted(chosen, {**order, position: False}).drop(column(position), column(rank))
+        chosen = _sorted(rows.where(random <= int(size * _HASHES) - 1), order)
+    else:
+        chosen = rows.with_columns(random.alias(rank)).sort_by(rank).limit(size)
+        chosen = _sorted(chosen, {**order, position: False})
+    return chosen.select(*map(column, names))

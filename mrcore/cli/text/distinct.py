@@ -6,7 +6,7 @@ import argparse
 
 from mrcore.cli.arguments.options import add_common, add_keys, add_verb, keys_of
 from mrcore.cli.arguments.server_options import add_server_output, add_topic_input
-from mrcore.cli.parser import Commands
+from mrcore.cli.parser import Commands, Unstated
 from mrcore.errors import UsageError
 
 _EXAMPLES = """\
@@ -23,7 +23,9 @@ def add_parser(verbs: Commands) -> None:
     parser = add_verb(verbs, "distinct [options] [PATH ...]", "count distinct words or lines", _EXAMPLES, about=about)
     parser.set_defaults(run=run)
     what = parser.common
-    what.add_argument("--of", choices=("tokens", "lines"), default="tokens", help="what to count (default: tokens)")
+    what.add_argument(
+        "--of", choices=("tokens", "lines"), default=Unstated("tokens"), help="what to count (default: tokens)"
+    )
     what.add_argument("--values", action="store_true", help="print the values, one per line, instead of their number")
     what.add_argument("--approx", action="store_true", help="estimate the number with HyperLogLog (error 0.81%%)")
     add_keys(parser)

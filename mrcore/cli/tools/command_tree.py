@@ -24,7 +24,7 @@ KINDS = {
     **dict.fromkeys(("HOST", "A,B,C", "HOST[:PORT]", "PORT", "PIN", "KEY", "NAME[:PORT]", "URL", "WORDS"), OTHER),
     **dict.fromkeys(("COLUMN", "CHAR", "TEXT", "AGGREGATE", "NAME", "NAMES", "COLUMN=TYPE"), OTHER),
     **dict.fromkeys(("CONDITION", "COLUMN[:desc]", "LIST", "NAME=COMMAND", "RULE=LIMIT", "TOKEN"), OTHER),
-    "START": OTHER, "N[%]": OTHER, "PATTERN": OTHER, "GLOB": OTHER,
+    **dict.fromkeys(("START", "N[%]", "PATTERN", "GLOB", "CMD", "NAME=VALUE"), OTHER),
 }  # fmt: skip
 WORDS = {"SIZE|file": ("file",), "START": ("earliest", "latest")}  # fixed words among the values of kind OTHER
 

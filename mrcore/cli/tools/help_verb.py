@@ -21,6 +21,10 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     for word in arguments.words:
         known = below(parser)
         if word not in known:
+            from mrcore.cli.guesses.advice import for_unknown_command
+
+            if parser is arguments.parser and (advice := for_unknown_command([word])):
+                raise UsageError(advice)
             choose = f": choose one of {', '.join(known)}" if known else ": it has no subcommands"
             what = f"{shown(word)!r}" + ("" if parser.prog == "mrcore" else f" of '{parser.prog}'")
             raise UsageError(f"bad usage: unknown command {what}{did_you_mean(word, known) or choose}")

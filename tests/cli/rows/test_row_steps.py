@@ -54,6 +54,13 @@ def output(shell, *words, **how):
     return done.out
 
 
+def from_standard_input(shell, path, *words):
+    if path.suffix != ".parquet":
+        return output(shell, *words, stdin_bytes=path.read_bytes())
+    with path.open("rb") as file:  # which cannot come through a pipe
+        return output(shell, *words, stdin=file)
+
+
 def cells(text):
     return list(csv.reader(io.StringIO(text.decode())))[1:]
 
@@ -76,7 +83,7 @@ def test_convert_agrees_with_duckdb(shell, tables, options, form):
 def test_head_of_a_pipe_agrees_with_duckdb_and_convert_is_native(shell, tables, options, form):
     folder, connection = tables
     path = folder / f"t.{form}"
-    rows = cells(output(shell, "head", "-n", 7, *options.split("|"), stdin_bytes=path.read_bytes()))
+    rows = cells(from_standard_input(shell, path, "head", "-n", 7, *options.split("|")))
     assert rows == expected(connection, QUERIES[options])[:7]
     plan = output(shell, "convert", "--dry-run", *options.split("|"), path)
     assert b"[python]" not in plan and b"python:" not in plan
@@ -149,8 +156,7 @@ def test_a_stream_refuses_what_needs_all_rows(shell, option):
 @pytest.mark.parametrize("form", ["csv", *[pytest.param(form, marks=pytest.mark.slow) for form in FORMATS[1:]]])
 def test_describe_agrees_with_duckdb(shell, tables, form):
     folder, connection = tables
-    given = (folder / f"t.{form}").read_bytes()
-    report = json.loads(output(shell, "describe", "--json", "--where", "id <= 500", stdin_bytes=given))
+    report = json.loads(from_standard_input(shell, folder / f"t.{form}", "describe", "--json", "--where", "id <= 500"))
     assert [column["column"] for column in report["columns"]] == NAMES
     for column in report["columns"]:
         name = column["column"]
@@ -161,7 +167,9 @@ def test_describe_agrees_with_duckdb(shell, tables, form):
         if name in ("id", "year"):  # of 501 values, each quartile is one of them, by any definition
             wanted |= {f"{part}%": f"quantile_cont({name}, {part / 100})" for part in (25, 50, 75)}
         (values,) = connection.sql(f"select {', '.join(wanted.values())} from t where id <= 500").fetchall()
-        assert [column[statistic] for statistic in wanted] == pytest.approx(list(values), rel=1e-12)
+        assert [column[statistic] for statistic in wanted] == [
+            pytest.approx(value, rel=1e-12) if isinstance(value, float) else value for value in values
+        ]
 
 
 def test_describe_prints_csv_and_does_not_pass_a_rounded_int_for_exact(shell):

@@ -1,0 +1,236 @@
+"""The equivalents of commands and options of coreutils, awk, Miller, xsv, csvkit, jq, DuckDB and Hadoop.
+
+These are tables only. :mod:`mrcore.cli.guesses.advice` looks into them, and the tests run every command in them.
+"""
+
+from __future__ import annotations
+
+from mrcore.tuples import NamedTuple
+
+
+class Recipe(NamedTuple):
+    """A command for a purpose. Its placeholders are keys of :data:`EXAMPLES`."""
+
+    purpose: str
+    command: str
+
+
+EXAMPLES = {
+    "table": "sales.csv",
+    "text": "book.txt",
+    "two_tables": "sales.csv countries.csv",
+    "columns": "country,amount",
+    "key": "country",
+    "value": "amount",
+    "order": "amount:desc",
+    "condition": "'amount > 9'",
+    "pattern": "'whales*'",
+    "count": "10",
+    "job": "count.py book.txt",
+    "streaming": "-input book.txt -output out -mapper cat -reducer uniq",
+}
+"""What a placeholder stands for, unless the user's own words fill all placeholders of a command."""
+
+SELECT = Recipe("keep some columns", "mrcore convert --select {columns} {table}")
+FILTER = Recipe("filter rows", "mrcore convert --where {condition} {table}")
+SEARCH = Recipe("search lines", "mrcore grep {pattern} {text}")
+SORT = Recipe("sort rows by columns", "mrcore convert --sort {order} {table}")
+UNIQUE_ROWS = Recipe("remove duplicate rows", "mrcore convert --unique {table}")
+UNIQUE_LINES = Recipe("sort lines and remove duplicates", "mrcore sort -u {text}")
+VALUES = Recipe("list the distinct values of a column", "mrcore convert --select {key} --unique {table}")
+COUNT_ROWS = Recipe("count rows", "mrcore aggregate --agg count {table}")
+COUNT_LINES = Recipe("count lines", "mrcore grep -c '' {text}")
+COUNT_WORDS = Recipe("count each word", "mrcore wordcount {text}")
+FREQUENCIES = Recipe(
+    "count each value of a column", "mrcore aggregate --by {key} --agg count --sort count:desc {table}"
+)
+LINE_FREQUENCIES = Recipe("count each line", "mrcore wordcount --tokenizer 'regex:.+' {text}")
+GROUP = Recipe("group rows (--agg also takes sum:COLUMN and others)", "mrcore aggregate --by {key} --agg count {table}")
+QUERY = Recipe(
+    "filter, group and sort rows, with options in the place of SQL",
+    "mrcore aggregate --where {condition} --by {key} --agg count,sum:{value} --sort count:desc {table}",
+)
+PRINT_ROWS = Recipe("print all rows", "mrcore convert {table}")
+PRINT_LINES = Recipe("print all lines", "mrcore grep -h '' {text}")
+HEAD = Recipe("print the first rows", "mrcore head -n {count} {table}")
+HEAD_LINES = Recipe("print the first lines", "mrcore grep -h -m {count} '' {text}")
+TAIL = Recipe("print the last rows", "mrcore convert {table} | tail -n {count}")
+TAIL_LINES = Recipe("print the last lines", "mrcore grep -h '' {text} | tail -n {count}")
+TOP_ROWS = Recipe("print the rows with the largest values", "mrcore head -n {count} --sort {value}:desc {table}")
+TOP_WORDS = Recipe("print the most frequent words", "mrcore top {count} {text}")
+SAMPLE = Recipe("draw random rows", "mrcore convert --sample {count} {table}")
+SHUFFLE = Recipe("put lines in random order", "mrcore shuffle --format text {text}")
+DESCRIBE = Recipe("print statistics of each column", "mrcore describe {table}")
+DESCRIBE_SOME = Recipe("print statistics of some columns", "mrcore describe --select {columns} {table}")
+SCHEMA = Recipe("list the columns", "mrcore schema {table}")
+TO_CSV = Recipe("convert to CSV", "mrcore convert --to csv {table}")
+TO_JSON = Recipe("convert to JSON Lines", "mrcore convert --to jsonl {table}")
+TO_PARQUET = Recipe("convert to Parquet", "mrcore convert -o out.parquet {table}")
+JOIN = Recipe("join two tables", "mrcore join --on {key} {two_tables}")
+DIFFERENCE = Recipe("find the keys that a second table lacks", "mrcore join --how anti --on {key} {two_tables}")
+PARTITION = Recipe("write a folder for each value", "mrcore convert --partition-by {key} -o parts/ {table}")
+RUN = Recipe("run a job written in Python", "mrcore run {job}")
+STREAMING = Recipe("run a Hadoop Streaming job, without Java", "mrcore streaming {streaming}")
+READ_URL = Recipe("read files, for which URLs such as hdfs://HOST/PATH may stand", "mrcore grep -h '' {text}")
+JOBS = Recipe("list jobs", "mrcore jobs list")
+
+_AGGREGATES = {
+    "sum": "sum total", "mean": "mean avg average", "min": "min", "max": "max", "median": "median",
+    "std": "std stddev stdev", "var": "var variance",
+}  # fmt: skip
+_BY_AGGREGATE = {
+    names: (Recipe(f"compute the {function} of a column", f"mrcore aggregate --agg {function}:{{value}} {{table}}"),)
+    for function, names in _AGGREGATES.items()
+}
+
+COMMANDS: dict[str, tuple[Recipe, ...]] = {
+    "cut select project pick csvcut": (SELECT,),
+    "filter where csvgrep": (FILTER, SEARCH),
+    "search find match rg ag egrep fgrep zgrep": (SEARCH, FILTER),
+    "awk gawk jq mlr miller xsv qsv csvtk csvkit": (SELECT, FILTER, GROUP),
+    "sql query q duckdb sqlite sqlite3 csvsql sqlp hive": (QUERY,),
+    "order orderby order-by sortby sort-by csvsort extsort": (SORT,),
+    "uniq unique dedupe deduplicate drop-duplicates extdedup": (UNIQUE_LINES, UNIQUE_ROWS),
+    "wc": (COUNT_LINES, COUNT_WORDS, COUNT_ROWS),
+    "count len nrows size": (COUNT_ROWS, COUNT_LINES, COUNT_WORDS),
+    "freq frequency frequencies value-counts count-distinct tally histogram hist": (FREQUENCIES, LINE_FREQUENCIES),
+    "groupby group-by group agg stats1 datamash pivot rollup": (GROUP,),
+    "cat print dump read csvstack concat union": (PRINT_ROWS, PRINT_LINES),
+    "zcat gunzip decompress": (PRINT_LINES,),
+    "show look preview peek less more table csvlook limit first take slice": (HEAD, HEAD_LINES),
+    "tail last": (TAIL, TAIL_LINES),
+    "sample random": (SAMPLE,),
+    "shuf": (SHUFFLE, SAMPLE),
+    "summary summarize summarise profile stat csvstat": (DESCRIBE,),
+    "headers columns cols fields types dtypes info sniff": (SCHEMA,),
+    "csv tocsv to-csv in2csv json2csv parquet2csv fmt csvformat": (TO_CSV,),
+    "json jsonl tojson tojsonl to-json csvjson csv2json": (TO_JSON,),
+    "parquet to-parquet csv2parquet export copy cp to": (TO_PARQUET,),
+    "merge csvjoin lookup": (JOIN,),
+    "diff comm except": (DIFFERENCE,),
+    "split partition": (PARTITION,),
+    "map reduce mapreduce mr mrjob python exec spark-submit": (RUN, STREAMING),
+    "hadoop jar mapred yarn hadoop-streaming pipe": (STREAMING,),
+    "hdfs fs dfs": (READ_URL,),
+    "ps status history list": (JOBS,),
+    "kill cancel stop": (Recipe("see how to cancel a job", "mrcore help jobs cancel"),),
+    "logs log": (Recipe("see how to print a job's log", "mrcore help jobs logs"),),
+    "version": (Recipe("print the version", "mrcore --version"),),
+    "man docs usage commands": (Recipe("list the commands", "mrcore --help"),),
+    **_BY_AGGREGATE,
+}
+"""The recipes for commands that mrcore lacks. A key lists names."""
+TOOLS = ("mlr", "miller", "xsv", "qsv", "csvtk", "hadoop")
+"""Those among them that have subcommands, which are in :data:`COMMANDS` or :data:`SUBCOMMANDS`."""
+SUBCOMMANDS: dict[str, tuple[Recipe, ...]] = {
+    "stats": (DESCRIBE,), "sort": (SORT,), "join": (JOIN,), "dedup": (UNIQUE_ROWS,), "head": (HEAD,),
+    "top": (TOP_ROWS,), "grep": (SEARCH,), "schema": (SCHEMA,),
+}  # fmt: skip
+"""The recipes for their subcommands that have the name of one of ours."""
+
+_LIMITS = "--limit --head --first --take --nrows --max-rows"
+_COLUMNS = "--columns --column --cols --col --fields"
+_ORDERS = "--order-by --orderby --order --sort-by --sortby"
+
+RENAMED: tuple[tuple[str, str, str], ...] = (
+    ("convert head describe", f"{_COLUMNS} --field --keep --cut -f -s", "--select {}"),
+    ("convert describe", "-c", "--select {}"),
+    ("join", f"{_COLUMNS} --key --keys --by --using -k -c", "--on {}"),
+    *[("join", f"--{how}", f"--how {how}") for how in ("inner", "left", "right", "outer", "semi", "anti")],
+    ("join", "--full", "--how outer"),
+    ("aggregate", "--group-by --groupby --group --key --keys -g -k", "--by {}"),
+    ("aggregate", "--count", "--agg count"),
+    ("aggregate", "--count-distinct --nunique", "--agg distinct:{}"),
+    *[
+        ("aggregate", " ".join([f"--{name}" for name in names.split()]), f"--agg {function}:{{}}")
+        for function, names in _AGGREGATES.items()
+    ],
+    ("aggregate wordcount ngrams", _LIMITS, "--top {}"),
+    ("aggregate wordcount", "-n", "--top {}"),
+    ("head", f"{_LIMITS} --lines --count --top", "--rows {}"),
+    ("wordcount top ngrams distinct index", "--column --col --select -s", "--field {}"),
+    ("wordcount top ngrams distinct index", "--ignore-case --lowercase -i", "--lower"),
+    ("distinct", "--lines -l", "--of lines"),
+    ("convert head", "--distinct --uniq --dedup --dedupe -u", "--unique"),
+    ("convert head aggregate", _ORDERS, "--sort {}"),
+    ("sort", "--delimiter --delim --sep --separator", "-t {}"),
+    ("", "--filter --query --condition", "--where {}"),
+    ("", "--sep --separator --delim --fs --ifs --field-separator -d -F -t", "--delimiter {}"),
+    ("", "--tabs --itsv", "--delimiter tab"),
+    ("", "--no-header-row --headerless --implicit-csv-header -H", "--no-header"),
+    ("", "--skip --skiprows --skip-rows", "--skip-lines {}"),
+    ("", "--from --input-format", "--format {}"),
+    ("", "--icsv", "--format csv"),
+    ("", "--ijson --ijsonl", "--format jsonl"),
+    ("", "--output-format --out-format", "--to {}"),
+    ("", "--ocsv --j2c", "--to csv"),
+    ("", "--otsv --c2t", "--to tsv"),
+    ("", "--ojson --ojsonl --c2j --c2l", "--to jsonl"),
+    ("", "--threads --jobs --cores --cpus --procs --processes --parallel", "--workers {}"),
+    ("", "--mem --memory-limit --max-memory", "--memory {}"),
+    ("", "--tmpdir --temp-dir --temp-directory", "--tmp {}"),
+    ("", "--outfile --outdir --output-dir --output-file --dest", "--output {}"),
+    ("", "--force", "--overwrite"),
+    ("", "--random-state --random-seed", "--seed {}"),
+    ("", "--input --infile", "{}"),
+)
+"""Commands (empty: any), options that they lack, and what replaces these, with ``{}`` for the value."""
+
+OPTIONS: dict[str, tuple[Recipe, ...]] = {
+    f"{_COLUMNS} --select --cut": (SELECT,),
+    "--where --filter": (FILTER, SEARCH),
+    "--grep --regex --pattern --search --match": (SEARCH,),
+    f"{_ORDERS} --sort --desc --descending --reverse": (SORT,),
+    "--unique --uniq --distinct": (UNIQUE_ROWS, UNIQUE_LINES),
+    "--by --group-by --groupby --agg": (GROUP,),
+    "--count": (COUNT_ROWS, COUNT_LINES),
+    f"{_LIMITS} --rows -n": (HEAD, HEAD_LINES),
+    "--tail --last": (TAIL, TAIL_LINES),
+    "--sample --fraction --frac": (SAMPLE,),
+    "--sql": (QUERY,),
+    "--pretty --opprint --c2p": (Recipe("print a table on a terminal", HEAD.command),),
+    **{" ".join([f"--{name}" for name in names.split()]): recipes for names, recipes in _BY_AGGREGATE.items()},
+}
+"""The recipes for options that belong to another command. They apply to the commands for text and tables."""
+
+OPTIONS_OF: dict[str, dict[str, tuple[Recipe, ...]]] = {
+    "sort": {
+        f"--by {_COLUMNS} --select --on": (SORT,),
+        "--desc --descending": (SORT, Recipe("sort lines in descending order", "mrcore sort -r {text}")),
+    },
+    "convert": {"--by -r": (SORT,)},
+    "head": {"--by -r": (SORT,), "--bytes -c": (HEAD, HEAD_LINES)},
+    "schema": {f"{_COLUMNS} --names -n": (SCHEMA,)},
+    "wordcount": {"--lines -l": (COUNT_LINES,), "--words -w": (COUNT_WORDS,)},
+    "distinct": {f"{_COLUMNS} --by --on": (VALUES,), "--count -c": (FREQUENCIES, LINE_FREQUENCIES)},
+    "dedup": {f"{_COLUMNS} --on --select": (VALUES, UNIQUE_ROWS)},
+    "stats": {f"{_COLUMNS} --select -s -f -c": (DESCRIBE_SOME,)},
+    "shuffle": {"-n --head-count": (SAMPLE,)},
+}
+"""The same for one command. These come first."""
+
+WITH_COLUMN: dict[str, tuple[Recipe, ...]] = {
+    "sort": (SORT,), "distinct": (VALUES,), "describe": (DESCRIBE_SOME,), "stats": (DESCRIBE_SOME,),
+    "aggregate": (GROUP,), "wordcount": (FREQUENCIES,), "convert": (SELECT,), "head": (SELECT,), "extract": (SELECT,),
+    "dedup": (VALUES,),
+}  # fmt: skip
+"""The recipes for commands that have got the name of a column in the place of a file."""
+
+WITH_TABLE: dict[str, tuple[Recipe, ...]] = {
+    "sort": (SORT,), "distinct": (UNIQUE_ROWS,), "top": (TOP_ROWS, FREQUENCIES), "wordcount": (FREQUENCIES,),
+    "stats": (DESCRIBE,), "dedup": (UNIQUE_ROWS,), "view": (HEAD,), "inspect": (SCHEMA,),
+}  # fmt: skip
+"""The recipes for commands that are not meant for tables, but have got one."""
+
+SYNONYMS = {
+    "ls": "list", "ps": "list", "status": "show", "info": "show", "kill": "cancel stop", "stop": "cancel",
+    "cancel": "stop", "start": "run", "log": "logs", "full": "outer", "ndjson": "jsonl", "feather": "arrow",
+    "ipc": "arrow", "gz": "gzip", "zst": "zstd", "bz2": "bzip2", "words": "tokens", "rows": "lines",
+}  # fmt: skip
+"""Subcommands and values of options, each with those that mean the same."""
+AGGREGATES = {
+    **{name: function for function, names in _AGGREGATES.items() for name in names.split()},
+    "count_distinct": "distinct", "nunique": "distinct", "n_unique": "distinct", "percentile": "quantile",
+    "list": "collect", "array_agg": "collect", "len": "count", "size": "count",
+}  # fmt: skip
+"""Our name for those of aggregates."""

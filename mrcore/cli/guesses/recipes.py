@@ -1,0 +1,101 @@
+"""Writes recipes as commands, with the files, columns and conditions of the command that the user has tried."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+
+from mrcore.cli.guesses.equivalents import EXAMPLES
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.cli.guesses.equivalents import Recipe
+
+COMMAND_LENGTH_MAX = 400  # characters; a longer command, as of many files, would bury the advice
+_PACKED = r"(\.(gz|bz2|xz|zst|lz4))?"
+_TABLE = rf"(?i).*\.(csv|tsv|jsonl?|ndjson|parquet|arrow|feather){_PACKED}"
+_TEXT = rf"(?i).*\.(txt|log|py){_PACKED}"
+_NAMES = r"[^\W\d][\w.]*(,[^\W\d][\w.]*)*"
+_CONDITION = r"\$?[^\W\d]\w* *([<>]=?|[=!]?=) *(-?[\d.]+|'[^']*'|\"[^\"]*\")"  # one that other tools write as SQL does
+_DESCENDING = ("--desc", "--descending", "--reverse", "-r", "-R", "-nr", "-rn")
+_INVERTING = ("-v", "-x", "-C", "--complement", "--invert-match", "--not-columns")
+_OUTPUTS = ("-o", "--output", "--out")
+_OF_HADOOP = ("-input", "-output", "-mapper", "-reducer", "-file", "-files", "-D", "-numReduceTasks")
+
+
+def is_table(word: str) -> bool:
+    """Whether a word is named like a file of rows."""
+    return re.fullmatch(_TABLE, word) is not None
+
+
+def is_file(word: str) -> bool:
+    """Whether a word names a file or folder, or looks as if it did."""
+    is_named_so = " " not in word and (is_table(word) or re.fullmatch(_TEXT, word) is not None or "://" in word)
+    return not word.startswith("-") and (is_named_so or os.path.exists(word))
+
+
+def is_names(word: str) -> bool:
+    """Whether a word looks like names of columns."""
+    return re.fullmatch(_NAMES, word) is not None and not is_file(word)
+
+
+def written(recipes: Sequence[Recipe], words: Sequence[str]) -> str:
+    """Returns advice such as ``to count rows, run: mrcore aggregate --agg count a.csv``.
+
+    A command has the user's own words if they fill all of its placeholders. Otherwise it is an example throughout.
+
+    Args:
+        recipes: alternatives. If the user has named files, those for the other kind of file are left out.
+        words: what followed the name of the command.
+    """
+    values = _values_in(words)
+    fitting = [recipe for recipe in recipes if any(f"{{{kind}}}" in recipe.command for kind in _kinds_of(values))]
+    return "; ".join([_sentence(recipe, values) for recipe in fitting or recipes])
+
+
+def _kinds_of(values: dict[str, str]) -> list[str]:
+    """Returns the placeholder of the kind of the user's files, if there are any."""
+    return [kind for kind in ("table", "text") if kind in values][:1]
+
+
+def _sentence(recipe: Recipe, values: dict[str, str]) -> str:
+    if all(name in values for name in re.findall(r"\{(\w+)\}", recipe.command)):
+        command = recipe.command.format_map(values)
+        if len(command) <= COMMAND_LENGTH_MAX:
+            return f"to {recipe.purpose}, run: {command}"
+    return f"to {recipe.purpose}, follow this example: {recipe.command.format_map(EXAMPLES)}"
+
+
+def _values_in(words: Sequence[str]) -> dict[str, str]:
+    """Returns the values of those placeholders about which the words leave no doubt, quoted for a shell."""
+    inputs = [word for before, word in zip(["", *words], words, strict=False) if before not in _OUTPUTS]
+    files = [word for word in inputs if is_file(word)]
+    operands = [word for word in inputs if not word.startswith("-") and word not in files]
+    if any(word in _INVERTING for word in words):  # they name what is not wanted
+        operands = []
+    values = {"count": EXAMPLES["count"]}
+    if files and files[0].endswith(".py"):
+        values["job"] = shlex.join(files)
+    elif files:
+        values["text"] = shlex.join(files)
+        if all(map(is_table, files)):
+            values["table"] = values["text"]
+            values |= {"two_tables": values["text"]} if len(files) == 2 else {}
+    if len(names := list(dict.fromkeys(filter(is_names, operands)))) == 1:
+        values["columns"] = values["key"] = shlex.quote(names[0])
+        direction = ":desc" if any(word in _DESCENDING for word in words) else ""
+        values["order"] = shlex.quote(",".join([name + direction for name in names[0].split(",")]))
+        values |= {} if "," in names[0] else {"value": values["key"]}
+    if len(counts := [match[1] for word in inputs if (match := re.fullmatch(r"(?:-n?)?([1-9][0-9]{0,8})", word))]) == 1:
+        values["count"] = counts[0]
+    if len(operands) == 1:
+        if re.fullmatch(_CONDITION, operands[0]):
+            values["condition"] = shlex.quote(operands[0].removeprefix("$"))
+        else:
+            values["pattern"] = shlex.quote(operands[0])
+    if "-input" in words and "-output" in words:
+        values["streaming"] = shlex.join(words[min(words.index(flag) for flag in _OF_HADOOP if flag in words) :])
+    return values

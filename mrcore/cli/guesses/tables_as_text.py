@@ -1,0 +1,27 @@
+"""Notes for commands that take a table as plain text. They succeed, but seldom with the answer that was wanted."""
+
+from __future__ import annotations
+
+import argparse
+
+from mrcore.cli.guesses import equivalents as known
+from mrcore.cli.guesses.recipes import written
+from mrcore.cli.parser import Unstated
+from mrcore.notes import note
+
+
+def note_table_as_text(arguments: argparse.Namespace, path: str) -> None:
+    """Says so if a command for text does not look at the columns of a table, and no option shows that this is meant."""
+    verb = arguments.verb
+    if verb == "sort":
+        is_meant = arguments.key or arguments.field_separator or arguments.check or arguments.merge
+        if not is_meant and not arguments.record_size:
+            note(f"{path} is sorted as plain lines, with any header among them: {written([known.SORT], [path])}")
+    elif arguments.tokenizer != "whitespace" or not isinstance(getattr(arguments, "of", Unstated()), Unstated):
+        return
+    elif arguments.field is None and not path.endswith(".parquet"):  # which is refused
+        counts = [str(arguments.top)] if verb == "top" else []
+        advice = written(known.WITH_TABLE[verb], [*counts, *arguments.paths])
+        note(f"{path} is read as plain text, with its header and delimiters, unless --field names a column; {advice}")
+    elif verb == "distinct" and arguments.field not in (None, "text"):
+        note(f"the values of {arguments.field!r} are split into words: add --of lines to take each as a whole")

@@ -1,0 +1,189 @@
+"""Commands and options of other tools are answered with their equivalent, and each command in an answer runs."""
+
+import gzip
+import re
+import shlex
+
+import pytest
+
+from mrcore.cli.guesses import equivalents as known
+from mrcore.cli.guesses.recipes import written
+from mrcore.cli.parser import below
+from mrcore.cli.parsing import build_parser, parse
+from mrcore.errors import UsageError
+
+WET = (
+    b"WARC/1.0\r\nWARC-Type: conversion\r\nWARC-Target-URI: http://example.org/\r\nWARC-Record-ID: <urn:uuid:1>\r\n"
+    b"WARC-Date: 2020-01-01T00:00:00Z\r\nContent-Type: text/plain\r\nContent-Length: 5\r\n\r\nhello\r\n\r\n"
+)
+FILES = {
+    "sales.csv": b"country,amount\nDE,20\nFR,3\n", "countries.csv": b"country,name\nDE,Germany\n",
+    "book.txt": b"whales\nwhales\n", "a.csv": b"k,n\na,1\nb,20\na,3\n", "b.csv": b"k,m\na,x\n",
+    "a.jsonl": b'{"k":"a","n":1}\n', "t.txt": b"to be\nor, not\nto be\n", "c.wet.gz": gzip.compress(WET),
+    "count.py": b"import mrcore as mr\n\nclass Count(mr.MapReduce):\n    def map(self, line, ctx): yield line, 1\n",
+}  # fmt: skip
+GUESSES = {
+    "cut -f k a.csv": "convert --select k a.csv",
+    "cut -d, -f1,2 a.csv": "convert --select country,amount sales.csv",
+    "cut -x -f k a.csv": "convert --select country,amount sales.csv",
+    "csvcut -c k,n a.csv": "convert --select k,n a.csv",
+    "select k a.csv": "convert --select k a.csv",
+    "xsv select k a.csv": "convert --select k a.csv",
+    "xsv stats a.csv": "describe a.csv",
+    "mlr --icsv --opprint cat a.csv": "convert a.csv",
+    "filter 'n > 1' a.csv": "convert --where 'n > 1' a.csv",
+    "filter '$k == \"a\"' a.csv": "convert --where 'k == \"a\"' a.csv",
+    "filter be t.txt": "grep be t.txt",
+    "rg be t.txt": "grep be t.txt",
+    "awk '{print $1}' a.csv": "convert --select country,amount sales.csv",
+    "jq .k a.jsonl": "convert --select country,amount sales.csv",
+    "uniq t.txt": "sort -u t.txt",
+    "uniq -c t.txt": "wordcount --tokenizer 'regex:.+' t.txt",
+    "uniq a.csv": "convert --unique a.csv",
+    "wc -l t.txt": "grep -c '' t.txt",
+    "count a.csv": "aggregate --agg count a.csv",
+    "sql 'select * from a.csv'": "aggregate --where",
+    "'SELECT k FROM a.csv'": "aggregate --where",
+    "cat a.csv": "convert a.csv",
+    "tail -n 2 a.csv": "convert a.csv | tail -n 2",
+    "sample 2 a.csv": "convert --sample 2 a.csv",
+    "shuf t.txt": "shuffle --format text t.txt",
+    "freq k a.csv": "aggregate --by k --agg count --sort count:desc a.csv",
+    "groupby k a.csv": "aggregate --by k --agg count a.csv",
+    "sum n a.csv": "aggregate --agg sum:n a.csv",
+    "max n a.csv": "aggregate --agg max:n a.csv",
+    "headers a.csv": "schema a.csv",
+    "summarize a.csv": "describe a.csv",
+    "csvjoin -c k a.csv b.csv": "join --on k a.csv b.csv",
+    "a.csv": "head -n 10 a.csv",
+    "count.py t.txt": "run count.py t.txt",
+    "help cut": "convert --select",
+    "version": "--version",
+    "hadoop jar streaming.jar -input t.txt -output o -mapper cat": "streaming -input t.txt -output o -mapper cat",
+    "mapred streaming -D a=b -input t.txt -output o -mapper cat": "streaming -D a=b -input t.txt",
+    "jar wc.jar WordCount in out": "streaming -input book.txt",
+    "stream -input t.txt -output o -mapper cat": "streaming -input t.txt -output o -mapper cat",
+    "aggregate --by k --sum n a.csv": "aggregate --by k --agg sum:n a.csv",
+    "aggregate -g k --avg=n --count a.csv": "aggregate --by k --agg mean:n --agg count a.csv",
+    "convert --columns k a.csv": "convert --select k a.csv",
+    "convert --limit 2 a.csv": "head -n 2 a.csv",
+    "convert --input a.csv --ojson": "convert a.csv --to jsonl",
+    "convert --unique k a.csv": "convert --select k --unique a.csv",
+    "head --limit 2 a.csv": "head --rows 2 a.csv",
+    "head 2 a.csv": "head -n 2 a.csv",
+    "head -c 5 t.txt": "grep -h -m 5 '' t.txt",
+    "join --on k --left a.csv b.csv": "join --on k --how left a.csv b.csv",
+    "join -j k a.csv b.csv": "join --on k a.csv b.csv",
+    "join -t, -1 1 -2 1 a.csv b.csv": "join --on country sales.csv countries.csv",
+    "sort --by n --desc a.csv": "convert --sort n:desc a.csv",
+    "sort -k n a.csv": "convert --sort n a.csv",
+    "sort -nr n a.csv": "convert --sort n:desc a.csv",
+    "sort -c n a.csv": "convert --sort n a.csv",
+    "sort --desc t.txt": "sort -r t.txt",
+    "stats a.csv": "describe a.csv",
+    "stats a.jsonl": "describe a.jsonl",
+    "dedup a.csv": "convert --unique a.csv",
+    "describe n a.csv": "describe --select n a.csv",
+    "distinct k a.csv": "convert --select k --unique a.csv",
+    "top t.txt": "top 10 t.txt",
+    "top -2 t.txt": "top 2 t.txt",
+    "top a.csv": "head -n 10 --sort amount:desc sales.csv",
+    "top 2 --by n a.csv": "head -n 2 --sort n:desc a.csv",
+    "wordcount -l t.txt": "grep -c '' t.txt",
+    "shuffle -n 2 a.csv": "convert --sample 2 a.csv",
+    "view a.csv": "head -n 10 a.csv",
+    "schema c.wet.gz": "extract -o pages/ c.wet.gz",
+}
+MISLEADING = {
+    "sort a.csv": "convert --sort", "distinct a.csv": "convert --unique a.csv", "top 2 a.csv": "head -n",
+    "wordcount a.csv": "aggregate --by",
+}  # fmt: skip
+RECIPES = list(dict.fromkeys([
+    recipe
+    for table in (known.COMMANDS, known.SUBCOMMANDS, known.OPTIONS, known.WITH_COLUMN, known.WITH_TABLE,
+                  *known.OPTIONS_OF.values())
+    for recipes in table.values()
+    for recipe in recipes
+]))  # fmt: skip
+
+
+@pytest.fixture
+def shell(shell):
+    for name, content in FILES.items():
+        shell.write(name, content)
+    return shell
+
+
+def commands_in(message):
+    return re.findall(r"(?:run|example|as in): mrcore ([^;\n]*)", message)
+
+
+def check_runs(shell, command):
+    done = shell.sh(f"set -o pipefail; mrcore {command}") if " | " in command else shell.run(*shlex.split(command))
+    assert done.status == 0, (command, done.err)
+
+
+@pytest.mark.sampled(4)
+@pytest.mark.parametrize("guess", [*GUESSES, *MISLEADING])
+def test_a_guess_is_answered_with_commands_that_run(shell, guess):
+    done = shell.run(*shlex.split(guess))
+    assert (done.status == 0) == (guess in MISLEADING)
+    assert done.err.count(b"\n") == 1 and b"did you mean" not in done.err
+    commands = commands_in(done.err.decode())
+    assert commands[0].startswith((GUESSES | MISLEADING)[guess])
+    for command in commands:
+        check_runs(shell, command)
+
+
+@pytest.mark.sampled(4)
+@pytest.mark.parametrize("recipe", RECIPES, ids=lambda recipe: recipe.purpose)
+def test_each_example_runs(shell, recipe):
+    (command,) = commands_in(written([recipe], []))
+    check_runs(shell, command)
+
+
+def test_no_table_has_what_exists_or_has_a_name_twice():
+    parsers = below(build_parser())
+    names = " ".join(known.COMMANDS).split()
+    assert len(names) == len(set(names)) and not set(names) & set(parsers)
+    for verb, options in known.OPTIONS_OF.items():
+        assert not set(" ".join(options).split()) & set(parsers[verb]._option_string_actions), verb
+
+
+@pytest.mark.parametrize(("verbs", "flags", "replacement"), known.RENAMED)
+def test_each_other_name_of_an_option_is_replaced(verbs, flags, replacement):
+    value = {"--format {}": "csv", "--to {}": "csv"}.get(replacement, "2")
+    verb = (verbs or "convert").split()[0]
+    for flag in flags.split():
+        with pytest.raises(UsageError) as caught:
+            parse([verb, flag, *[value] * ("{}" in replacement), "a.csv"])
+        assert commands_in(str(caught.value)) == [f"{verb} {replacement.format(value)} a.csv"]
+
+
+@pytest.mark.parametrize(("line", "said"), [
+    ("aggregate --by k --agg sum(n) a.csv", "write sum:n"), ("aggregate --agg COUNT(*) a.csv", "write count\n"),
+    ("aggregate --agg avg:n a.csv", "write mean:n"), ("aggregate --by k --sum a.csv", "write --agg sum:COLUMN\n"),
+    ("convert --where $n>1 a.csv", "without $"), ("convert --sort -n a.csv", "--sort amount:desc"),
+    ("join --on k --how full a.csv b.csv", "did you mean 'outer'"), ("jobs kill 1", "did you mean 'cancel'"),
+])  # fmt: skip
+def test_other_spellings_of_values(shell, line, said):
+    done = shell.run(*line.split())
+    assert done.status == 2 and said in done.err.decode()
+
+
+def test_head_takes_a_bare_number_unless_a_file_has_that_name(shell):
+    assert shell.run("head", "-1", "a.csv").out == b"k,n\na,1\n"
+    assert shell.run("head", shell.write("-1", b"x,y\n1,2\n")).out == b"x,y\n1,2\n"
+
+
+def test_distinct_says_that_it_splits_values(shell):
+    assert b"add --of lines" in shell.run("distinct", "--field", "k", "a.csv").err
+
+
+@pytest.mark.parametrize("line", [
+    "sort -t, -k2 a.csv", "sort -q a.csv", "distinct --of lines a.csv", "distinct --of tokens --field k a.csv",
+    "wordcount --field k a.csv", "wordcount --tokenizer ascii a.csv",
+])  # fmt: skip
+def test_no_note_where_an_option_shows_the_intent(shell, line):
+    done = shell.run(*line.split())
+    assert (done.status, done.err) == (0, b"")

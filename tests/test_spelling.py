@@ -1,0 +1,30 @@
+"""A suggestion is a likely slip, never a name that only shares letters."""
+
+import pytest
+
+from mrcore.spelling import likely_meant
+
+
+@pytest.mark.parametrize(("typed", "meant"), [
+    ("wordcuont", "wordcount"), ("srot", "sort"), ("osrt", "sort"), ("lst", "list"), ("gofer", "gopher"),
+    ("agregat", "aggregate"), ("WordCount", "wordcount"), ("--min_count", "--min-count"), ("-json", "--json"),
+    ("--out", "--output"), ("desc", "describe"), ("sorted", "sort"), ("unit", "time_unit"), ("vv", "v"),
+    ("readtext", "read_text"), ("unit price", "unit_price"),
+])  # fmt: skip
+def test_slips(typed, meant):
+    assert likely_meant(typed, ["other", meant, "--"]) == meant
+
+
+@pytest.mark.parametrize(("typed", "other"), [
+    ("cut", "cluster"), ("filter", "cluster"), ("select", "inspect"), ("--sum", "--resume"), ("--count", "--comment"),
+    ("--columns", "--comment"), ("--limit", "--delimiter"), ("--limit", "--tmp-limit"), ("--max", "--max-attempts"),
+    ("--desc", "--detach"), ("version", "verify"), ("markdown", "arrow"), ("stop", "top"), ("read", "head"),
+    ("write_orc", "write_ipc"), ("x", "y"), ("", "a"), ("a" * 10**6, "a" * 10**6 + "b"),
+], ids=lambda text: text[:12])  # fmt: skip
+def test_unrelated_names(typed, other):
+    assert likely_meant(typed, [other]) is None
+
+
+def test_the_nearest_wins_and_then_the_first():
+    assert likely_meant("colum", ["columnar", "columns", "column"]) == "column"
+    assert likely_meant("cat", ["cut", "car"]) == "cut"
