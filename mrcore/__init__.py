@@ -34,6 +34,7 @@ _DEFINED_IN = {
         "mrcore.dataflow.readers.frames"
     ),
     **dict.fromkeys(("mix", "read_documents", "read_warc"), "mrcore.dataflow.readers.corpora"),
+    "read_whole_files": "mrcore.dataflow.readers.records",
     "data_file": "mrcore.storage.inputs.attachments",
     **dict.fromkeys(("ObjectInfo", "Store", "StoreSettings"), "mrcore.storage.stores.base"),
     **dict.fromkeys(("configure_store", "register_store"), "mrcore.storage.stores.settings"),
@@ -189,6 +190,7 @@ if TYPE_CHECKING:
     from mrcore.dataflow.readers.listening import listen as listen
     from mrcore.dataflow.readers.messages import read_kafka as read_kafka
     from mrcore.dataflow.readers.messages import read_source as read_source
+    from mrcore.dataflow.readers.records import read_whole_files as read_whole_files
     from mrcore.dataflow.readers.sources import from_items as from_items
     from mrcore.dataflow.readers.sources import read_csv as read_csv
     from mrcore.dataflow.readers.sources import read_files as read_files

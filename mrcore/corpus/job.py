@@ -93,6 +93,11 @@ class CorpusJob(MultiPass, frozen=True):
         return first.kind if isinstance(first, Extract) else self.extracts
 
     @property
+    def is_verbatim(self) -> bool:
+        """Whether it reads whole files as they are; see :class:`Extract`."""
+        return any(isinstance(step, Extract) and step.is_verbatim for step in self.filters)
+
+    @property
     def tokenizer(self) -> str:
         """The name of the tokenizer of its shards, its mix or its page; else empty."""
         if isinstance(self.shuffle, Mix):

@@ -129,7 +129,7 @@ class Passes(StageTasks):
         for number, source in enumerate(self.stage.sources):
             if isinstance(source.read, Documents) and isinstance(source.read.form, TextLines):
                 note_text_files(source.read.paths, self.steps.sizing.splits[self.index, number].inputs)
-        if job.extracts:
+        if job.extracts and not job.is_verbatim:
             note_doubtful_files(job.extracts, self.corpus)
         with contextlib.ExitStack() as stack:
             if self.delivery is None:

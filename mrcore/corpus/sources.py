@@ -38,16 +38,18 @@ _TEXT_FILES = (
 )
 
 
-def extracted(given: Sequence[str | bytes], kind: str, *, all_files: bool = False, raw: bool = False) -> Curate:
-    """Returns the node that makes documents of WARC files, or of whole ``files``."""
+def extracted(
+    given: Sequence[str | bytes], kind: str, *, all_files: bool = False, raw: bool = False, is_verbatim: bool = False
+) -> Curate:
+    """Returns the node that makes documents of WARC files, or of whole ``files``; see :class:`Extract`."""
     from mrcore.corpus.job import READERS
     from mrcore.corpus.planning import curated
     from mrcore.plan.explain import show_paths
 
     paths = copied_paths(given, all_files=all_files)
     paths.listing = []
-    paths.reader_call = f"{READERS[kind]}({show_paths(paths)})"
-    return curated(Table(paths, JsonLines(), (), raw), Extract(kind), None)
+    paths.reader_call = f"{'read_whole_files' if is_verbatim else READERS[kind]}({show_paths(paths)})"
+    return curated(Table(paths, JsonLines(), (), raw), Extract(kind, is_verbatim), None)
 
 
 def documents_in(

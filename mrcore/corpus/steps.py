@@ -183,9 +183,15 @@ class Extract(Step, frozen=True):
 
     Attributes:
         kind: ``warc``, which includes WET; or ``files``, where each file is a document.
+        is_verbatim: of files: ``id`` is the whole path, and ``text`` any bytes, both as Latin-1.
     """
 
     kind: str
+    is_verbatim: bool = False
+
+    @property
+    def options(self) -> dict[str, Any]:
+        return self._options_without(*[] if self.is_verbatim else ["is_verbatim"])
 
     @property
     def new_columns(self) -> tuple[tuple[str, str], ...]:

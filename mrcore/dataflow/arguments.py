@@ -77,7 +77,7 @@ def waits_for_others(method: FunctionT) -> FunctionT:
     return cast("FunctionT", call)
 
 
-def missing_name(owner: Any, kind: str, name: str) -> AttributeError:
+def missing_name(owner: Any, kind: str, name: str, elements: str | None = None) -> AttributeError:
     """Returns the error for an attribute that an object lacks; see
     :func:`mrcore.dataflow.diagnostics.guesses.unknown_name`.
     """
@@ -85,7 +85,7 @@ def missing_name(owner: Any, kind: str, name: str) -> AttributeError:
         return AttributeError(f"{type(owner).__name__!r} object has no attribute {name!r}")
     from mrcore.dataflow.diagnostics.guesses import unknown_name
 
-    return unknown_name(kind, name, dir(type(owner)))
+    return unknown_name(kind, name, dir(type(owner)), elements)
 
 
 def operator_name(name: object) -> str:

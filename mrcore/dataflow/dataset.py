@@ -11,6 +11,8 @@ from __future__ import annotations
 
 import os
 import sys
+from operator import itemgetter
+from types import BuiltinFunctionType, FunctionType
 from typing import Any, Generic, Literal, NoReturn, TypeVar, overload
 
 import msgspec
@@ -47,7 +49,6 @@ from mrcore.plan.properties import (
     element_type,
     fields_of,
     has_numbers,
-    is_native,
     maker_of,
     schema_of,
     was_text,
@@ -117,6 +118,7 @@ if TYPE_CHECKING:
 T_co = TypeVar("T_co", covariant=True)
 K = TypeVar("K")
 V = TypeVar("V")
+W = TypeVar("W")
 N = TypeVar("N", int, float)
 TextT = TypeVar("TextT", bound=bytes | str)
 
@@ -145,8 +147,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     as :meth:`collect`, or a *sink*, such as :meth:`write_csv`, runs the whole chain as one job. With ``run=False`` they
     return a :class:`mrcore.Sink` instead, and :func:`mrcore.run` runs several of those as one job.
 
-    Elements may have any type. :meth:`reduce_by_key`, :meth:`group_by_key` and :meth:`partition_by` need
+    Elements may have any type. Methods such as :meth:`reduce_by_key`, :meth:`map_values` and :meth:`cogroup` need
     ``(key, value)`` pairs, and :meth:`write_tsv` pairs or rows. Two datasets are equal if their plans are equal.
+
+    ``sum()``, ``mean()``, ``median()``, ``min()``, ``max()``, ``std()`` and ``var()`` return one row with the value for
+    each column. On elements without columns they are actions, which take ``executor=`` and return the value. So are
+    ``min(key=f)`` and ``max(key=f)`` on any elements.
     """
 
     __slots__ = ("_plan",)
@@ -177,6 +183,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                     from mrcore.dataflow.diagnostics.guesses import UnknownNameError
 
                     raise UnknownNameError(f"a column is no attribute of a dataset: write mr.col({name!r})")
+                raise missing_name(self, "a dataset", name, self._kind_of_elements())
             raise missing_name(self, "a dataset", name)
 
         def __bool__(self):
@@ -273,6 +280,19 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Replaces each element with the pair ``(function(element), element)``."""
         return self._apply("key_by", function)
 
+    def with_index(self) -> Dataset[tuple[int, T_co]]:
+        """Replaces each element with ``(index, element)``, as ``enumerate`` numbers those of :meth:`collect`.
+
+        The elements pass through an intermediate file. For a column of rows, use :meth:`with_row_index`.
+
+        Raises:
+            UsageError: the dataset is a stream.
+        """
+        from mrcore.dataflow.methods.element_methods import check_bounded
+
+        check_bounded("with_index", self._plan, "number the stream's output")
+        return self._transform(nodes.Enumerate)
+
     def map_batches(
         self, function: Callable[..., Any], *, batch_rows: int = 65536, schema: Mapping[str, str | type] | Any = None
     ) -> Dataset[Any]:
@@ -338,6 +358,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     def pipe(self, function: Callable[..., V], *arguments: Any, **keywords: Any) -> V:
         """Returns ``function(self, *arguments, **keywords)``, so that your own steps fit into a chain."""
+        if isinstance(function, str):
+            raise UsageError(f"pipe() needs a function: for a command, write pipe_through({function!r})")
         return function_of("pipe", function)(self, *arguments, **keywords)  # type: ignore[no-any-return]
 
     def sample(self, fraction: float | None = None, seed: int = 0, *, n: int | None = None) -> Dataset[T_co]:
@@ -357,6 +379,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Raises:
             UsageError: ``fraction`` is out of range, or ``seed`` is not an integer.
         """
+        if isinstance(fraction, bool) and type(seed) is float:  # the arguments of an RDD
+            raise UsageError(f"sample() takes the fraction first, and never an element twice: write sample({seed})")
         if type(seed) is not int:
             raise UsageError(f"the seed of sample() must be an integer, got {seed!r}")
         given: Any = fraction
@@ -483,23 +507,29 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._tokens("lines", KeyExtraction("lines", bool(lower)))
 
     def sort(
-        self, *keys: Any, by: Any = (), descending: bool | Sequence[bool] = False,
-        nulls_last: bool | Sequence[bool] = False, maintain_order: bool = True,
-        separator: str | bytes | None = None, reverse: bool = False,
+        self, *keys: Any, key: Callable[[T_co], Any] | None = None, by: Any = (),
+        descending: bool | Sequence[bool] = False, nulls_last: bool | Sequence[bool] = False,
+        maintain_order: bool = True, separator: str | bytes | None = None, reverse: bool = False,
         unique: bool = False, stable: bool = False, numeric: bool = False, general_numeric: bool = False,
         human_numeric: bool = False, month: bool = False, version: bool = False, ignore_case: bool = False,
         ignore_leading_blanks: bool = False, dictionary_order: bool = False, ignore_nonprinting: bool = False,
     ) -> Dataset[Any]:  # fmt: skip
-        """Sorts rows by columns or expressions, or text as ``mrcore sort`` and ``LC_ALL=C sort`` sort lines.
+        """Sorts any elements by a function, rows by columns or expressions, or text as ``mrcore sort`` sorts lines.
 
+        >>> mr.read_text("book.txt").words().count().sort(key=lambda pair: pair[1], reverse=True).take(10)
         >>> mr.read_csv("sales.csv").sort("country", "amount", descending=[False, True]).head(10)
+
+        **With** ``key``, **and elements other than rows and text**: the result is that of Python's ``sorted()``. The
+        sort is stable, also in reverse, may be larger than memory, and is total across part files. Keys are numbers,
+        str, bytes, dates and times, and tuples or lists of these. None comes last in both directions, and types that
+        Python cannot compare come one after the other. There is one part file, unless ``reducers`` asks for more.
 
         **Rows**: the sort is stable, nulls come first, and NaN is the largest number. With several part files, each
         file is sorted on its own.
 
-        **Text**: the order is total, also across part files. Directly after :func:`mrcore.read_text` the sort is
-        native. After other steps it computes keys in Python, and has one part file. The arguments from ``separator`` on
-        are for text.
+        **Text**: the order is that of ``LC_ALL=C sort``, and total across part files. Directly after
+        :func:`mrcore.read_text` the sort is native; after other steps it computes keys in Python. The arguments from
+        ``separator`` on, except ``reverse``, are for text.
 
         >>> mr.read_text("sales.txt").sort("3,3nr", "1,1", separator=",").write_text("sorted.txt")
 
@@ -507,6 +537,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             keys: most significant first. For rows, columns or expressions. For text, the arguments of ``-k``, and by
                 default the whole line; a key with letters of its own, such as ``"2,2n"``, ignores ``reverse`` and the
                 arguments from ``numeric`` on.
+            key: ``key(element)`` returns what an element is compared by. A function as the only one of ``keys`` is
+                the same.
             by: the same as ``keys``.
             descending, nulls_last: one value for all keys, or one for each.
             maintain_order: has no effect, because rows with equal keys always keep their order.
@@ -537,15 +569,27 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             "r": reverse, "n": numeric, "g": general_numeric, "h": human_numeric, "M": month, "V": version,
             "f": ignore_case, "b": ignore_leading_blanks, "d": dictionary_order, "i": ignore_nonprinting,
         }  # fmt: skip
+        if key is None and len(keys) == 1 and callable(keys[0]):
+            key, keys = keys[0], ()
+        is_for_text = unique or separator is not None or any(flags[letter] for letter in flags if letter != "r")
+        has_own_order = columns_of(self._plan) is None and element_type(self._plan) not in ("bytes", "str")
+        if key is not None or (has_own_order and not keys and not is_for_text):
+            from mrcore.dataflow.methods.element_methods import sorted_elements
+
+            if keys or is_for_text:
+                raise UsageError("sort(key=f) takes only reverse=: let f return a tuple of all that is compared")
+            return self._transform(sorted_elements, "sort", key, reverse or (descending == [True] or descending))
+        if any(map(callable, keys)):
+            raise UsageError("sort() takes one function: let it return a tuple, or pass reverse=True by name")
         names = getattr(self, "columns", ()) or scored_columns(self._plan) or ()
-        has_columns = any(key in names if isinstance(key, str) else not isinstance(key, int) for key in keys)
+        has_columns = any(one in names if isinstance(one, str) else not isinstance(one, int) for one in keys)
         if has_columns or columns_of(self._plan) is not None or element_type(self._plan) == "pairs":
             from mrcore.dataflow.methods.row_methods import sorted_rows
 
             if any(flags.values()) or unique or separator is not None:
                 raise UsageError("sort() of rows takes only descending= and nulls_last=: the others are for text")
             return sorted_rows(self._rows(), keys, descending, nulls_last)
-        if wrong := [key for key in keys if not isinstance(key, str)]:
+        if wrong := [one for one in keys if not isinstance(one, str)]:
             raise UsageError(f"a key of sort() must be a str such as '2,2n', got {wrong[0]!r}")
         if not isinstance(separator, str | bytes | None):
             raise UsageError(f"the separator of sort() must be one character, got {separator!r}")
@@ -619,25 +663,41 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def top(self: Dataset[tuple[K, N]], count: int) -> Dataset[tuple[K, N]]: ...  # type: ignore[overload-overlap]
     @overload
     def top(self, count: int) -> Dataset[tuple[T_co, int]]: ...
-    def top(self, count: int) -> Dataset[Any]:
-        """Keeps the ``count`` pairs with the largest numbers, largest first. Ties are sorted by key.
+    @overload
+    def top(self, count: int, key: Callable[[T_co], Any]) -> Dataset[T_co]: ...
+    def top(self, count: int, key: Callable[[Any], Any] | None = None) -> Dataset[Any]:
+        """Keeps the ``count`` elements with the largest keys, or the pairs with the largest numbers, largest first.
 
-        The pairs of :meth:`count` and :meth:`reduce_by_key` are ranked by their values, also after :meth:`filter`. Any
-        other elements are counted first: ``words().top(3)`` is ``words().count().top(3)``. A note says so if
-        they are numbers or pairs with a number, as after a :meth:`map` of counts, which you may have meant to rank.
+        >>> mr.read_text("book.txt").top(3, key=len).collect()
+
+        With ``key`` it is ``sort(key=key, reverse=True).limit(count)``: ties keep their order, and only elements that
+        may be among the first are shuffled.
+
+        Without it, the pairs of :meth:`count` and :meth:`reduce_by_key` are ranked by their values, also after
+        :meth:`filter`, and ties are sorted by key. Any other elements are counted first: ``words().top(3)`` is
+        ``words().count().top(3)``. A note says so if they are numbers or pairs with a number, as after a :meth:`map` of
+        counts, which you may have meant to rank.
         """
+        if key is not None:
+            return self._first_by_key("top", count, key, descending=True)
         limit = whole_number(count, 1, "the count of top()")
         if names := self._word_columns():
             from mrcore.plan.word_rows import top
 
             return Dataset(top(self._plan, names, limit))
-        self._refuse_rows("top", f"write top_k({limit}, by='column')")
+        self._refuse_rows("top", f"write top_k({limit}, by='column'), or top({limit}, key=f)")
         if has_numbers(self._plan):
             return self._transform(nodes.Sort, limit)
         from mrcore.plan.counted_top import counted_top
 
         self._refuse_estimate()
         return Dataset(counted_top(self._plan, limit))
+
+    def bottom(self, count: int, key: Callable[[T_co], Any] | None = None) -> Dataset[T_co]:
+        """Keeps the ``count`` smallest elements, smallest first: ``sort(key=key).limit(count)``."""
+        if key is None:
+            self._refuse_rows("bottom", f"write bottom_k({count}, by='column'), or bottom({count}, key=f)")
+        return self._first_by_key("bottom", count, key, descending=False)
 
     def distinct(
         self, *columns: str, within: str | Timedelta | None = None, approx: bool = False
@@ -656,6 +716,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             approx: only estimate the number of distinct elements, which :meth:`size` returns. The HyperLogLog sketch
                 has a standard error of 0.81 % and takes 16 KiB per task.
         """
+        if columns and not isinstance(columns[0], str) and within is None:
+            call = "key_by(f).reduce_by_key(mr.First()).values()" if callable(columns[0]) else "distinct()"
+            raise UsageError(f"distinct() takes neither a key function nor a number of partitions: write {call}")
         if columns or within is not None:
             return self._deduplicate(columns, within)
         if not approx and (known := columns_of(self._plan)) is not None:
@@ -702,6 +765,52 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         self._require_pairs("group_by_key")
         return self._transform(nodes.Group)
+
+    def map_values(self: Dataset[tuple[K, V]], function: Callable[[V], W]) -> Dataset[tuple[K, W]]:
+        """Replaces each pair with ``(key, function(value))``. After :meth:`group_by_key`, ``len`` counts the values."""
+        from mrcore.dataflow.methods.element_methods import with_values_mapped
+
+        return self._transform(with_values_mapped, function, False)
+
+    def flat_map_values(self: Dataset[tuple[K, V]], function: Callable[[V], Iterable[W]]) -> Dataset[tuple[K, W]]:
+        """Replaces each pair with a pair of its key and each item that ``function(value)`` yields or returns."""
+        from mrcore.dataflow.methods.element_methods import with_values_mapped
+
+        return self._transform(with_values_mapped, function, True)
+
+    def keys(self: Dataset[tuple[K, Any]]) -> Dataset[K]:
+        """Replaces each pair with its key."""
+        from mrcore.dataflow.methods.element_methods import check_pairs
+        from mrcore.engine.functions.pair_functions import checked_key
+
+        check_pairs("keys", self._plan)
+        return self._apply("map", checked_key)
+
+    def values(self: Dataset[tuple[Any, V]]) -> Dataset[V]:
+        """Replaces each pair with its value."""
+        from mrcore.dataflow.methods.element_methods import check_pairs
+        from mrcore.engine.functions.pair_functions import checked_value
+
+        check_pairs("values", self._plan)
+        return self._apply("map", checked_value)
+
+    def cogroup(
+        self: Dataset[tuple[K, Any]], other: Dataset[tuple[K, Any]], *others: Dataset[tuple[K, Any]]
+    ) -> Dataset[tuple[K, tuple[list[Any], ...]]]:
+        """Groups the pairs of several datasets by key: ``(key, (values, other values, ...))``, sorted by key.
+
+        >>> mr.from_items([("a", 1), ("a", 2)]).cogroup(mr.from_items([("a", "x"), ("b", "y")])).collect()
+        [('a', ([1, 2], ['x'])), ('b', ([], ['y']))]
+
+        Each dataset gives a list in input order, so the values of one key must fit in memory. Those of :meth:`join`
+        need not.
+
+        Raises:
+            UsageError: a dataset has rows or text, or is a stream.
+        """
+        from mrcore.dataflow.methods.element_methods import cogrouped
+
+        return Dataset(cogrouped([_dataset_of("cogroup", each).plan for each in (self, other, *others)]))
 
     def partition_by(
         self: Dataset[tuple[K, V]], partitions: int, function: Callable[[K, int], int] | None = None
@@ -941,12 +1050,19 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return every_nth(self._rows(), n, offset)
 
     def top_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]:
-        """Keeps the ``k`` rows with the largest values of ``by``, largest first; with ``reverse``, the smallest."""
+        """Keeps the ``k`` rows with the largest values of ``by``, largest first; with ``reverse``, the smallest.
+
+        If ``by`` is a function, it is :meth:`top` of any elements.
+        """
         descending = not reverse if isinstance(reverse, bool) else [not one for one in reverse]
+        if callable(by):
+            return self._first_by_key("top_k", k, by, descending=descending)
         return self._rows().sort(by=by, descending=descending, nulls_last=True).limit(k)
 
     def bottom_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]:
         """The opposite of :meth:`top_k`. Nulls come last in both."""
+        if callable(by):
+            return self._first_by_key("bottom_k", k, by, descending=reverse)
         return self._rows().sort(by=by, descending=reverse, nulls_last=True).limit(k)
 
     def pivot(
@@ -1023,11 +1139,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         return self._rows()._transform(with_row_index, name, offset)
 
-    def sort_by(self, *columns: str, descending: bool | Sequence[bool] = False) -> Dataset[T_co]:
+    def sort_by(
+        self, *columns: str | Callable[[T_co], Any], descending: bool | Sequence[bool] = False
+    ) -> Dataset[T_co]:
         """Sorts rows by columns as :meth:`sort` does, except that null is the smallest value in both directions.
 
         Args:
-            columns: the sort key, most significant first.
+            columns: the sort key, most significant first. ``sort_by(f)`` with a function is ``sort(key=f)``.
             descending: one value for all columns, or one for each.
 
         Raises:
@@ -1036,6 +1154,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.dataflow.methods.column_checks import order_of
         from mrcore.plan.text_numbers import fit_order
 
+        if any(map(callable, columns)):
+            if len(columns) > 1:
+                raise UsageError("sort_by() takes one function: let it return a tuple, or pass descending= by name")
+            return self.sort(*columns, descending=descending)
         rows = self._rows()
         return rows._transform(fit_order, order_of("sort_by", rows.plan, columns, descending), nodes.Order)
 
@@ -1045,16 +1167,25 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         left_on: str | Sequence[str] = (), right_on: str | Sequence[str] = (), suffix: str = "_right",
         coalesce: bool | None = None, maintain_order: str | bool | None = None, before: str | Timedelta | None = None,
         after: str | Timedelta | None = None, refresh: str | Timedelta | None = None, name: str | None = None,
-    ) -> Dataset[dict[str, Any]]:  # fmt: skip
-        """Joins two datasets of rows on equal keys. A null in a key matches nothing.
+    ) -> Dataset[Any]:  # fmt: skip
+        """Joins two datasets of rows on equal columns, or two datasets of pairs on their keys.
 
-        The result has the columns of both sides. The key columns appear once, with their names in this dataset. A small
-        right side is joined by a broadcast hash join, without a shuffle; :meth:`explain` shows the choice.
+        **Rows**: the result has the columns of both sides. The key columns appear once, with their names in this
+        dataset, and a null in a key matches nothing. A small right side is joined by a broadcast hash join, without a
+        shuffle; :meth:`explain` shows the choice.
 
         >>> events.join(users, on="user", how="left").group_by("country").agg(n=mr.count())
         >>> shown.with_time("ts").join(clicks.with_time("ts"), on="ad", before="0s", after="10m")
 
         A stream can be joined with a table, which it holds in memory, or with another stream by an interval join.
+
+        **Pairs**, if no column is named: the result is ``(key, (value, other value))``, with None for a missing value,
+        sorted by key and then in input order. ``semi`` and ``anti`` return pairs of this dataset. None is a key like
+        any other, and the values of a key may be larger than memory. Only ``how`` applies, and streams are refused.
+        ``cross`` of elements that have no columns returns ``(element, other element)``.
+
+        >>> mr.from_items([("a", 1), ("b", 2)]).join(mr.from_items([("a", "x")]), how="left").collect()
+        [('a', (1, 'x')), ('b', (2, None))]
 
         Args:
             other: the right side. It should be the one with fewer rows per key.
@@ -1084,8 +1215,20 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.plan import joins
         from mrcore.plan.coercion import fit_join_keys
 
+        if isinstance(on, FunctionType | BuiltinFunctionType | itemgetter):
+            raise UsageError("join() takes columns or pairs: for key functions, write key_by(f).join(other.key_by(g))")
+        if type(on) is int:
+            raise UsageError(f"join() takes no number of partitions, got {on}: write join(other)")
         if how not in (hows := (*joins.HOWS, "full", "cross")):
             raise UsageError(f"unknown join type {how!r}: use one of {', '.join(hows)}")
+        if on is None and not left_on and not right_on:
+            from mrcore.dataflow.methods.element_methods import joined_elements
+
+            for_rows = {"suffix": suffix != "_right", "coalesce": coalesce, "maintain_order": maintain_order,
+                        "before": before, "after": after, "refresh": refresh, "name": name}  # fmt: skip
+            pairs = joined_elements(_dataset_of("join", self).plan, _dataset_of("join", other).plan, how, for_rows)
+            if pairs is not None:
+                return Dataset(pairs)
         if coalesce is False and how != "full":
             raise UsageError("join(coalesce=False) needs how='full': otherwise copy the key with with_columns() first")
         kept_side = joins.side_that_keeps_order(maintain_order, how)
@@ -1193,6 +1336,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         from mrcore.dataflow.methods.grouped import Grouped, OrderedGroups
 
+        if len(columns) == 1 and isinstance(columns[0], FunctionType | BuiltinFunctionType):
+            raise UsageError("group_by() takes columns: for a function, write key_by(f).group_by_key()")
         is_ordered = isinstance(computed.get("maintain_order"), bool) and computed.pop("maintain_order")
         groups: Grouped[Any] = (OrderedGroups if is_ordered else Grouped)(self._rows().plan, (), Dataset)
         if not groups._keyed(columns, computed)._by:
@@ -1539,6 +1684,38 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             return found
         assert found.number is not None
         return found.number
+
+    def reduce(
+        self, function: Callable[[Any, Any], Any] | Any, *, default: Any = ..., executor: Executor | None = None,
+        run: bool = True,
+    ) -> Any:  # fmt: skip
+        """Runs the job and combines all elements into one value, as ``functools.reduce`` does with :meth:`collect`.
+
+        >>> mr.read_text("book.txt").map(len).reduce(max)
+
+        Each task combines its own elements, and one task then the results. Which elements share a task follows from
+        the input alone, so even the rounding of floats does not depend on the workers.
+
+        Args:
+            function: ``function(a, b)``, where ``a`` stands for earlier elements than ``b``. It must be associative,
+                but need not be commutative. Or an aggregate, such as ``mr.Sum()`` or ``mr.Aggregate(zero, add,
+                merge)``, whose state may have another type than the elements.
+            default: the result for an empty dataset. An aggregate has one of its own.
+            executor, run: as for :meth:`collect`. With ``run=False``, ``elements`` of the job's result has the value,
+                or is empty.
+
+        Raises:
+            UsageError: the dataset is a stream; or it is empty, and there is no default.
+        """
+        from mrcore.dataflow.methods.element_methods import aggregate_of, only_value, reduced
+
+        aggregate = aggregate_of(function)
+        results = self._transform(reduced, "reduce", aggregate)._collect(None, executor, run=run)
+        if isinstance(results, Sink):
+            return results
+        if not results and default is ... and aggregate is function:
+            return aggregate.finish(aggregate.zero())
+        return only_value("reduce", results, default)
 
     def describe(
         self, percentiles: float | Sequence[float] | None = (0.25, 0.5, 0.75), *, executor: Executor | None = None
@@ -1965,6 +2142,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def _apply(self, kind: str, function: object) -> Dataset[Any]:
         return self._transform(nodes.Apply, kind, function_of(kind, function))
 
+    def _first_by_key(self, method: str, count: int, key: object, *, descending: object) -> Dataset[Any]:
+        from mrcore.dataflow.methods.element_methods import sorted_elements
+
+        limit = whole_number(count, 0, f"the count of {method}()")
+        return self._transform(sorted_elements, method, key, descending).limit(limit)
+
     def _tokens(self, name: str, keys: KeyExtraction, column: str | None = None, by: Names = ()) -> Dataset[Any]:
         check_keys(keys)
         if name != "lines" and (column is not None or by or schema_of(self._plan) is not None):
@@ -1975,6 +2158,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if element_type(self._plan) == "pairs":
             raise UsageError(f"{name}() needs text, got pairs: select the key or the value with map() first")
         return self._transform(nodes.Tokens, keys)
+
+    def _kind_of_elements(self) -> str | None:
+        """Returns ``rows``, ``text`` or ``pairs``; None if only the user's functions know it."""
+        if schema_of(self._plan) is not None:
+            return "rows"
+        kind = element_type(self._plan)
+        return "text" if kind in ("bytes", "str") else kind
 
     def _word_columns(self) -> tuple[str, ...] | None:
         """Returns the columns of rows that have words or lines; None for all other elements."""
@@ -2142,9 +2332,6 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             if (rows := self._rows(needs_types=form in ("csv", "tsv", "jsonl"))).plan is self._plan:
                 raise no_columns(name, self._plan)
             return rows._sink(name, form, path, how)
-        if how.reducers not in (None, 1) and not how.single and _is_python_sort(self._plan):
-            remedy = "remove reducers, or write the lines to files and sort those"
-            raise UsageError(f"sort() has one part file unless it directly follows read_text(): {remedy}")
         if by and how.single:
             raise UsageError("partition_by cannot be combined with single=True: it writes a directory of files")
         target = target_of(
@@ -2236,13 +2423,6 @@ def _check_bounded(plan: nodes.Node) -> None:
             "a dataset that follows files is unbounded: write it with write_csv(PATH, state=DIR) or write_jsonl(), or "
             "remove follow=True to read the current contents"
         )
-
-
-def _is_python_sort(plan: nodes.Node) -> bool:
-    """Whether the last shuffle of a chain of functions is a sort of lines that native code does not run."""
-    while isinstance(plan, nodes.Apply | nodes.Batches):
-        plan = plan.input
-    return isinstance(plan, nodes.SortLines) and not is_native(plan)
 
 
 def _extract_rows(text: nodes.Node, code: Any) -> nodes.Node:

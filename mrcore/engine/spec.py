@@ -36,6 +36,7 @@ class KeyExtraction(msgspec.Struct, frozen=True):
         stop_words: tokens that are dropped, before n-grams are formed. ``lower`` folds them like the text.
         matches_str: the regular expression is matched against the decoded text, so its classes are those of Unicode.
         decoding: the text is made UTF-8 first; see :mod:`mrcore.engine.scan.lenient_text`.
+        delimiter: ends a line in place of LF; see :mod:`mrcore.engine.text.delimited`. Only Python takes such lines.
     """
 
     tokenizer: str = "whitespace"  # whitespace, ascii, unicode, lines, or regex:PATTERN
@@ -46,6 +47,7 @@ class KeyExtraction(msgspec.Struct, frozen=True):
     stop_words: tuple[bytes, ...] | msgspec.UnsetType = msgspec.UNSET
     matches_str: bool | msgspec.UnsetType = msgspec.UNSET
     decoding: str | msgspec.UnsetType = msgspec.UNSET
+    delimiter: bytes | msgspec.UnsetType = msgspec.UNSET
 
     def __repr__(self) -> str:
         fields = zip(self.__struct_fields__, msgspec.structs.astuple(self), strict=True)

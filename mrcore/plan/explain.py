@@ -14,7 +14,7 @@ from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Lit, columns_in, show
 from mrcore.engine.operators.text import Tokenize
-from mrcore.engine.operators.user_functions import name_of
+from mrcore.engine.operators.user_functions import UserObject, name_of
 from mrcore.formats.discovery.paths import messages_of, options_of
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import Csv, file_format
@@ -111,6 +111,8 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     """Returns the call that built a node, with at most ``most`` characters of each expression."""
     if isinstance(node, nodes.Scan) and node.form is not None and node.column is not None:
         return f"{_show_io('read', file_format(node.form).name, show_paths(node.paths))}.field({node.column.name!r})"
+    if isinstance(node, nodes.DelimitedScan):
+        return f"read_text({show_paths(node.paths)}, delimiter={node.delimiter!r})"
     if isinstance(node, nodes.Scan) and (decoding := getattr(node.paths, "decoding", "")):
         encoding, _, errors = decoding.partition(":")
         return f"read_text({show_paths(node.paths)}, encoding={encoding!r}, errors={errors!r})"
@@ -173,6 +175,14 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return f"partition_by({node.partitions or ''}{by})"
     if isinstance(node, nodes.Sort):
         return f"top({node.limit})"
+    if isinstance(node, nodes.SortBy):
+        return _show_sort(node)
+    if isinstance(node, nodes.Reduce):
+        return repr(node.aggregate) if hasattr(node.aggregate, "method") else f"reduce({show_code(node.aggregate)})"
+    if isinstance(node, nodes.Enumerate):
+        return "with_index()"
+    if isinstance(node, nodes.CoGroup):
+        return f"join(how={node.how!r})" if node.how else f"cogroup({len(node.branches)})"
     if isinstance(node, nodes.SortLines):
         return LineSort(node.order).describe()
     if isinstance(node, nodes.Limit | nodes.Best | nodes.Sample):
@@ -187,19 +197,30 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
 
 
 def _show_function(node: nodes.Apply) -> str:
+    from mrcore.engine.functions.decoded import FileContent, Record
+    from mrcore.engine.functions.pair_functions import MapValues, checked_key, checked_value
     from mrcore.engine.functions.row_functions import ColumnOf
     from mrcore.engine.functions.row_makers import RowMaker
 
     if isinstance(node.code, ColumnOf):
         return f"field({node.code.name!r})"
-    if isinstance(node.code, RowMaker):
+    if isinstance(node.code, RowMaker | MapValues | Record | FileContent):
         return repr(node.code)
+    if node.code is checked_key or node.code is checked_value:
+        return "keys()" if node.code is checked_key else "values()"
     return f"{node.kind.replace('map_record', 'map')}({show_code(node.code)})"
+
+
+def _show_sort(node: nodes.SortBy) -> str:
+    arguments = [] if node.key is None else [f"key={UserObject(node.key)}"]
+    if node.descending:
+        arguments.append("reverse=True")
+    return f"sort({', '.join(arguments)})"
 
 
 def _skip_hidden(node: Node) -> Node:
     """Skips projections that only add hidden columns, and those that a method has made for itself."""
-    while isinstance(node, nodes.InnerSelect) or (
+    while isinstance(node, nodes.InnerSelect | nodes.EvenParts) or (
         isinstance(node, nodes.Select) and node.keeps and all(name.startswith(HIDDEN) for name, _ in node.columns)
     ):
         node = node.input

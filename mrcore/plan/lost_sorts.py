@@ -156,6 +156,8 @@ def _state_after(node: Node, inputs: list[_State]) -> _State:
             return _after_sort(node, state)
         case nodes.SortLines():
             return _State(is_sorted=bool(node.order.keys) or node.order.reverse)  # else distinct() has the same order
+        case nodes.SortBy():
+            return _State(is_sorted=node.key is not None or node.descending)
         case nodes.Select():
             return _after_projection(node, state)
         case nodes.RowPosition():

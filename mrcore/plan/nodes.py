@@ -121,6 +121,15 @@ class Scan(Node, frozen=True, eq=False):
     cut: bytes = b""  # encoded source offsets of a stream, at which reading stops; empty: read everything
 
 
+class DelimitedScan(Scan, frozen=True, eq=False, kw_only=True):
+    """The records of text files, as bytes, if they end with ``delimiter`` instead of LF.
+
+    Its only reader is an :class:`Apply` of :class:`mrcore.engine.functions.decoded.Record`, so it is never fused.
+    """
+
+    delimiter: bytes
+
+
 class Table(Node, frozen=True, eq=False):
     """The rows of files, as dicts by column name."""
 
@@ -395,6 +404,39 @@ class SortLines(Step, frozen=True, eq=False):
     order: LineOrder
 
 
+class SortBy(Step, frozen=True, eq=False):
+    """A stable sort of any elements, in a total order: also across part files.
+
+    Attributes:
+        key: returns what an element is compared by; None: the element itself.
+        limit: only so many elements are read, the first ones (top-N), and it may produce more; None: all are read.
+    """
+
+    key: Callable[[Any], Any] | None = None
+    descending: bool = False
+    limit: int | None = None
+
+
+class Enumerate(Step, frozen=True, eq=False):
+    """Pairs of each element's position, in the order of :class:`Collect`, and the element."""
+
+
+class Reduce(Step, frozen=True, eq=False):
+    """One element, which is the aggregate of all; none if the input has none. ``aggregate`` is as of :class:`Group`."""
+
+    aggregate: Any
+
+
+class InLogicalOrder(Step, frozen=True, eq=False):
+    """Gives the next shuffle its elements in the order of :class:`Collect`, and not partition by partition."""
+
+
+class EvenParts(Step, frozen=True, eq=False):
+    """Divides sorted elements evenly among part files. Only :mod:`mrcore.plan.rewrite.part_counts` inserts it."""
+
+    parts: int
+
+
 class Distinct(Step, frozen=True, eq=False):
     """Each distinct element once, sorted. With ``approx``, only an estimate of their number is needed."""
 
@@ -414,6 +456,21 @@ class Branches(Node, frozen=True, eq=False):
     def reading(self, inputs: tuple[Node, ...]) -> Node:
         """Returns this node with other branches."""
         return self if all(map(operator.is_, inputs, self.branches)) else type(self)(inputs)
+
+
+class CoGroup(Branches, frozen=True, eq=False):
+    """Brings the values of each key together from several datasets of pairs, sorted by key.
+
+    Attributes:
+        how: the kind of join that is made of them, as of :class:`Join`; empty: a key gets a list for each branch.
+            ``cross`` takes any elements, and pairs each with each.
+    """
+
+    how: str = ""
+
+    def reading(self, inputs: tuple[Node, ...]) -> Node:
+        """Returns this node with other branches."""
+        return self if all(map(operator.is_, inputs, self.branches)) else CoGroup(inputs, self.how)
 
 
 class Mixture(Branches, frozen=True, eq=False):

@@ -76,6 +76,14 @@ def _required_of_each_input(node: Node, of_output: Required) -> Required:
             return Required.LOGICAL
         case nodes.Write(single=True) | nodes.Over() | nodes.Keyed():
             return Required.LOGICAL
+        case nodes.SortBy() | nodes.Enumerate() | nodes.CoGroup(how="cross"):
+            return Required.LOGICAL
+        case nodes.InLogicalOrder() | nodes.EvenParts():
+            return Required.LOGICAL
+        case nodes.Reduce():
+            return Required.REPEATABLE if getattr(node.aggregate, "commutative", False) else Required.LOGICAL
+        case nodes.CoGroup():
+            return Required.ARRIVAL
         case nodes.GroupBy():
             return Required.ARRIVAL if shows_arrival_order(node) else Required.NOTHING
         case nodes.Order():
@@ -107,7 +115,19 @@ def shows_arrival_order(node: Node) -> bool:
         return not isinstance(node.aggregate, nodes.Counting) and not getattr(node.aggregate, "commutative", False)
     if isinstance(node, nodes.Order):
         return not _has_no_ties(node)
-    return isinstance(node, nodes.Best | nodes.Repartition)
+    return isinstance(node, nodes.Best | nodes.Repartition | nodes.CoGroup)
+
+
+_IN_INPUT_ORDER = (
+    nodes.Scan, nodes.Table, nodes.Items, nodes.Tokens, nodes.Apply, nodes.Operate, nodes.Where, nodes.Select,
+    nodes.Explode, nodes.Union,
+)  # fmt: skip
+
+
+def in_logical_order(elements: Node) -> Node:
+    """Returns the input for a shuffle that needs its elements in their logical order, as a stable sort does."""
+    is_in_order = all(isinstance(node, _IN_INPUT_ORDER) for node in nodes.walk(elements))
+    return elements if is_in_order else nodes.InLogicalOrder(elements)
 
 
 def has_unique_right_keys(join: nodes.Join) -> bool:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 _SAME = (  # nodes that leave elements as they are
     nodes.Verify, nodes.Checkpoint, nodes.Cache, nodes.Collect, nodes.Where, nodes.Order, nodes.Best, nodes.Limit,
-    nodes.Sample, nodes.EventTime, nodes.Changes, nodes.LateForDays, nodes.Curate, nodes.Slice,
+    nodes.Sample, nodes.EventTime, nodes.Changes, nodes.LateForDays, nodes.Curate, nodes.Slice, nodes.SortBy,
 )  # fmt: skip
 _KEEPS_TYPE = nodes.Distinct | nodes.SortLines
 _TIMED = nodes.Clocked | nodes.InWindows | nodes.InSessions
@@ -56,8 +56,11 @@ def element_type(node: Node) -> str | None:
         return maker.type
     if isinstance(maker, nodes.Scan):
         return "bytes" if maker.encoding is None else "str"
+    code = maker.code if isinstance(maker, nodes.Apply) else None
+    if type(code).__module__.startswith("mrcore.engine.functions.") and (stated := getattr(code, "element_type", "")):
+        return stated
     is_key_by = isinstance(maker, nodes.Apply) and maker.kind == "key_by"
-    if is_key_by or isinstance(maker, nodes.Tokens | nodes.Repartition | nodes.Sort):
+    if is_key_by or isinstance(maker, nodes.Tokens | nodes.Repartition | nodes.Sort | nodes.CoGroup | nodes.Enumerate):
         return "pairs"
     return "pairs" if isinstance(maker, nodes.Group) and maker.reduce is None else None
 
@@ -78,6 +81,13 @@ def has_numbers(node: Node) -> bool:
     if isinstance(maker, nodes.Group):
         return maker.reduce is None and not isinstance(maker.aggregate, nodes.Postings) and maker.aggregate is not None
     return isinstance(maker, nodes.Sort) or (isinstance(maker, nodes.Cached) and maker.has_numbers)
+
+
+def has_groups(node: Node) -> bool:
+    """Whether the elements are the pairs of ``group_by_key()``, whose values are iterators that cannot be kept."""
+    while isinstance(node, nodes.Verify) or (isinstance(node, nodes.Apply) and node.kind == "filter"):
+        node = node.input
+    return isinstance(node, nodes.Group) and node.aggregate is node.reduce is None
 
 
 def columns_of(node: Node) -> tuple[Column, ...] | None:
@@ -130,10 +140,12 @@ def has_all_columns(node: Node) -> bool:
 def partitioned_by(node: Node) -> str | None:
     """Returns ``key`` or ``element`` if a hash put equal ones into one partition, where they occur once; else None."""
     while isinstance(node, _SAME):
-        if isinstance(node, nodes.Order | nodes.Best | nodes.Limit):
+        if isinstance(node, nodes.Order | nodes.Best | nodes.Limit | nodes.SortBy):
             return None
         node = node.input
-    maker = maker_of(node)
+    maker = node
+    while _leaves_alone(maker) and not isinstance(maker, nodes.SortBy):
+        maker = maker.inputs[0]
     if isinstance(maker, nodes.Distinct):
         return "element"
     by_hash = isinstance(maker, nodes.Group) and maker.partitioner is None

@@ -14,9 +14,9 @@ def note_of(elements, capsys):
 
 @pytest.mark.parametrize(("items", "largest"), [
     ([("ant", 1), ("zebra", 3)], ("zebra", 3)),
-    ([(1, "ant"), (3, "zebra")], ("zebra", 3)),
-    ([1, 1, 7], {"value": 7}),
-    ([1.5, 7.5], {"value": 7.5}),
+    ([(1, "ant"), (3, "zebra")], (3, "zebra")),
+    ([1, 1, 7], 7),
+    ([1.5, 7.5], 7.5),
 ])  # fmt: skip
 def test_the_remedy_gives_the_largest(items, largest, capsys):
     elements = mr.from_items(items).map(lambda element: element)

@@ -82,10 +82,9 @@ def test_a_pipe_is_sorted_and_cached():
     (lambda path: mr.read_text(path).sort(2), "must be a str such as '2,2n'"),
     (lambda path: mr.read_text(path).sort(separator=9), "must be one character"),
     (lambda path: mr.read_text(path).sort(numeric=True, month=True), "incompatible"),
-    (lambda path: mr.read_text(path).count().sort(), "needs columns, as in sort..line.."),
+    (lambda path: mr.read_text(path).count().sort(numeric=True), "the others are for text"),
     (lambda path: mr.read_text(path).extract("(?P<a>.)").sort(), "needs columns"),
     (lambda path: mr.read_text(path, follow=True).sort(), "unbounded"),
-    (lambda path: mr.read_text(path).filter(bool).sort().write_text(f"{path}-out", reducers=2), "one part file"),
 ])  # fmt: skip
 def test_what_cannot_be_sorted_is_refused_at_once(path, make, said):
     with pytest.raises(UsageError, match=said):

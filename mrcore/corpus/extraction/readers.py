@@ -24,8 +24,9 @@ from mrcore.formats.codecs.decompression import Decompressor, reader_of
 from mrcore.formats.row_form import BOM
 from mrcore.kernels.corpus.documents import Arena
 from mrcore.storage.filesystem.files import reading
-from mrcore.storage.inputs.mapped import open_input, read_unchanged
+from mrcore.storage.inputs.mapped import open_input, read_unchanged, shown_name
 from mrcore.storage.inputs.remote_files import read_at
+from mrcore.urls import without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -259,6 +260,10 @@ class FilesReader(_ExtractingReader):
         self._scan.count_bytes(len(text))
         if len(text) > FILE_MAX:
             return 0, (f"a file of more than {FILE_MAX // MIB} MiB", "divide it, or read its lines as documents")
+        if self._scan.task.job.is_verbatim:
+            path = os.fsencode(without_secrets(os.fsdecode(shown_name(span.path))))
+            self._add({"id": path.decode("latin-1")}, str(text, "latin-1").encode())
+            return None
         if self._add({"id": name}, text[len(BOM) :] if text[: len(BOM)] == BOM else text):
             return None
         return _first_fault(text), FAULTS[NOT_UTF8]

@@ -6,7 +6,8 @@ import inspect
 import re
 from typing import Any
 
-from mrcore.dataflow.diagnostics.remedies import ARGUMENTS, NAMES
+from mrcore.dataflow.diagnostics import rdd_remedies as rdd
+from mrcore.dataflow.diagnostics.remedies import ARGUMENTS, NAMES, POSITIONAL
 from mrcore.errors import UsageError, did_you_mean
 
 TYPE_CHECKING = False
@@ -22,15 +23,17 @@ class UnknownNameError(UsageError, AttributeError):
     """An object has no such attribute."""
 
 
-def unknown_name(kind: str, name: str, known: Iterable[str]) -> UnknownNameError:
+def unknown_name(kind: str, name: str, known: Iterable[str], elements: str | None = None) -> UnknownNameError:
     """Returns the error for a name that an object lacks.
 
     Args:
         kind: what the message calls the object, and its key in :data:`mrcore.dataflow.diagnostics.remedies.NAMES`.
         known: the names that it has.
+        elements: of a dataset, what it has: ``rows``, ``text`` or ``pairs``; None if only its functions know.
     """
     public = [one for one in known if not one.startswith("_")]
-    remedy = _looked_up(NAMES[kind], name)
+    remedy = _rdd_remedy(name, elements) if kind == "a dataset" else None
+    remedy = remedy or _looked_up(NAMES[kind], name)
     snake = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
     if remedy is None and (same := [one for one in public if one.replace("_", "") == snake.replace("_", "")]):
         remedy = f"write {same[0]}"
@@ -40,6 +43,29 @@ def unknown_name(kind: str, name: str, known: Iterable[str]) -> UnknownNameError
     error = UnknownNameError(f"{kind} has no attribute {name!r}{ending}")
     error.obj = kind  # or Python adds a suggestion of its own
     return error
+
+
+def _rdd_remedy(name: str, elements: str | None) -> str | None:
+    """Returns the remedy for a method of RDDs or bags, also in snake case, that fits the elements of a dataset."""
+    spellings = " ".join([*rdd.OF_ELEMENTS, *rdd.OF_PAIRS]).split()
+    alike = [one for one in spellings if one.replace("_", "").lower() == name.replace("_", "").lower()]
+    name = name if name in alike or not alike else alike[0]
+    own = {"rows": rdd.OF_ROWS, "text": rdd.OF_TEXT, "pairs": rdd.OF_KNOWN_PAIRS}.get(elements or "", {})
+    if (remedy := _looked_up(own, name)) is not None:
+        return remedy
+    if (remedy := _looked_up(rdd.OF_PAIRS, name)) is not None:
+        needs_keys = elements in ("rows", "text")
+        return f"it takes pairs, not {elements}; {_after('key_by(g)', remedy)}" if needs_keys else remedy
+    if (remedy := _looked_up(rdd.OF_ELEMENTS, name)) is not None and elements and name in rdd.FOR_NUMBERS:
+        return _after("map(float)" if elements == "text" else "values()", remedy)
+    return remedy
+
+
+def _after(step: str, remedy: str) -> str:
+    """Returns a remedy with a step before its calls."""
+    if "dataset." in remedy:
+        return remedy.replace("dataset.", f"dataset.{step}.")
+    return remedy.replace("write ", f"write {step}.")
 
 
 def _looked_up(remedies: Mapping[str, str], name: str) -> str | None:
@@ -59,6 +85,8 @@ def wrong_call(
         remedy = remedies.get(name) or argument_remedy(function.__name__, name)
         ending = f": {remedy}" if remedy else did_you_mean(name, names) or f": {usage}"
         return CallError(f"{function.__name__}() has no argument {name!r}{ending}")
+    if "positional argument" in str(error) and "given" in str(error):  # there are too many
+        usage = _looked_up(POSITIONAL, function.__name__) or usage
     return CallError(f"{error}: {usage}")
 
 

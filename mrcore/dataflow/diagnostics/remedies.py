@@ -1,9 +1,12 @@
 """What to write instead of the names and arguments of pandas, Polars and Spark that mrcore lacks.
 
 A key lists names. In a remedy, ``NAME`` stands for the one that was asked for, and ``*`` is the key for all others.
+The names of RDDs and bags are in :mod:`mrcore.dataflow.diagnostics.rdd_remedies`.
 """
 
 from __future__ import annotations
+
+from mrcore.dataflow.diagnostics.rdd_remedies import OF_MODULE
 
 _NONE = "mrcore has nothing like it: reduce the rows first, and continue with to_polars() or to_pandas()"
 _BY_FUNCTION = "compute it with a function, as in with_columns(x=f) after: def f(row) -> str: ..."
@@ -12,7 +15,7 @@ _COUNTS = "write group_by('column').len().sort('len', descending=True)"
 _DATASET = {
     "tokenize": "write token shards with write_tokens(path, tokenizer), or split words with words()",
     "shape n_rows num_rows empty": "a dataset is lazy: size() runs a job that counts its rows, and columns lists those",
-    "quantile first last shift diff rank": "write select(mr.col('column').NAME()), or mr.all() for each column",
+    "quantile last shift diff rank": "write select(mr.col('column').NAME()), or mr.all() for each column",
     "cumsum": "write with_columns(mr.col('column').cum_sum())",
     "ffill bfill": "write with_columns(mr.all().forward_fill()), or backward_fill()",
     "pivot_table crosstab": "write pivot('kind', index='key', values='v', aggregate_function='sum')",
@@ -21,9 +24,8 @@ _DATASET = {
     "print_schema info": "use schema, or describe()",
     "nunique": "write select(mr.all().n_unique())",
     "len": "write size(), or select(mr.len())",
-    "value_counts count_by_value": f"{_COUNTS}; for words, count()",
+    "value_counts": f"{_COUNTS}; for words, count()",
     "sort_values order_by": "write sort('column'), or sort('column', descending=True)",
-    "sort_by_key": "pairs are sorted by key already after count() and reduce_by_key()",
     "nlargest": "write top_k(10, by='column')",
     "nsmallest": "write bottom_k(10, by='column')",
     "drop_duplicates": "write unique(), or unique('column', keep='first')",
@@ -33,9 +35,9 @@ _DATASET = {
     "fill_nan drop_nans": "write with_columns(mr.col('column').fill_nan(None)), and then drop_nulls() or fill_null()",
     "isna isnull notna notnull": "write null_count(), or filter(mr.col('column').is_null())",
     "assign with_column insert insert_column eval": "write with_columns(total=mr.col('a') + mr.col('b'))",
-    "with_column_renamed with_columns_renamed to_df": "write rename({'old': 'new'})",
-    "with_row_count reset_index set_index zip_with_index": "rows have no index: with_row_index() adds a column for one",
-    "query loc remove": "write filter(mr.col('column') > 1), and select('column')",
+    "with_column_renamed with_columns_renamed": "write rename({'old': 'new'})",
+    "with_row_count reset_index set_index": "rows have no index: with_row_index() adds a column for one",
+    "query loc": "write filter(mr.col('column') > 1), and select('column')",
     "iloc row": "write slice(offset, length).collect()",
     "select_expr sql create_or_replace_temp_view": "mrcore has no SQL, but duckdb.sql() reads a dataset by its name",
     "astype": "write cast({'column': float})",
@@ -44,17 +46,13 @@ _DATASET = {
     "join_where": "use join_asof() for the closest row, or join on a coarser key and filter the result",
     "extend append concat union_all union_by_name": "write mr.concat([this, other])",
     "hstack": "call with_row_index() on both, and join them on 'index'",
-    "subtract except_all intersect intersection": "write join(other, on='column', how='anti'), or how='semi'",
-    "aggregate": "write agg(mr.col('column').sum()), or group_by('key').agg(...)",
+    "except_all intersect": "write join(other, on='column', how='anti'), or how='semi'",
     "resample rolling": (
         "write group_by(mr.col('ts').dt.truncate('1h')), or with_time('ts').window(mr.Sliding('1h', '10m'))"
     ),
     "apply map_rows map_elements applymap transform": f"use map(f) or map_batches(f), or {_BY_FUNCTION}",
-    "map_partitions map_in_pandas map_in_arrow": "use map_batches()",
-    "map_values": "write map(lambda pair: (pair[0], f(pair[1])))",
-    "reduce fold": "write key_by(lambda _: 0).reduce_by_key(f); for rows, agg()",
-    "to_dict to_list tolist iter_rows iterrows itertuples foreach": "collect() returns a list of dicts",
-    "keys values": "write dataset['column'].to_list()",
+    "map_in_pandas map_in_arrow": "use map_batches()",
+    "to_dict to_list tolist iter_rows iterrows itertuples": "collect() returns a list of dicts",
     "to_numpy": "write to_polars().to_numpy()",
     "glimpse display": "write show()",
     "fetch": "write take(10)",
@@ -62,10 +60,8 @@ _DATASET = {
     "to_parquet": "write write_parquet(path)",
     "to_json write_json": "write write_jsonl(path), which has an object on each line",
     "to_feather": "write write_ipc(path)",
-    "write save_as_text_file": "use write_csv(), write_parquet(), write_jsonl() or write_text()",
+    "write": "use write_csv(), write_parquet(), write_jsonl() or write_text()",
     "to_excel write_excel write_database to_sql write_delta": "write to_polars().write_excel(...), and the like",
-    "persist": "write cache()",
-    "repartition coalesce": "mrcore chooses the partitions: pass reducers=N or single=True to a write method",
     "clone copy rechunk rdd": "a dataset never changes, so leave it out",
     "corr": "write agg(r=mr.corr('a', 'b'))",
     "plot hist": "write to_pandas().NAME",
@@ -113,14 +109,16 @@ _EXPRESSION = {
 }
 
 _MODULE = {
-    "SparkSession Session SparkContext": "mrcore needs no session: begin with mr.read_csv() or mr.read_text()",
+    **OF_MODULE,
+    "SparkSession Session": "mrcore needs no session: begin with mr.read_csv() or mr.read_text()",
     "Series": "mrcore has no series: write mr.from_dict({'column': [1, 2]})",
     "LazyFrame": "each dataset is lazy: write mr.from_dict({'column': [1, 2]})",
-    "parallelize from_records": "write mr.from_items([...])",
-    "range int_range arange date_range datetime_range": (
+    "from_records": "write mr.from_items([...])",
+    "range": "write mr.from_items(range(10)); for rows, write mr.from_items(range(10)).named(i=int)",
+    "int_range arange date_range datetime_range": (
         "write mr.from_items(range(10)).named(i=int); to number the rows of groups, mr.lit(1).cum_count().over('key')"
     ),
-    "text_file read_lines scan_lines": "write mr.read_text(path)",
+    "read_lines scan_lines": "write mr.read_text(path)",
     "read_table read_tsv": "write mr.read_csv(path), which detects the delimiter",
     "read_feather": "write mr.read_ipc(path)",
     "read_excel read_database read_database_uri read_sql read_avro read_delta": "write mr.from_polars(pl.NAME(...))",
@@ -209,6 +207,17 @@ NAMES = {
 ARGUMENTS = {
     "write_tokens.eos_token": "write eos=",
     "write_tokens.bos_token": "write bos=",
+    "numPartitions numSlices npartitions partition_size split_every": "mrcore chooses the partitions: leave it out",
+    "preservesPartitioning preserves_partitioning": "mrcore finds that out itself: leave it out",
+    "sort.keyfunc sort_by.keyfunc sort_by.key": "write sort(key=f)",
+    "sort_by.reverse": "write descending=True",
+    "top.reverse top.ascending": "for the smallest, write bottom(n, key=f)",
+    "distinct.key": "write key_by(f).reduce_by_key(mr.First()).values()",
+    "reduce.initial reduce.initializer": "write mr.from_items([zero]).union(dataset).reduce(f)",
+    "join.on_self join.on_other": "write key_by(f).join(other.key_by(g))",
+    "partition_by.partitionFunc": "write partition_by(4, lambda key, partitions: f(key))",
+    "sample.withReplacement": "write sample(0.1, seed=0); it has each element at most once",
+    "take.compute": "write limit(n)",
     "ascending": "write descending=True for the largest first",
     "inplace": "a dataset never changes: assign the result",
     "axis": "leave it out: drop() removes columns, and filter() rows",
@@ -243,3 +252,11 @@ ARGUMENTS = {
     "mode": "write overwrite=True to replace the output",
 }
 """The remedies for keywords, of any function or of one."""
+
+POSITIONAL = {
+    "reduce_by_key group_by_key from_items": "mrcore chooses the number of partitions: leave it out",
+    "sample": ARGUMENTS["sample.withReplacement"],
+    "map flat_map": "the function gets only the element, so write NAME(lambda x: f(x, 1))",
+    "reduce": "write reduce(f, default=zero); with a state, write reduce(mr.Aggregate(zero, add, merge))",
+}
+"""By function, the remedies for too many positional arguments."""

@@ -22,7 +22,7 @@ from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.row_form import Columnar, file_format
 from mrcore.formats.text.encodings import decoded_lines
 from mrcore.plan.explain import show_chain
-from mrcore.plan.nodes import Distinct, Items, Limit, SampledTable, Scan, Table, Tokens
+from mrcore.plan.nodes import DelimitedScan, Distinct, Items, Limit, SampledTable, Scan, Table, Tokens
 from mrcore.plan.physical.operator_choice import operator_of
 from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite.row_columns import state_columns
@@ -186,6 +186,8 @@ def first_rows(plan: Node, count: int) -> list[Any] | None:
         if isinstance(made, Items):
             return list(itertools.islice(_taken(made.items[:ITEMS], steps), count))
         if not isinstance(made, Table | Scan) or made.cut or (isinstance(made, Scan) and made.form is not None):
+            return None
+        if isinstance(made, DelimitedScan):
             return None
         first = find_inputs(made.paths, raw=made.raw, look=True)[:1]
         if not first or first[0].is_stream or first[0].state is None:

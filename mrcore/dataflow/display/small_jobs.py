@@ -40,6 +40,8 @@ def take_if_cheap(plan: nodes.Node, count: int) -> list[Any] | None:
     steps = nodes.walk(plan)
     if not plan.is_bounded or any(map(_calls_user, steps)) or sum(map(_bytes_of, steps)) > BYTES_MAX:
         return None
+    if any(isinstance(step, nodes.CoGroup) and step.how for step in steps):  # it may make far more than it reads
+        return None
     due_s = time.monotonic() + SECONDS_MAX
     try:
         with ignoring_lost_sorts():
@@ -85,7 +87,7 @@ def _calls_user(node: nodes.Node) -> bool:
         module = type(node.aggregate).__module__
         if not module.startswith("mrcore.") or module.endswith(".function_aggregates"):
             return True
-    if any(getattr(node, name, None) is not None for name in ("combine", "reduce", "partitioner")):
+    if any(getattr(node, name, None) is not None for name in ("combine", "reduce", "partitioner", "key")):
         return True
     operator = operator_of(node)
     return operator is not None and operator.calls_user

@@ -10,6 +10,7 @@ from mrcore.dataflow.expr.selection import column_names, existing_names, express
 from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
+from mrcore.plan.json_keys import may_have_more
 from mrcore.plan.partition_wise import partition_wise
 from mrcore.plan.properties import columns_of, has_all_columns, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, unused_name
@@ -139,6 +140,8 @@ def unique_rows(rows: Rows, subset: Any, keep: str, *, maintain_order: bool) -> 
     names = column_names("unique", rows.plan)
     if subset is None and keep != "none" and not maintain_order and _are_scalars(rows):
         return rows.distinct()
+    if subset is None and may_have_more(rows.plan):  # so that a note says which keys are not compared
+        rows = with_known_columns("unique", rows)
     keys = names if subset is None else existing_names("unique", rows.plan, [subset])
     if not keys:
         raise UsageError("unique() needs at least one column: omit subset for all columns")

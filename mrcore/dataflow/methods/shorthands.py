@@ -11,12 +11,14 @@ from typing import Any
 
 from mrcore.dataflow.diagnostics.guesses import CallError
 from mrcore.dataflow.expr.expressions import row_count
+from mrcore.dataflow.methods.element_methods import STATISTICS
 from mrcore.dataflow.methods.row_methods import column, null_of
 from mrcore.dataflow.methods.slicing import reversed_rows
 from mrcore.dataflow.methods.summary import is_number
 from mrcore.errors import UsageError
 from mrcore.plan.lost_sorts import ignoring_lost_sorts
 from mrcore.plan.properties import columns_of
+from mrcore.plan.untyped_scores import scored_columns
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -79,14 +81,22 @@ _ALIASES = {
 }  # fmt: skip
 
 
+def _takes_elements(dataset: Rows, arguments: list[object]) -> bool:
+    """Whether an aggregate applies to whole elements: they have no columns, or a function gives their keys."""
+    if any(map(callable, arguments)):
+        return True
+    return columns_of(dataset._rows().plan) is None and not scored_columns(dataset.plan)
+
+
 def _call(name: str, rows: Rows, /, *arguments: object, **keywords: object) -> Any:
     """Calls one of the methods. Python's own error for wrong arguments would name the function behind it."""
-    method = functools.partial(_METHODS[name], rows)
+    is_of_elements = name in _AGGREGATES and _takes_elements(rows, [*arguments[:1], keywords.get("key")])
+    method = functools.partial((STATISTICS if is_of_elements else _METHODS)[name], rows)
     signature = inspect.signature(method)
     try:
         signature.bind(*arguments, **keywords)
     except TypeError as error:
-        if name in _AGGREGATES:
+        if name in _AGGREGATES and not is_of_elements:
             wanted = arguments[0] if arguments and isinstance(arguments[0], str) else "a"
             remedy = f"for one column, write select(mr.col({wanted!r}).{name}())"
             raise CallError(f"{name}() applies to each column and takes no arguments: {remedy}") from None

@@ -81,7 +81,10 @@ _BY_READER = {
         (*_RENAMED, *_RENAMED.values(), *_CSV_REMEDIES, "encoding", "errors"), "call read_csv() or read_jsonl()"
     ),
     "read_text": {
-        **dict.fromkeys(("minPartitions", "wholetext", "lineSep"), "remove it: the elements are lines"),
+        **dict.fromkeys(("minPartitions", "files_per_partition"), "remove it, because mrcore chooses the splits"),
+        **dict.fromkeys(("lineSep", "linedelimiter"), "write mr.read_text(path, delimiter='|')"),
+        "wholetext": "write mr.read_whole_files(path)",
+        "include_path": "write mr.read_text(path).map(lambda line: (line, mr.context().input.file))",
         "use_unicode": "write encoding='utf-8'",
     },
 }  # fmt: skip

@@ -64,22 +64,22 @@ def _as_arguments(text: str) -> str:
 @overload
 def read_text(
     paths: Path | Iterable[Path], *, encoding: None = None, errors: Literal["strict"] = "strict",
-    compression: str = "auto", follow: bool = False, all_files: bool = False,
+    compression: str = "auto", follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n",
 ) -> Dataset[bytes]: ...
 @overload
 def read_text(
     paths: Path | Iterable[Path], *, encoding: str, errors: str = "strict", compression: str = "auto",
-    follow: bool = False, all_files: bool = False,
+    follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n",
 ) -> Dataset[str]: ...
 @overload
 def read_text(
     paths: Path | Iterable[Path], *, errors: Literal["replace", "ignore"], compression: str = "auto",
-    follow: bool = False, all_files: bool = False,
+    follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n",
 ) -> Dataset[str]: ...
 @_reader
 def read_text(
     paths: Path | Iterable[Path], *, encoding: str | None = None, errors: str = "strict", compression: str = "auto",
-    follow: bool = False, all_files: bool = False,
+    follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n",
 ) -> Dataset[Any]:
     """Returns a dataset of the lines of text files, without their LF. Nothing is opened before a result is asked for.
 
@@ -93,12 +93,16 @@ def read_text(
             UTF-8, and refuses formats such as Parquet and PDF; ``"none"`` reads all bytes as they are.
         follow: follow growing files and new ones: ``words().count().changes()`` emits the updates.
         all_files: in folders and patterns, also read bookkeeping such as ``.git``, ``_temporary`` and ``*.crc``.
+        delimiter: ends a record in place of LF, such as ``"\\n\\n"`` for paragraphs or ``"\\0"``; up to 1,024 bytes.
+            The records of a file are those of ``split(delimiter)``, without an empty last one. Steps on them run in
+            Python, one task reads each compressed file, and ``follow`` is refused.
 
     Raises:
         UsageError: a path or ``compression`` is invalid, or the encoding is unknown or does not end lines with the byte
             0A.
     """
     decoding = ""
+    stated = encoding
     if encoding is not None or errors != "strict":
         from mrcore.formats.text.encodings import check_encoding, decoding_of, is_signed
 
@@ -112,6 +116,10 @@ def read_text(
     if follow:
         from mrcore.plan.nodes import FollowedScan as Scan
     found = _held(paths, "text", follow=follow) or text_paths(paths_of(paths), all_files=all_files)
+    if delimiter not in ("\n", b"\n"):
+        from mrcore.dataflow.readers.records import delimited_records
+
+        return _dataset(delimited_records(found, delimiter, stated, errors, raw=is_raw(compression), follow=follow))
     found.decoding = decoding
     return _dataset(Scan(found, encoding, is_raw(compression)))
 

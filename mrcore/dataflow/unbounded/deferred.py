@@ -22,6 +22,7 @@ STEPS = frozenset({
     "filter", "first", "flat_map", "group_by", "join", "join_asof", "key_by", "last", "late", "lazy", "len", "lines",
     "map", "map_batches", "max", "mean", "median", "min", "n_unique", "named", "ngrams", "process", "reduce_by_key",
     "rename", "select", "sum", "union", "unique", "unnest", "where", "window", "with_columns", "with_time", "words",
+    "flat_map_values", "keys", "map_values", "values",
 })  # fmt: skip
 """The methods that streams have between their reader and their end."""
 ENDS = frozenset({

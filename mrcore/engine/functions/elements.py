@@ -11,6 +11,7 @@ import msgspec
 
 from mrcore.engine.aggregates import Several
 from mrcore.engine.spec import UNICODE_REGEX, KeyExtraction
+from mrcore.kernels.python.sort_keys import sort_key
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -18,6 +19,8 @@ if TYPE_CHECKING:
 
     from mrcore.engine.context import Context
     from mrcore.formats.text.line_order import LineOrder
+
+INDEX = "index"  # the column in which with_index() has the elements numbered
 
 
 def same(element: Any) -> Any:
@@ -53,6 +56,21 @@ def key_of(pair: tuple[Any, Any]) -> Any:
 def value_of(pair: tuple[Any, Any]) -> Any:
     """Returns the second item of a pair."""
     return pair[1]
+
+
+def sorted_element(record: tuple[bytes, Any]) -> Any:
+    """Returns the element of a sort's record."""
+    return record[1]
+
+
+def row_of_element(element: Any) -> dict[str, Any]:
+    """Returns a row that holds an element, because only rows can be numbered."""
+    return {"element": element}
+
+
+def indexed_element(row: dict[str, Any]) -> tuple[int, Any]:
+    """Returns the number of such a row, and its element."""
+    return row[INDEX], row["element"]
 
 
 def with_file(token: Any, ctx: Context) -> Iterable[tuple[Any, bytes]]:
@@ -119,7 +137,7 @@ class KeyOfLine:
             return self._key(element.encode("utf-8", "surrogatepass"))
         if isinstance(element, bytes):
             return self._key(element)
-        raise TypeError(f"sort() needs text, got {type(element).__name__}: convert it to str, or use sort_by() on rows")
+        raise TypeError(f"sort() needs text, got {type(element).__name__}: convert it to str, or write sort(key=f)")
 
 
 class Largest(Several):
@@ -155,7 +173,7 @@ def _rank(pair: tuple[Any, Any]) -> tuple[Any, Any]:
     if not isinstance(number, int | float) or number != number:
         what = "NaN" if isinstance(number, float) else f"a {type(number).__name__}"
         raise TypeError(f"top() ranks by numbers, but {key!r} has {what}")
-    return -number, key
+    return -number, sort_key(key)  # Python cannot compare None with other keys
 
 
 class Files(Several):

@@ -17,12 +17,11 @@ def report_rankable(elements: Sequence[Any]) -> None:
         return
     are_pairs = all(isinstance(element, tuple) and len(element) == 2 for element in elements)
     if all(map(_is_number, elements)):
-        number_type = "int" if isinstance(elements[0], int) else "float"  # the keys of a job have one type
-        kind = ranking_note("numbers", f"named(value={number_type}).top_k(n, by='value')")
+        kind = ranking_note("numbers", "top(n, key=lambda x: x)")
     elif are_pairs and all(_is_number(value) for _, value in elements):
-        kind = ranking_note("pairs", "reduce_by_key(mr.Sum()).top(n)")
+        kind = ranking_note("pairs", "top(n, key=lambda pair: pair[1])")
     elif are_pairs and all(_is_number(key) for key, _ in elements):
-        kind = ranking_note("pairs", "map(lambda pair: pair[::-1]).reduce_by_key(mr.Sum()).top(n)")
+        kind = ranking_note("pairs", "top(n, key=lambda pair: pair[0])")
     else:
         return
     report(kind, 0, f"the first is {example_of(elements[0])}")

@@ -44,6 +44,7 @@ OPERATORS: dict[str, str] = {
     "restore other keys": "mrcore.engine.operators.row_conversions.RestoreOtherKeys",
     "folders": "mrcore.engine.operators.row_conversions.DivideIntoFolders",
     "encode rows": "mrcore.engine.operators.row_conversions.EncodeRows",
+    "sort key": "mrcore.engine.operators.sort_keys.SortKey",
     "tokenize": "mrcore.engine.operators.text.Tokenize",
     "parse lines": "mrcore.engine.operators.text.ParseLines",
     "builtin": "mrcore.engine.operators.builtins.Builtin",

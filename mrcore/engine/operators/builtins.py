@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import importlib
+from types import FunctionType
 from typing import Any
 
 import msgspec
@@ -30,7 +31,7 @@ class Definition(NamedTuple):
         parameters: of a class, the names and types of its arguments, which its objects keep under the same names. Of a
             function, those before the element; None if it takes only that.
         method: as :attr:`Operator.method`.
-        is_shown: ``explain()`` prints its repr; of a function, its first argument.
+        is_shown: ``explain()`` prints its repr; of a function, its method.
     """
 
     module: str
@@ -41,6 +42,8 @@ class Definition(NamedTuple):
 
 ELEMENTS = "mrcore.engine.functions.elements"
 AGGREGATES = "mrcore.engine.aggregates"
+_PAIRS = "mrcore.engine.functions.pair_functions"
+_DECODED = "mrcore.engine.functions.decoded"
 _ROWS = "mrcore.engine.functions.row_functions"
 _KNOWN = "mrcore.engine.functions.known_columns"
 _MAKERS = "mrcore.engine.functions.row_makers"
@@ -70,6 +73,18 @@ BUILTINS: dict[str, Definition] = {
     "MostFrequent": Definition(ELEMENTS, {"limit": int}, "top", is_shown=True),
     "Files": Definition(ELEMENTS, {"counts": bool}, "index", is_shown=True),
     "Estimate": Definition(ELEMENTS, {}, "distinct", is_shown=True),
+    # Sorts and joins of any elements.
+    "sorted_element": Definition(ELEMENTS, None, "sort"),
+    "row_of_element": Definition(ELEMENTS),
+    "indexed_element": Definition(ELEMENTS, None, "with_index", is_shown=True),
+    "checked_key": Definition(_PAIRS, None, "keys", is_shown=True),
+    "checked_value": Definition(_PAIRS, None, "values", is_shown=True),
+    "tagged": Definition(_PAIRS, {"method": str, "side": int}),
+    "cogrouped": Definition(_PAIRS, {"sides": int}, "cogroup", is_shown=True),
+    "JoinedPairs": Definition(_PAIRS, {"how": str}, "join", is_shown=True),
+    # The elements of readers.
+    "Record": Definition(_DECODED, {"encoding": str | None, "errors": str}),
+    "FileContent": Definition(_DECODED, {"encoding": str | None, "errors": str}, is_shown=True),
     # Samples of elements that are not the rows of a file.
     "ByPlace": Definition(_SAMPLES, {"sample": Sampling}, "sample", is_shown=True),
     "ByContent": Definition(_SAMPLES, {"sample": Sampling, "by_key": bool}, "sample", is_shown=True),
@@ -128,7 +143,7 @@ class Builtin(Operator, msgspec.Struct, frozen=True, array_like=True, tag="built
         if not self.definition.is_shown:
             return ""
         function = self.python_step()[1]
-        return f"{function.args[0]}()" if isinstance(function, functools.partial) else repr(function)
+        return f"{self.method}()" if isinstance(function, functools.partial | FunctionType) else repr(function)
 
     def python_step(self) -> Step:
         module, parameters, *_ = self.definition

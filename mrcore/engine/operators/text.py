@@ -32,6 +32,8 @@ class Tokenize(Operator, msgspec.Struct, frozen=True, array_like=True, tag="toke
     def describe(self) -> str:
         """Returns the call that makes these keys. Streams store this text, so it must not change."""
         keys = self.keys
+        if keys.delimiter:
+            return f"records(delimiter={keys.delimiter!r})"
         arguments = []
         if self.method == "ngrams":
             arguments += [str(size) for size in dict.fromkeys((keys.n_min, keys.n_max))]

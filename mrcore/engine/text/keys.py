@@ -28,6 +28,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing_extensions import Buffer
 
+    from mrcore.engine.text.delimited import DelimiterBorders
+
 LINES_BYTES = 128 << 10  # size of each expander's output buffer
 STOP_WORD_BYTES = 256  # memory for a stop word besides its text: its slots, and its objects in the spec
 
@@ -111,7 +113,15 @@ class KeyFeed:
     def __init__(self, keys: KeyExtraction, sink: KeySink) -> None:
         self.sink, self.skipped = sink, 0  # rows that were left out
         self._stages = _stages(keys)
-        self._borders = CountTable(border_tokenizer(keys))
+        self._borders: CountTable | DelimiterBorders = CountTable(border_tokenizer(keys))
+        self.lookback = 1  # bytes before an offset that align() looks at
+        self.can_map = True  # only native code survives a mapped file that is truncated
+        if keys.delimiter:
+            from mrcore.engine.text import delimited
+
+            self._borders = delimited.DelimiterBorders(keys.delimiter)
+            self.lookback = self._borders.lookback
+            self.can_map = False
         self.can_cut = not keys.cross_lines  # whether a span may be fed as several, which end where align() says
         self._out = [bytearray(LINES_BYTES) for _ in self._stages]
         self._held = [0] * len(self._stages)  # bytes at the front of each buffer that wait for more text

@@ -34,6 +34,8 @@ class LineFeed:
     """
 
     unit, window, skipped = "line", WINDOW, 0
+    can_map = True
+    lookback = 1
 
     def __init__(self, scheme: tuple[LineOrder, Buckets, int]) -> None:
         self.scheme = scheme

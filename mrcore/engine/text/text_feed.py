@@ -52,7 +52,7 @@ def feed_span(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, cop
     if span.is_stream:
         with open_input(span.place) as fd:
             return _feed_stream(feed, span.path, lambda view, _: os.readv(fd, [view]), progress, look=not span.raw)
-    if not is_remote(span.place):
+    if feed.can_map and not is_remote(span.place):
         with contextlib.suppress(NoMappingError):  # raised before anything is fed
             return _feed_mapped(feed, span, progress, copied=copied)
     return _feed_unmapped(feed, span, progress, copied=copied)
@@ -145,9 +145,10 @@ def _feed_block(feed: KeyFeed, span: Span, fd: int, at: int, progress: Callable[
 def _align(feed: KeyFeed, fd: int, place: int, size: int) -> int:
     """Returns what ``feed.align`` returns for the text of a file that is not in memory."""
     while 0 < place < size:
-        text = read_at(fd, ALIGN_BYTES, place - 1)  # the byte before says whether something begins there
-        found = feed.align(text, 1)
-        place += found - 1
+        before = min(place, feed.lookback)  # these bytes say whether something begins there
+        text = read_at(fd, ALIGN_BYTES, place - before)
+        found = feed.align(text, before)
+        place += found - before
         if found < len(text):
             break
     return min(place, size)

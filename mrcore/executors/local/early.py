@@ -53,7 +53,7 @@ def start_for_objects(paths: Sequence[str | bytes], readers: tuple[str, ...] = (
 def start_for_plan(plan: Node, options: Options) -> None:
     """Starts processes for a program's first job, if it reads files that are not small."""
     from mrcore.formats.row_form import Columnar
-    from mrcore.plan.nodes import Apply, Batches, Group, RowBatches, Scan, Table, walk
+    from mrcore.plan.nodes import Apply, Batches, Group, RowBatches, Scan, SortBy, Table, walk
 
     if "mrcore.executors.local.pool" in sys.modules or options.cluster is not None or options.attachments is not None:
         return
@@ -61,6 +61,7 @@ def start_for_plan(plan: Node, options: Options) -> None:
     if any(isinstance(node, Scan | Table) and hasattr(node.paths, "messages") for node in nodes):
         return  # its workers need a variable with the sources
     codes = [node.code for node in nodes if isinstance(node, Apply | Batches | RowBatches)]
+    codes += [node.key for node in nodes if isinstance(node, SortBy) and node.key is not None]
     paths = [path for node in nodes if isinstance(node, Scan | Table) for path in node.paths]
     if any(isinstance(code, FunctionType) and not str(code.__module__).startswith("mrcore.") for code in codes):
         if _size_of(paths) > SMALL_INPUT:

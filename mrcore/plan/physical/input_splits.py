@@ -9,7 +9,6 @@ from collections import Counter
 from msgspec.structs import replace
 
 from mrcore import config
-from mrcore.engine.operators.text import delimiter_of
 from mrcore.engine.row_spec import Select, Where
 from mrcore.engine.scan.splits import FILE_COST, plan_equal_splits, plan_splits
 from mrcore.engine.spec import Span
@@ -146,7 +145,7 @@ def find_source(
         if files.form.encoding:
             inputs = [source if source.packing else source._replace(packing=RECODED) for source in inputs]
     if snapshots is not None and not states and not isinstance(files.form, Columnar):
-        has_no_lines = isinstance(files, Text) and bool(delimiter_of(files.keys))
+        has_no_lines = isinstance(files, Text) and bool(files.keys.delimiter)
         inputs = snapshots.pin(inputs, files.form, keeps_last=has_no_lines or isinstance(files.paths, Operands))
     if order is not None and order.record_size:
         _check_records(inputs, order.record_size)
@@ -238,7 +237,7 @@ def split_inputs(
     whole = in_order or (isinstance(files, Text) and files.keys.cross_lines)
     continuing = _continuing(inputs, splits.logs) if in_order and splits.logs and not is_index else ()
     uncut = () if order is None else _uncut(inputs, order)
-    if isinstance(files, Text) and delimiter_of(files.keys):  # the pieces of a compressed file end at LF
+    if isinstance(files, Text) and files.keys.delimiter:  # the pieces of a compressed file end at LF
         uncut = {source.path for source in inputs if source.packing}
 
     def has_entries(source: Input) -> bool:

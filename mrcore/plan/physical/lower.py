@@ -41,8 +41,8 @@ from mrcore.plan.physical import reducers
 from mrcore.plan.physical.grouped_stages import group_where_made
 from mrcore.plan.physical.operator_choice import operator_for, operator_of
 from mrcore.plan.physical.orders import below_clocks, part_orders
-from mrcore.plan.physical.outputs import Elements, Lines, Number, RowSlice, Top
-from mrcore.plan.physical.scans import LeftRows, Objects, Output, Rows, Text
+from mrcore.plan.physical.outputs import ElementParts, Elements, Lines, Number, RowSlice, Top
+from mrcore.plan.physical.scans import LeftRows, Objects, OrderedOutput, Output, Rows, Text
 from mrcore.plan.physical.session_stages import find_sessions
 from mrcore.plan.physical.shared_shuffles import share_shuffles
 from mrcore.plan.physical.stages import Exchange, Source, Stage, StageGraph
@@ -116,6 +116,8 @@ def scan_of(node: Node) -> Source | None:
     """Returns the source that reads the files or objects of a node; None if the node has none."""
     if isinstance(node, nodes.Scan):
         keys = decoded_keys(nodes.LINES, node.paths)
+        if isinstance(node, nodes.DelimitedScan):
+            keys = msgspec.structs.replace(keys, delimiter=node.delimiter)
         return Source(Text(node.paths, keys, node.encoding, node.raw, node.form, node.column, node.cut))
     if isinstance(node, nodes.Table):
         sample = node.sample if isinstance(node, nodes.SampledTable) else None
@@ -181,6 +183,10 @@ class _Lowering:
                 return stage
             case nodes.Tokens():
                 return _tokenized(stage, node.keys)
+            case nodes.InLogicalOrder():
+                return self._in_logical_order(stage)
+            case nodes.EvenParts():
+                return self._close(stage, ElementParts(parts=node.parts), ordered=True)
             case nodes.Limit():
                 return self._limit(node, stage)
             case nodes.Slice():
@@ -484,6 +490,18 @@ class _Lowering:
         if _is_reduced_natively(stage, columns):
             return self._materialize(stage, columns, ordered=True)
         return self._close(stage, ordered=True)
+
+    def _in_logical_order(self, stage: Stage) -> Stage:
+        """Like :meth:`_in_order`, for a stage that will end in a shuffle."""
+        stage = self._close_fused(stage, ordered=True)
+        if stage.exchange is not None:
+            stage = self._close(stage, ordered=True)
+        sources = [
+            msgspec.structs.replace(source, read=OrderedOutput(source.read.stage))
+            if isinstance(source.read, Output) else source
+            for source in stage.sources
+        ]  # fmt: skip
+        return msgspec.structs.replace(stage, sources=tuple(sources))
 
     # ---- shuffles
 

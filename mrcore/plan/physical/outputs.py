@@ -27,6 +27,15 @@ class Elements(Operator, msgspec.Struct, frozen=True):
         return "elements" if self.limit is None else f"first {self.limit}"
 
 
+class ElementParts(Elements, frozen=True, kw_only=True):
+    """Elements for a later stage, in their order, in ``parts`` files that have equally many."""
+
+    parts: int
+
+    def describe(self) -> str:
+        return f"elements in {self.parts} equal parts"
+
+
 class Lines(Operator, msgspec.Struct, frozen=True):
     """Lines: with ``tsv`` key TAB value, with ``text`` each element as it is, with ``csv`` rows, with ``jsonl`` JSON.
     With ``parquet`` and ``arrow``, rows in files of their own; with ``rows``, column files for :class:`LeftRows`.

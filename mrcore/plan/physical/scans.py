@@ -179,6 +179,10 @@ class Output(Earlier, frozen=True):
     """The lines or the elements of an earlier stage, part after part."""
 
 
+class OrderedOutput(Output, frozen=True):
+    """The same in their logical order, although the reader shuffles them again."""
+
+
 class LeftRows(Earlier, frozen=True):
     """The rows that an earlier stage left in column files, part after part; some of their columns."""
 

@@ -31,7 +31,7 @@ def prepare(plan: Node, memory: int | None = None) -> Node:
     Args:
         memory: the job's memory budget in bytes, or None if the user has set none.
     """
-    if any(isinstance(node, nodes.Slice | nodes.Join) for node in walk(plan)):
+    if any(isinstance(node, nodes.Slice | nodes.Join | nodes.SortBy | nodes.SortLines) for node in walk(plan)):
         from mrcore.plan.rewrite.part_counts import keep_part_counts
 
         plan = keep_part_counts(plan)
@@ -53,7 +53,8 @@ def prepare(plan: Node, memory: int | None = None) -> Node:
 
 def _note_lost_sorts(plan: Node) -> None:
     kinds = set(map(type, walk(plan)))
-    if kinds & {nodes.Order, nodes.SortLines} and kinds & {nodes.Join, nodes.GroupBy, nodes.Best, nodes.Distinct}:
+    has_sort = bool(kinds & {nodes.Order, nodes.SortLines, nodes.SortBy})
+    if has_sort and kinds & {nodes.Join, nodes.GroupBy, nodes.Best, nodes.Distinct}:
         from mrcore.plan.lost_sorts import note_lost_sorts
 
         note_lost_sorts(plan)

@@ -20,6 +20,7 @@ from mrcore.plan.nodes import (
     Select,
     Slice,
     Sort,
+    SortBy,
     SortedRows,
     Table,
     Verify,
@@ -107,6 +108,8 @@ def _first_of(node: Node, limit: int, alone: Collection[bytes]) -> Node | None:
         return on_top_of(_limited_slice(_first_of_slice(node, limit), alone), steps)
     if node.digest in alone and isinstance(node, RowIndex):
         return on_top_of(_limited(Limit(node.input, limit), alone), [*steps, node])
+    if node.digest in alone and isinstance(node, SortBy):
+        return on_top_of(msgspec.structs.replace(node, limit=limit), steps)
     if node.digest not in alone or not isinstance(node, Order):
         return None
     first = FirstOfOrder(input=node.input, by=node.by, names=node.names, columns=node.columns, limit=limit)

@@ -97,8 +97,8 @@ def _sorted_lines(node: nodes.SortLines) -> Node:
     """Sorts in one partition, because those of a hash have no order among them."""
     keyed = _call(node.input, "key_by", "KeyOfLine", node.order)
     if node.order.unique:
-        return _call(Group(keyed, Builtin("aggregate", "First"), partitions=1, early=True), "map", "value_of")
-    return _call(nodes.Repartition(keyed, 1), "map", "value_of")
+        return _call(Group(keyed, Builtin("aggregate", "First"), partitions=1, early=True), "map", "sorted_element")
+    return _call(nodes.Repartition(keyed, 1), "map", "sorted_element")
 
 
 def _keyed(elements: Node) -> Node:

@@ -142,7 +142,7 @@ def _keeps_one(aggregate: object) -> bool:
     return type(aggregate) in (Sum, Min, Max, First)
 
 
-def _keeps_all(aggregate: object) -> bool:
+def keeps_all(aggregate: object) -> bool:
     """Whether an aggregate keeps all values, so that it is of no use to apply it early."""
     if aggregate is None or isinstance(aggregate, nodes.Counting | nodes.Postings):
         return False
@@ -157,7 +157,7 @@ def lift(plan: Node) -> Node:
     """Lets map tasks fold their own values before the shuffle, where an aggregate or a combiner folds values."""
 
     def change(node: Node) -> Node:
-        if not isinstance(node, nodes.Group) or _keeps_all(node.aggregate):
+        if not isinstance(node, nodes.Group) or keeps_all(node.aggregate):
             return node
         folds = node.aggregate is not None or node.combine is not None
         return msgspec.structs.replace(node, early=True) if folds and not node.early else node

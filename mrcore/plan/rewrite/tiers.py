@@ -14,7 +14,9 @@ from mrcore.plan.nodes import (
     Apply,
     Best,
     Clocked,
+    CoGroup,
     Distinct,
+    Enumerate,
     Explode,
     Group,
     GroupBy,
@@ -29,11 +31,13 @@ from mrcore.plan.nodes import (
     Operate,
     Order,
     Over,
+    Reduce,
     RowIndex,
     Select,
     Size,
     Slice,
     Sort,
+    SortBy,
     SortLines,
     Table,
     Tokens,
@@ -76,6 +80,10 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
             from mrcore.plan.physical.row_shuffles import plan_row_shuffle
 
             return plan_row_shuffle(node, mixed)
+        if isinstance(node, SortBy | CoGroup | Enumerate | Reduce):
+            from mrcore.plan.rewrite.element_shuffles import expanded
+
+            return expanded(node)
         if isinstance(node, Over):
             from mrcore.plan.rewrite.over_encodings import with_native_columns
 
@@ -144,4 +152,4 @@ def _is_filtered(node: Node) -> bool:
 
         if not isinstance(node.code, KnownColumns):  # which only drops other keys
             return not getattr(node.code, "is_implied", False)
-    return not isinstance(node, GroupBy) and any(map(_is_filtered, node.inputs))
+    return isinstance(node, SortBy) or (not isinstance(node, GroupBy) and any(map(_is_filtered, node.inputs)))

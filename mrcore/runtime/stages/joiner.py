@@ -11,6 +11,7 @@ of a top                    the best lines of all                        the bes
 to be merged by key         merged (:mod:`.merged_parts`)                merged into one file
 of a limit                  delivered until the caller has enough        kept up to the limit; the last one is cut
 of a slice                                                               cut (:mod:`.row_slices`)
+of a sort for part files                                                 divided evenly (:mod:`.even_parts`)
 all others                  delivered in order, with one type a column   kept
 ==========================  ===========================================  =========================================
 
@@ -22,7 +23,7 @@ from __future__ import annotations
 import itertools
 
 from mrcore.engine.spec import PartWrite, ShuffleWrite
-from mrcore.plan.physical.outputs import Elements, Number, RowSlice, Top
+from mrcore.plan.physical.outputs import ElementParts, Elements, Number, RowSlice, Top
 from mrcore.runtime.stages.left_parts import LeftPart, left_part, remove_file, run_parts
 
 TYPE_CHECKING = False
@@ -87,6 +88,10 @@ class PartJoiner:
             self._deliver(self._delivery, parts[self._delivered :], by_key=by_key)
         elif by_key:
             self._leave_merged(parts)
+        elif isinstance(emit, ElementParts):
+            from mrcore.runtime.stages.even_parts import leave_even_parts
+
+            leave_even_parts(self._steps, self._index, parts, emit.parts)
         elif isinstance(emit, RowSlice):
             self._leave_slice([left_part(part) for part in parts], emit)
         elif self._stage.limit is not None:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from mrcore.engine.spec import NO_DOCUMENT, Span
 from mrcore.formats.row_form import ROW_NUMBER
+from mrcore.plan.physical.scans import OrderedOutput
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -161,7 +162,8 @@ class LeftParts:
             return self._graph.readers[stage]
         return [
             reader for reader in self._graph.readers[stage]
-            if stages[reader].ordered and stages[reader].exchange is None
+            if (stages[reader].ordered and stages[reader].exchange is None)
+            or any(source.read == OrderedOutput(stage) for source in stages[reader].sources)
         ]  # fmt: skip
 
     def of(self, stage: int) -> Sequence[LeftPart]:

@@ -103,6 +103,7 @@ def test_the_remedies_name_only_what_exists():
     text = " ".join([remedy for kind in NAMES.values() for remedy in kind.values()])
     owners = [mr, mr.Dataset, mr.Expr, Grouped, *[type(getattr(c("a"), one)) for one in ("str", "dt", "list", "name")]]
     others = {"date", "f", "help", "sql", "then", "otherwise", "to_list", "to_numpy", "write_excel", "range"}
+    others |= {"add", "cancel", "counter"}  # of other classes; tests/dataflow/one_liners runs those remedies
     called = set(re.findall(r"\b([a-z_]+)\(", text)) - others
     assert len(called) > 70
     assert [name for name in sorted(called) if not any(hasattr(one, name) for one in owners)] == []
@@ -184,8 +185,8 @@ def test_a_wrong_guess_inside_a_function_is_an_error_of_that_function(rows):
 
 
 def test_a_key_that_is_refused_comes_without_frames_of_the_engine(rows):
-    with pytest.raises(mr.UserCodeError, match="a key of type NoneType") as caught:
-        rows.map(lambda row: row["v"]).count().collect(mr.Local(workers=1))
+    with pytest.raises(mr.UserCodeError, match="a key of type set") as caught:
+        rows.map(lambda row: {row["v"]}).count().collect(mr.Local(workers=1))
     assert "run_task" not in "".join(getattr(caught.value, "__notes__", ()))
 
 

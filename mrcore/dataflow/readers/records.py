@@ -1,0 +1,82 @@
+"""The sources of text whose elements are no lines: records that end with a delimiter, and whole files."""
+
+from __future__ import annotations
+
+import codecs
+from typing import Any, overload
+
+from mrcore.dataflow.arguments import Path, explains_calls, paths_of
+from mrcore.dataflow.dataset import Dataset
+from mrcore.engine.functions.decoded import FileContent, Record
+from mrcore.errors import UsageError
+from mrcore.formats.codecs.compressed import is_raw
+from mrcore.formats.text.encodings import decoding_of, is_signed
+from mrcore.plan import nodes
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from mrcore.formats.discovery.paths import Paths
+
+DELIMITER_BYTES_MAX = 1024  # twice as many must fit well into the window in which a task looks for its first record
+
+
+def delimited_records(
+    paths: Paths, delimiter: object, encoding: str | None, errors: str, *, raw: bool, follow: bool
+) -> nodes.Node:
+    """Returns the plan of :func:`mrcore.read_text` with a delimiter other than LF."""
+    if follow:
+        raise UsageError(f"a stream reads lines, not records that end with {delimiter!r}: remove follow=True")
+    if encoding is None and errors != "strict":
+        encoding = "utf-8"
+    if isinstance(delimiter, str):
+        try:
+            delimiter = delimiter.encode("utf-8" if encoding is None or is_signed(encoding) else encoding)
+        except UnicodeEncodeError as error:
+            raise UsageError(f"delimiter={delimiter!r} is not in {error.encoding}: pass it as bytes") from None
+    if not isinstance(delimiter, bytes) or not 0 < len(delimiter) <= DELIMITER_BYTES_MAX:
+        remedy = "such as '\\n\\n'; mr.read_whole_files() does not divide files"
+        raise UsageError(f"delimiter={delimiter!r:.80}: write text of 1 to {DELIMITER_BYTES_MAX:,} bytes, {remedy}")
+    return nodes.Apply(nodes.DelimitedScan(paths, raw=raw, delimiter=delimiter), "map", Record(encoding, errors))
+
+
+@overload
+def read_whole_files(
+    paths: Path | Iterable[Path], *, encoding: str = "utf-8", errors: str = "strict", compression: str = "auto",
+    all_files: bool = False,
+) -> Dataset[tuple[str, str]]: ...  # fmt: skip
+@overload
+def read_whole_files(
+    paths: Path | Iterable[Path], *, encoding: None, compression: str = "auto", all_files: bool = False
+) -> Dataset[tuple[str, bytes]]: ...
+@explains_calls(follow="a stream reads lines: remove it, or write read_text(paths, follow=True)")
+def read_whole_files(
+    paths: Path | Iterable[Path], *, encoding: str | None = "utf-8", errors: str = "strict", compression: str = "auto",
+    all_files: bool = False,
+) -> Dataset[Any]:  # fmt: skip
+    """Returns a dataset with a ``(path, content)`` pair for each file, in the order of :func:`read_text`.
+
+    >>> mr.read_whole_files("books/").map_values(len).collect()
+
+    A path begins as in ``paths``. A file of more than 128 MiB follows the executor's ``skip_bad``. For rows, and for
+    the corpus steps, use :func:`read_documents`.
+
+    Args:
+        encoding: any that Python knows. None: the contents are bytes.
+        paths, errors, all_files: as for :func:`read_text`.
+        compression: ``"auto"`` decompresses files, and ``"none"`` reads all bytes as they are.
+
+    Raises:
+        UsageError: an argument is invalid.
+    """
+    from mrcore.corpus.sources import extracted
+
+    if encoding is not None:
+        try:
+            codecs.lookup(encoding)
+        except (LookupError, TypeError):
+            raise UsageError(f"not a text encoding: {encoding!r}: use one such as 'utf-8', or None for bytes") from None
+        decoding_of(encoding, errors)  # which checks the second
+    files = extracted(paths_of(paths), "files", all_files=all_files, raw=is_raw(compression), is_verbatim=True)
+    return Dataset(nodes.Apply(files, "map", FileContent(encoding, errors)))
