@@ -21,7 +21,8 @@ _DEFINED_IN = {
     "JobResult": "mrcore.runtime.results",
     "JobResults": "mrcore.runtime.results",
     "PipelineResult": "mrcore.runtime.results",
-    "Context": "mrcore.engine.context",
+    **dict.fromkeys(("Context", "context"), "mrcore.engine.context"),
+    "capture_counters": "mrcore.dataflow.counting",
     "MapReduce": "mrcore.dataflow.mapreduce",
     "run": "mrcore.dataflow.running",
     "submit": "mrcore.dataflow.running",
@@ -153,6 +154,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.source_reader import SourcePartition as SourcePartition
     from mrcore.connectors.source_reader import SourceReader as SourceReader
     from mrcore.connectors.sources import StreamSource as StreamSource
+    from mrcore.dataflow.counting import capture_counters as capture_counters
     from mrcore.dataflow.dataset import Dataset as Dataset
     from mrcore.dataflow.dataset import concat as concat
     from mrcore.dataflow.executors import Cluster as Cluster
@@ -242,6 +244,7 @@ if TYPE_CHECKING:
     from mrcore.engine.aggregates.value_aggregates import Distinct as Distinct
     from mrcore.engine.aggregates.value_aggregates import Quantile as Quantile
     from mrcore.engine.context import Context as Context
+    from mrcore.engine.context import context as context
     from mrcore.engine.keyed.keyed_process import KeyedProcess as KeyedProcess
     from mrcore.errors import AuthenticationError as AuthenticationError
     from mrcore.errors import BadRecordError as BadRecordError

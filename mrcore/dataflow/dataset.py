@@ -59,7 +59,7 @@ from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
     from typing import TypedDict
 
     from typing_extensions import Unpack
@@ -67,6 +67,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.files.cut import Cut
     from mrcore.connectors.sinks import StreamSink
     from mrcore.dataflow.expr.expressions import Expr
+    from mrcore.dataflow.mapreduce import MapReduce
     from mrcore.dataflow.methods.grouped import Grouped
     from mrcore.dataflow.methods.windowed import Windowed
     from mrcore.dataflow.results import Result
@@ -333,6 +334,52 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         stated = types_of(schema) if isinstance(schema, dict) else schema
         return self._transform(map_row_batches, checked, given, whole_number(batch_rows, 1, "batch_rows"), stated)
+
+    def map_partitions(self, function: Callable[[Iterator[T_co]], Iterable[V]]) -> Dataset[V]:
+        """Calls ``function(elements)`` once for each partition, and keeps what it yields or returns.
+
+        >>> def scored(lines):
+        ...     with open_model() as model:
+        ...         for line in lines:
+        ...             yield line, model.score(line)
+        >>> mr.read_text("reviews/").map_partitions(scored).write_tsv("scores/")
+
+        ``elements`` is an iterator that reads on demand, so a partition may exceed memory, and may be empty. The
+        function may stop early, or yield after the last element. Its ``finally`` and ``with`` blocks also end if the
+        task fails or a limit is reached. It runs again if its task is retried, and ``skip_bad`` does not cover its
+        errors or those of later functions, because no single record is to blame.
+
+        Partitions depend on the input and the plan, never on the workers. They are the splits of the input, which
+        ``split=`` sets, or the partitions of the last shuffle, which :meth:`partition_by` sets. For a result in order,
+        such as that of :meth:`collect`, the elements of any other shuffle are merged by key first, and cut into
+        partitions of about 32 MiB. The results of the partitions follow each other.
+
+        Raises:
+            UsageError: the dataset is a stream.
+        """
+        from mrcore.dataflow.methods.task_methods import with_partition_function
+
+        return self._transform(with_partition_function, function)
+
+    def map_reduce(self, job: MapReduce | type[MapReduce], *, reducers: int | None = None) -> Dataset[Any]:
+        """Runs a :class:`mrcore.MapReduce` class as a step: its ``map`` gets each element as the record.
+
+        >>> mr.read_text("corpus/").map_reduce(CountWords).map_reduce(WordsByCount).collect()
+
+        So the second class gets the ``(key, value)`` pairs of the first, with their types. The ``encoding`` of a class
+        applies to lines and words that are bytes. Its ``resources`` do not apply: pass them to the executor.
+
+        Args:
+            job: a class derived from :class:`mrcore.MapReduce`, or an instance.
+            reducers: the number of partitions of its shuffle; by default it follows from the input. 0: run only
+                ``map``, and keep the order of the elements.
+
+        Raises:
+            UsageError: the class has another base or lacks ``map``, or the dataset is a stream.
+        """
+        from mrcore.dataflow.methods.task_methods import with_job
+
+        return self._transform(with_job, job, reducers)
 
     def limit(self, count: int) -> Dataset[T_co]:
         """Keeps the first ``count`` elements, in the order of :meth:`collect`.

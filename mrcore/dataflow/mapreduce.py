@@ -1,4 +1,7 @@
-"""The classic form of a job: a class with ``map``, ``combine`` and ``reduce``. :func:`mrcore.run` runs it."""
+"""The classic form of a job: a class with ``map``, ``combine`` and ``reduce``.
+
+:func:`mrcore.run` runs it as a job, and :meth:`mrcore.Dataset.map_reduce` as a step of a dataset.
+"""
 
 from __future__ import annotations
 
@@ -9,16 +12,20 @@ from mrcore.dataflow.diagnostics.job_pitfalls import pitfalls
 from mrcore.dataflow.diagnostics.uncalled_methods import uncalled_methods, warn_of_uncalled
 from mrcore.dataflow.executors import parse_resources
 from mrcore.engine.aggregates import check_aggregate
+from mrcore.engine.operators.pairs import KeyOrder
 from mrcore.errors import UsageError
 from mrcore.formats.text.encodings import check_encoding
 from mrcore.plan.nodes import Apply, Batches, Group, Hooks, Node, Repartition, Scan
+from mrcore.plan.options import check_reducers
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Mapping, Sequence
 
     from mrcore.engine.context import Context
     from mrcore.plan.options import TaskResources
+
+FIELDS_MAX = 1000  # of a key with descending fields, each of which has a flag
 
 
 class MapReduce:
@@ -33,17 +40,28 @@ class MapReduce:
             values, any number of times, so it must be associative, and the class must have ``reduce``, too.
         encoding: of the text; records are then str. By default they are bytes.
         resources: what each task needs, such as ``{"memory": "2GiB", "cpu": 1}``; see :class:`mrcore.Local`.
+        grouping_fields: for a secondary sort, how many first fields of a key, which is a tuple, make its group.
+            ``reduce`` is called once for each group, and gets it in place of the key: the first field, or a tuple if
+            there are several. So does ``partition``. The values come in the order of their whole keys, which
+            ``values.items()`` yields with them. ``combine`` still applies to each whole key.
+        descending_fields: the indexes of the fields of a key, which is a tuple, that sort from largest to smallest.
+        map_only: if true, there is no shuffle, and the output is what ``map`` yields, in input order. ``reducers=0``
+            does the same for one run, and leaves out ``combine`` and ``reduce``.
     """
 
     combine: Any = None
     encoding: str | None = None
     resources: Mapping[str, Any] | None = None
+    grouping_fields: int = 0
+    descending_fields: Sequence[int] = ()
+    map_only: bool = False
 
     def map(self, record: Any, ctx: Context) -> Iterable[tuple[Any, Any]]:
-        """Yields pairs ``(key, value)`` for a record, which is a line without its LF.
+        """Yields pairs ``(key, value)`` for a record, which is a line without its LF, or the element of a dataset.
 
-        Keys are bytes, str, int, float, or tuples of these; all keys of a job have the same type. Values are anything
-        that can be pickled; int, float, str, bytes and tuples of these are the fastest.
+        Keys are bytes, str, numbers, bool, dates, times, or tuples of these. All keys of a job have the same type, but
+        None may stand anywhere, and sorts last. Values are anything that can be pickled; int, float, str, bytes and
+        tuples of these are the fastest.
         """
         raise NotImplementedError
 
@@ -85,14 +103,24 @@ def resources_of(job: MapReduce) -> TaskResources:
     return parse_resources(job.resources)
 
 
-def plan_of(job: MapReduce, paths: tuple[str | bytes, ...], *, raw: bool = False) -> Node:
-    """Returns the plan of a job: its ``map``, a shuffle, and its ``reduce``.
+def plan_of(job: MapReduce, paths: tuple[str | bytes, ...], *, raw: bool = False, is_map_only: bool = False) -> Node:
+    """Returns the plan of a job on the lines of files; see :func:`steps_of`."""
+    check_encoding(job.encoding)
+    return steps_of(job, Scan(paths, job.encoding, raw), is_map_only=is_map_only)
+
+
+def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partitions: int | None = None) -> Node:
+    """Returns the steps of a job on top of its records: its ``map``, a shuffle, and its ``reduce``.
 
     It warns of methods that have the names of mrjob or Hadoop, such as ``reducer``, if nothing calls them, and of
     :func:`mrcore.dataflow.diagnostics.job_pitfalls.pitfalls`.
 
+    Args:
+        is_map_only: leave out the shuffle, whatever the class defines.
+        partitions: of the shuffle; None: the engine chooses.
+
     Raises:
-        UsageError: a method is missing or cannot be called, or the encoding is invalid.
+        UsageError: a method is missing or cannot be called, or an attribute is invalid.
     """
     name = type(job).__name__
     _check_methods(job, name)
@@ -105,6 +133,15 @@ def plan_of(job: MapReduce, paths: tuple[str | bytes, ...], *, raw: bool = False
         warn_of_uncalled(job, method)
     for text in pitfalls(job):
         warn(text)
+    hooks = Hooks(job.setup if _own(job, "setup") else None, job.teardown if _own(job, "teardown") else None)
+    if batches and type(records) is not Scan:
+        raise UsageError(f"map_batches() takes the lines of files: {name}: use it directly behind read_text()")
+    pairs = Batches(records, job.map_batches, hooks) if batches else Apply(records, "map_record", job.map, hooks)
+    order = _key_order(job, name)
+    if job.map_only:
+        _check_map_only(job, name, partitions)
+    if is_map_only or job.map_only:
+        return pairs
     aggregate = combine = None
     if job.combine is not None:
         if hasattr(job.combine, "__func__"):
@@ -116,23 +153,53 @@ def plan_of(job: MapReduce, paths: tuple[str | bytes, ...], *, raw: bool = False
     if combine is not None and reduce is None:  # the output would depend on memory and splits
         raise UsageError(f"combine() without reduce(): {name}: define reduce(), or set reduce = combine")
     place = job.partition if _own(job, "partition") else None
-    hooks = Hooks(job.setup if _own(job, "setup") else None, job.teardown if _own(job, "teardown") else None)
-    lines = Scan(paths, job.encoding, raw)
-    pairs = Batches(lines, job.map_batches, hooks) if batches else Apply(lines, "map_record", job.map, hooks)
     if reduce is None and aggregate is None:
-        return Repartition(pairs, partitioner=place, hooks=hooks)
-    return Group(pairs, aggregate, combine, reduce, place, hooks=hooks)
+        return Repartition(pairs, partitions, place, hooks, order)
+    return Group(pairs, aggregate, combine, reduce, place, partitions, hooks=hooks, order=order)
+
+
+def check_job_reducers(reducers: int | None) -> None:
+    """Refuses a number of reducers for a class. 0 asks for a map-only job."""
+    if type(reducers) is not int or reducers:
+        check_reducers(reducers)
 
 
 def object_of(job: MapReduce | type[MapReduce]) -> MapReduce:
     """Returns the job itself, or a new object if a class is given."""
-    if isinstance(job, type):
-        if not issubclass(job, MapReduce):
-            raise UsageError(f"not a job: {job.__name__}: derive it from mr.MapReduce")
+    if isinstance(job, MapReduce):
+        return job
+    if isinstance(job, type) and issubclass(job, MapReduce):
         return job()
-    if not isinstance(job, MapReduce):
-        raise UsageError(f"not a job: {job!r}: write a class derived from mr.MapReduce")
-    return job
+    from mrcore.dataflow.diagnostics.foreign_jobs import refuse_foreign_class
+
+    refuse_foreign_class(job)
+    if isinstance(job, type):
+        raise UsageError(f"not a job: {job.__name__}: derive it from mr.MapReduce")
+    raise UsageError(f"not a job: {job!r}: write a class derived from mr.MapReduce")
+
+
+def _key_order(job: MapReduce, name: str) -> KeyOrder | None:
+    grouping: Any = job.grouping_fields
+    descending: Any = job.descending_fields
+    if type(grouping) is not int or grouping < 0:
+        raise UsageError(f"grouping_fields is not a count: {name}: {grouping!r}: write 1 to group by the first field")
+    is_list = isinstance(descending, tuple | list | range | set)
+    if not is_list or not all(type(field) is int and 0 <= field < FIELDS_MAX for field in descending):
+        raise UsageError(
+            f"descending_fields is not a list of indexes: {name}: {descending!r}: write [1] for the second field"
+        )
+    if not grouping and not descending:
+        return None
+    return KeyOrder(grouping, tuple([field in descending for field in range(max(descending, default=-1) + 1)]))
+
+
+def _check_map_only(job: MapReduce, name: str, partitions: int | None) -> None:
+    unused = [method for method in ("reduce", "partition") if _own(job, method)]
+    unused += [option for option in ("combine", "grouping_fields", "descending_fields") if getattr(job, option)]
+    if unused:
+        raise UsageError(f"map_only = True, but {unused[0]} needs a shuffle: {name}: remove one of them")
+    if partitions is not None:
+        raise UsageError(f"map_only = True, but reducers={partitions} needs a shuffle: {name}: remove one of them")
 
 
 def _check_methods(job: MapReduce, name: str) -> None:
@@ -141,7 +208,6 @@ def _check_methods(job: MapReduce, name: str) -> None:
         if not callable(found):
             hint = f"pass an aggregate as combine = {found!r}" if hasattr(found, "fold") else "define a method"
             raise UsageError(f"{method} is not a method: {name}: {found!r}: {hint}")
-    check_encoding(job.encoding)
 
 
 def _own(job: MapReduce, name: str) -> bool:

@@ -6,7 +6,7 @@ from typing import Any, TypedDict, overload
 
 from mrcore.dataflow.arguments import Path, explains_calls, paths_of
 from mrcore.dataflow.executors import Cluster, Dask, Executor, Ray, local_of, options_of
-from mrcore.dataflow.mapreduce import MapReduce, object_of, plan_of
+from mrcore.dataflow.mapreduce import MapReduce, check_job_reducers, object_of, plan_of
 from mrcore.dataflow.sink import Sink
 from mrcore.dataflow.starting import run_now, start
 from mrcore.dataflow.unbounded.deferred import resolved
@@ -14,7 +14,7 @@ from mrcore.errors import UsageError, short_tracebacks
 from mrcore.formats.codecs.compressed import is_raw
 from mrcore.formats.discovery.paths import text_paths
 from mrcore.plan.nodes import Collect, Verify, Write, ends_of
-from mrcore.plan.options import check_reducers, parse_split
+from mrcore.plan.options import parse_split
 from mrcore.plan.physical.lower import graph_of
 from mrcore.runtime.sinks.names import target_of
 from mrcore.runtime.sinks.places import output_path, sink_at
@@ -98,7 +98,8 @@ def run(
         inputs: files, folders, glob patterns, or ``-`` for standard input.
         output: a directory for part files, with ``_manifest.json`` and ``_SUCCESS``; or a file, with ``single`` or with
             a name such as ``out.tsv``. None: the pairs stay in memory, and ``result.read()`` gives them.
-        reducers: number of part files; by default one per 256 MiB of input, in powers of two.
+        reducers: number of part files; by default one per 256 MiB of input, in powers of two. 0: run only
+            ``map``, and keep its output in input order, with a part file for each split.
         executor: :class:`mrcore.Local` or :class:`mrcore.Inline`; by default ``mrcore.Local()``.
         split: bytes per map task, as a number or as text such as ``"64MiB"``; or ``"file"`` for one task per file.
         single: write one file, sorted as a whole.
@@ -197,9 +198,10 @@ def _is_class(job: Any) -> bool:
 def _planned(job: Any, inputs: Any, output: Path | None, options: Mapping[str, Any]) -> Job:
     """Returns the stages to run, the options, and where the results go."""
     if _is_class(job):
+        made = object_of(job)
         if inputs is None:
             raise UsageError("job has no inputs: give files, directories or patterns")
-        return _of_class(job, inputs, output, options)
+        return _of_class(made, inputs, output, options)
     sinks = _ends_in(job)
     said = {name for name, value in options.items() if value not in (None, False, "auto")}
     if inputs is not None or output is not None or not said <= {"executor", "split"}:
@@ -218,7 +220,9 @@ def _ends_in(job: Any) -> list[Sink]:
         sinks = [job]
     if not sinks or not all(isinstance(sink, Sink) for sink in sinks):
         from mrcore.dataflow.dataset import Dataset
+        from mrcore.dataflow.diagnostics.foreign_jobs import refuse_foreign_class
 
+        refuse_foreign_class(job)
         wrong = next((sink for sink in sinks if not isinstance(sink, Sink)), job)
         remedy = "pass a class derived from mr.MapReduce, or a list of sinks created with run=False"
         if isinstance(job, Dataset):
@@ -227,18 +231,15 @@ def _ends_in(job: Any) -> list[Sink]:
     return sinks
 
 
-def _of_class(
-    job: MapReduce | type[MapReduce], inputs: Path | Iterable[Path], output: Path | None, how: Mapping[str, Any]
-) -> Job:
+def _of_class(made: MapReduce, inputs: Path | Iterable[Path], output: Path | None, how: Mapping[str, Any]) -> Job:
     single, resume, reducers = how.get("single", False), how.get("resume", False), how.get("reducers")
     if single and output is None:
         raise UsageError("single=True requires an output: give the file")
     if resume and output is None:
         raise UsageError("resume=True requires an output: give the directory to resume")
-    check_reducers(reducers)
-    made = object_of(job)
+    check_job_reducers(reducers)
     paths = text_paths(paths_of(inputs), all_files=how.get("all_files", False))
-    plan = plan_of(made, paths, raw=is_raw(how.get("compression", "auto")))
+    plan = plan_of(made, paths, raw=is_raw(how.get("compression", "auto")), is_map_only=reducers == 0)
     plan = Verify(plan) if how.get("verify") else plan
     sink = None
     end: Collect | Write = Collect(plan)
@@ -249,7 +250,7 @@ def _of_class(
         target.check_pairs("name it *.tsv, or write rows with a Dataset", may_refuse=not single)
         overwrite = how.get("overwrite", False)
         sink = sink_at(output, single=target.single, overwrite=overwrite, resume=target.resume, spelling=spelling)
-        end = Write(plan, single=target.single, partitions=reducers, text=target.text_options("tsv"))
+        end = Write(plan, single=target.single, partitions=reducers or None, text=target.text_options("tsv"))
     executor = how.get("executor")
     where = executor if isinstance(executor, Cluster | Dask | Ray) else local_of(executor)
     own: dict[str, Any] = {"resources": made.resources}

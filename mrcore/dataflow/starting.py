@@ -6,8 +6,10 @@ import contextlib
 import sys
 from typing import TypeVar
 
+from mrcore.dataflow.counting import capturing
 from mrcore.errors import BadRecordError
 from mrcore.runtime import driver
+from mrcore.runtime.counters import add_counters
 from mrcore.runtime.handle import JobHandle
 from mrcore.runtime.program_memory import PROGRAM_MEMORY
 
@@ -48,16 +50,20 @@ def start(job: Job, result_of: Callable[[JobResults], R]) -> JobHandle[R]:
 
 def _handle(job: Job, result_of: Callable[[JobResults], R], out: TextIO | None) -> JobHandle[R]:
     graph, options, sinks = job
+    totals = capturing()  # now, because the job may run in another thread
 
     def work(control: JobControl) -> R:
         with _shown(graph, control, out), PROGRAM_MEMORY.lend(options.memory, control.check) as memory:
             try:
-                return result_of(driver.run_ends(graph, options._replace(memory=memory), sinks, control))
+                results = driver.run_ends(graph, options._replace(memory=memory), sinks, control)
             except BadRecordError as error:
                 from mrcore.plan.reader_flags import note_arguments
 
                 note_arguments(error)
                 raise
+        for total in totals:
+            add_counters(total, results.counters)
+        return result_of(results)
 
     return JobHandle(work)
 

@@ -1,8 +1,14 @@
-"""The ``ctx`` of users' functions: tells them where a record comes from, and takes their counts and messages."""
+"""The ``ctx`` of users' functions: tells them where a record comes from, and takes their counts and messages.
+
+The methods of a class get it as an argument. The functions of a dataset call :func:`context`, because a second
+parameter would change the meaning of those that have one with a default, such as ``bytes.split``.
+"""
 
 from __future__ import annotations
 
+import contextlib
 import os
+from contextvars import ContextVar
 
 from mrcore.errors import UsageError, UserCodeError, plain_text
 from mrcore.findings import Kind, example_of, now_reading, report
@@ -10,7 +16,7 @@ from mrcore.formats.discovery.message_ranges import unit_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
 TEXT_MAX = 4096  # characters of a log line or a status
 COUNT_MAX = (1 << 63) - 1
@@ -29,6 +35,39 @@ _OTHER_KEY = Kind(
     "keys_left_out", "a JSON key was dropped: it is not a column, because the first rows lack it",
     "state its type when the files are read, as in types={'name': 'string'}",
 )  # fmt: skip
+
+_NO_FILE = Kind(
+    "files_unknown",
+    "ctx.input.file is None behind a shuffle, limit(), cache(), checkpoint(), a corpus step or a dataset that is used "
+    "twice",
+    "read it in a function before that step, and keep it in the element",
+)  # fmt: skip
+
+
+def context() -> Context:
+    """Returns the :class:`Context` of the task that is calling a function, with counters and the record's file.
+
+    >>> def parse(line):
+    ...     ctx = mr.context()
+    ...     ctx.counter("lines").add()
+    ...     return ctx.input.file, line
+    >>> with mr.capture_counters() as counters:
+    ...     pairs = mr.read_text("logs/").map(parse).collect()
+
+    It works in all functions of a batch job, and in whatever they call. Counters count the calls of the attempts whose
+    output is used, so retries add nothing. A note says if the plan repeats or leaves out calls, as ``sample()`` does.
+    What the trial calls of ``map_batches()`` and ``verify()`` count is dropped.
+
+    Raises:
+        UsageError: no task of a batch job is running in this thread.
+    """
+    current = _CURRENT.get()
+    if current is None:
+        raise UsageError(
+            "mr.context() outside a task of a batch job: call it in a function of map(), filter() or their like, and "
+            "pass it on to that function's own threads; the functions of streams, process() and corpus steps have none"
+        )
+    return current
 
 
 class Counter:
@@ -56,24 +95,58 @@ class Counter:
 class RecordInput:
     """The location of the current record."""
 
-    __slots__ = ("_at", "file")
+    __slots__ = ("_at", "file", "path")
 
-    def __init__(self, at: Callable[[], int]) -> None:
+    def __init__(self, at: Callable[[], int], path: str | None = None) -> None:
         self._at = at
-        self.file: str | None = None
-        """The record's file, as the job's inputs name it; ``-`` for standard input; None if there is no file."""
+        self.path = path  # for the engine, which knows the made-up paths of intermediate files, too
+        self.file = path
+        """The record's file, as the job's inputs name it; ``-`` for standard input.
+
+        It is None if the record does not come straight from a file: in a reduce task, behind any other step that stores
+        elements, and for ``from_items()``.
+        """
 
     @property
     def offset(self) -> int:
-        """Offset of the record's first byte in the file; approximate for tokens of a pattern or of Unicode words."""
+        """Offset of the record's first byte in the file; approximate for tokens of a pattern or of Unicode words.
+
+        In Parquet and Arrow it is the row's number, and for ``from_items()`` the index. A batch has that of its first
+        record. In ``map_partitions()``, file and offset are those of the record that was read last.
+        """
         return self._at()
 
+    @property
+    def position(self) -> int:
+        """The offset, also in an intermediate file (for the engine)."""
+        return self._at()
+
+    def locate_by(self, at: Callable[[], int]) -> Callable[[], int]:
+        """Replaces the function that tells the offset, and returns the former one (for the engine)."""
+        former = self._at
+        self._at = at
+        return former
+
     def __repr__(self) -> str:
-        return f"{self.file}, {unit_of(self.file or '')} {self.offset}"
+        return f"{self.path}, {unit_of(self.path or '')} {self.position}"
+
+
+class _LeftInput(RecordInput):
+    """The location of an element that an earlier stage has left. A function that asks for its file may expect one."""
+
+    __slots__ = ()
+
+    def __init__(self, at: Callable[[], int], path: str | None) -> None:
+        self._at = at
+        self.path = path
+
+    @property
+    def file(self) -> None:  # type: ignore[override]
+        report(_NO_FILE, 0)
 
 
 class Context:
-    """The ``ctx`` of one task.
+    """The ``ctx`` of one task. The methods of a class get it, and :func:`mrcore.context` returns it to any function.
 
     Attributes:
         task: number of the task in its phase.
@@ -132,16 +205,31 @@ class Context:
         """Writes a line to the job's log, which is standard error."""
         self._note("log", plain_text(str(text)[:TEXT_MAX]))
 
-    def open(self, path: bytes | None, at: Callable[[], int], *, continues: bool = False) -> None:
-        """Sets the file of the records that follow, which may continue the last one (for the engine)."""
-        self.input = RecordInput(at)
+    def open(
+        self, path: bytes | None, at: Callable[[], int], *, continues: bool = False, is_left: bool = False
+    ) -> None:
+        """Sets the file of the records that follow (for the engine).
+
+        Args:
+            continues: it continues the last one.
+            is_left: an earlier stage has left the records.
+        """
+        self.input = (_LeftInput if is_left else RecordInput)(at, None if path is None else os.fsdecode(path))
         self._partition = self._partition if continues else self.input
-        self.input.file = None if path is None else os.fsdecode(path)
         now_reading(path)
 
     def partition(self) -> RecordInput:
         """Returns the first of the files that the present one continues, or that one itself (for the engine)."""
         return self._partition
+
+    @contextlib.contextmanager
+    def as_current(self) -> Iterator[Context]:
+        """Makes :func:`context` return it in the body (for the engine)."""
+        token = _CURRENT.set(self)
+        try:
+            yield self
+        finally:
+            _CURRENT.reset(token)
 
     def on_trial(self) -> Context:
         """Returns a context for trial calls: same record, own counters, no reports (for the engine)."""
@@ -159,3 +247,6 @@ class Context:
             if type(counter.value) is not int:
                 raise UserCodeError(f"a counter's value was assigned: {name}: {counter.value!r}: call add()")
         return tuple((name, self._counters[name].value) for name in sorted(self._counters))
+
+
+_CURRENT = ContextVar[Context | None]("context", default=None)

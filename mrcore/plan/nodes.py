@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.keyed.steps import AnyKeyedStep
     from mrcore.engine.operators import Operator
+    from mrcore.engine.operators.pairs import KeyOrder
     from mrcore.engine.python.program import BatchFunction
     from mrcore.engine.row_spec import Clock, RowAggregate, RowStep, Sampling, TooLate, Windows
     from mrcore.formats.row_form import Column, RowForm
@@ -215,9 +216,9 @@ class Tokens(Step, frozen=True, eq=False):
 
 
 class Apply(Step, frozen=True, eq=False):
-    """Calls a UDF for each element."""
+    """Calls a UDF for each element or, with ``map_partitions``, for an iterator of those of each task."""
 
-    kind: str  # map, filter, flat_map, key_by; map_record: a flat_map whose function also gets ctx
+    kind: str  # map, filter, flat_map, key_by, map_partitions; map_record: a flat_map whose function also gets ctx
     code: Callable[..., Any]
     hooks: Hooks = Hooks()
 
@@ -352,6 +353,7 @@ class Group(Step, frozen=True, eq=False):
         partitioner: ``partitioner(key, partitions)`` returns the partition of a key; by default keys are hashed.
         partitions: their number; None: the engine chooses.
         early: map tasks pre-aggregate, so that less is shuffled; see :func:`mrcore.plan.rewrite.rules.lift`.
+        order: of the keys in a secondary sort.
     """
 
     aggregate: Any = None
@@ -361,6 +363,7 @@ class Group(Step, frozen=True, eq=False):
     partitions: int | None = None
     early: bool = False
     hooks: Hooks = Hooks()
+    order: KeyOrder | None = None
 
 
 class GroupBy(Step, frozen=True, eq=False):
@@ -385,6 +388,7 @@ class Repartition(Step, frozen=True, eq=False):
     partitions: int | None = None
     partitioner: Callable[[Any, int], int] | None = None
     hooks: Hooks = Hooks()
+    order: KeyOrder | None = None  # as of Group
 
 
 class Sort(Step, frozen=True, eq=False):

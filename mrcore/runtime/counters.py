@@ -28,16 +28,24 @@ from __future__ import annotations
 
 import contextlib
 
-from mrcore.findings import PYTHON_ROWS, Findings
+from mrcore.findings import PYTHON_ROWS, Findings, Kind
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Iterator, Mapping, MutableMapping, Sequence
 
     from mrcore.engine.skipped_rows import SkipReport
     from mrcore.engine.spec import TaskResult
 
 _MOST = ("merge_passes",)  # the largest value counts, not the sum
+_OF_ENGINE = ("rows_late", "rows_repeated", "rows_untimed")  # what the engine counts in the context of functions
+
+
+def add_counters(total: MutableMapping[str, int], counters: Mapping[str, int]) -> None:
+    """Adds counters to a total."""
+    for name, value in counters.items():
+        before = total.get(name, 0)
+        total[name] = max(before, value) if name in _MOST else before + value
 
 
 class Counters:
@@ -48,10 +56,13 @@ class Counters:
         left_out: the reports of all tasks about rows and records that they left out, stage by stage.
         findings: what they have found in the data.
         python_rows: how many rows fell back to Python, for the map tasks and for the reduce tasks of each stage.
+        notes: what the user is told if functions count.
     """
 
     def __init__(self) -> None:
         self._found: dict[str, int] = {}
+        self._of_functions: dict[str, int] = {}  # apart, so that mrcore adds nothing to one that is called "tokens"
+        self.notes: Sequence[str] = ()
         self.left_out: list[SkipReport] = []
         self.memory_peak = 0
         self.findings = Findings()
@@ -90,8 +101,7 @@ class Counters:
 
     def add_own(self, counters: Mapping[str, int]) -> None:
         """Adds what the driver has counted."""
-        for name, value in counters.items():
-            self._add(name, value)
+        add_counters(self._found, counters)
 
     def add_reduces(self, parts: Sequence[TaskResult], *, native: bool) -> None:
         """Counts the reduce tasks of a stage."""
@@ -103,18 +113,23 @@ class Counters:
 
     @contextlib.contextmanager
     def only_faults(self) -> Iterator[None]:
-        """Surrounds a stage whose work is left out of the counters. What it skips or finds in the data counts."""
+        """Surrounds a stage whose work is left out of the counters. Its faults and its functions' counts are kept."""
         before = dict(self._found)
         yield
         self._found = before | {name: value for name, value in self._found.items() if name in self._faults and value}
 
     def counted(self, records_out: int, bytes_out: int) -> dict[str, int]:
         """Returns all counters, with the records and bytes that went out."""
-        return self._found | {"records_out": records_out, "bytes_out": bytes_out}
+        return self._found | self._of_functions | {"records_out": records_out, "bytes_out": bytes_out}
 
     def _add(self, name: str, value: int) -> None:
-        before = self._found.get(name, 0)
-        self._found[name] = max(before, value) if name in _MOST else before + value
+        add_counters(self._found, {name: value})
+
+    def _add_of_function(self, name: str, value: int) -> None:
+        if not self._of_functions:
+            for text in self.notes:
+                self.findings.add(Kind("", text), 0, "")
+        self._of_functions[name] = self._of_functions.get(name, 0) + value
 
     def _add_all(self, results: Sequence[TaskResult], *, native: bool) -> None:
         self.memory_peak = max([self.memory_peak, *(result.memory for result in results)])
@@ -126,7 +141,10 @@ class Counters:
         self.python_rows.append(0)
         for result in results:
             for name, value in result.counters:
-                self._add(name, value)
+                if native or name in _OF_ENGINE:
+                    self._add(name, value)
+                else:
+                    self._add_of_function(name, value)
             self.findings.merge(result.findings)
             for found in result.findings:
                 if found.kind == PYTHON_ROWS:

@@ -76,15 +76,14 @@ def tried_again(shuffle: Shuffle, key: Any, values: Iterable[Any], ctx: Context)
 
 def _check(shuffle: Shuffle, key: Any, some: list[Any], ctx: Context) -> None:
     aggregate: object = shuffle.aggregate
-    if isinstance(aggregate, Aggregate | Reduce):
-        _check_aggregate(aggregate, key, some)
-    elif shuffle.combine is not None:
-        _check_combine(shuffle, key, some, ctx)
+    with ctx.on_trial().as_current() as trial_ctx:
+        if isinstance(aggregate, Aggregate | Reduce):
+            _check_aggregate(aggregate, key, some)
+        elif shuffle.combine is not None:
+            _check_combine(shuffle, key, some, trial_ctx)
 
 
 def _check_combine(shuffle: Shuffle, key: Any, some: list[Any], ctx: Context) -> None:
-    ctx = ctx.on_trial()
-
     def combined(values: list[Any]) -> list[Any]:
         assert shuffle.combine is not None
         pairs = shuffle.combine(key, iter(copy.deepcopy(values)), ctx)

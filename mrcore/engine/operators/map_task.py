@@ -7,6 +7,7 @@ which the task builds when the first element needs it.
 from __future__ import annotations
 
 import contextlib
+import copy
 import functools
 import os
 import sys
@@ -15,6 +16,7 @@ from typing import cast
 from mrcore.engine.context import Context
 from mrcore.engine.least_memory import top_filter_bytes
 from mrcore.engine.operators.task_plan import read_plan
+from mrcore.engine.operators.user_functions import MAP_PARTITIONS
 from mrcore.engine.parts import open_part
 from mrcore.engine.python.program import BatchFunction
 from mrcore.engine.python.python_output import PythonOutput
@@ -39,28 +41,28 @@ from mrcore.findings import PYTHON_ROWS, report
 from mrcore.formats.discovery.message_ranges import unit_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet
 from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.codec import KeyCodec, ValueCodec
 from mrcore.kernels.python.output import elements_of
 from mrcore.kernels.python.pairs import ElementFeed
 from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.python.batches import BatchFeed
     from mrcore.engine.python.program import Program, RowPairing, RowShuffle, RowWriting
     from mrcore.engine.python.row_batches import RowBatches
     from mrcore.engine.python.row_feed import RowFeed
+    from mrcore.engine.python.text_records import TextFeed
     from mrcore.engine.rows.row_output import RowTaker
     from mrcore.engine.scan.parquet_rows import ParquetReader
-    from mrcore.engine.spec import TaskSpec
+    from mrcore.engine.spec import Span, TaskSpec
     from mrcore.kernels.groupby.top_rows import TopPacker
     from mrcore.kernels.join.lookup import LookupTable
     from mrcore.kernels.python.chain import Sink
-    from mrcore.kernels.python.pairs import RecordFeed
 
-    Feed = RecordFeed | BatchFeed | ElementFeed | RowBatches | RowFeed
+    Feed = TextFeed | ElementFeed | RowBatches | RowFeed
 
 TOP_BYTES = 192 << 20  # most memory for the groups of a top-N, of which only the needed part is touched
 
@@ -96,6 +98,18 @@ class MapTask:
         """The Python functions of the operators."""
         return self.plan.compile()
 
+    @property
+    def first_offset(self) -> int:
+        """Of a task that reads items of ``from_items()``, the index of its first one; else 0."""
+        source = self.spec.source
+        return max(0, source.segments[0].first) if isinstance(source, ElementSource) else 0
+
+    def open(self, span: Span, offset: Callable[[], int]) -> None:
+        """Tells the context from which span the next records come."""
+        is_stages = span.document == NO_DOCUMENT
+        path = None if is_stages else span.path
+        self.ctx.open(path, offset, continues=span.continues, is_left=is_stages)
+
     def native_rows(self) -> RowSource | None:
         """Returns the source of the rows for native code: files, or the output of a function on batches; else None."""
         if self.plan.row_batches is not None:
@@ -105,19 +119,19 @@ class MapTask:
     def where(self) -> str:
         """Names the current record, for an error message."""
         at = self.ctx.input
-        place = "no record yet" if at.file is None else f"{shown(at.file)}, {unit_of(at.file)} {at.offset}"
+        place = "no record yet" if at.path is None else f"{shown(at.path)}, {unit_of(at.path)} {at.position}"
         if self.spec.spans and self.spec.spans[0].document == NO_DOCUMENT:
             unit = "row" if isinstance(self.spec.source, RowSource) else "byte"
-            place = f"{unit} {at.offset} of the previous stage's output"
-        if isinstance(self.spec.source, ElementSource) and at.file is None:
+            place = f"{unit} {at.position} of the previous stage's output"
+        if isinstance(self.spec.source, ElementSource) and at.path is None:
             is_item = self.spec.source.segments[0].first >= 0
-            place = f"item {at.offset} of from_items" if is_item else f"element {at.offset} of its input"
+            place = f"item {at.position} of from_items" if is_item else f"element {at.position} of its input"
         return f"{place}, map task {self.spec.task}"
 
     def position(self) -> str:
         """Names the current record without the task, if the record comes from an input file."""
         at = self.ctx.input
-        return self.where() if at.file is None else f"{shown(at.file)}, {unit_of(at.file)} {at.offset}"
+        return self.where() if at.path is None else f"{shown(at.path)}, {unit_of(at.path)} {at.position}"
 
     def guard(self) -> UserCode:
         """Returns the context in which functions are called with records."""
@@ -140,12 +154,13 @@ def run_operator_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a map task from its plan file; see :func:`mrcore.engine.task.run_task`."""
     task = MapTask(spec, env)
     try:
-        if isinstance(spec.target, PartWrite):
-            return _run_part(task, spec.target)
-        assert isinstance(spec.target, ShuffleWrite)
-        if task.plan.row_shuffle is not None:
-            return _run_flat(task, spec.target, task.plan.row_shuffle)
-        return _run_pairs(task, spec.target)
+        with task.ctx.as_current():
+            if isinstance(spec.target, PartWrite):
+                return _run_part(task, spec.target)
+            assert isinstance(spec.target, ShuffleWrite)
+            if task.plan.row_shuffle is not None:
+                return _run_flat(task, spec.target, task.plan.row_shuffle)
+            return _run_pairs(task, spec.target)
     finally:
         # The context and the feed refer to each other, which would keep the buffers until a garbage collection.
         task.ctx.open(None, lambda: 0)
@@ -198,7 +213,9 @@ def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
         env.output, target.partitions, kind="values", sync=spec.sync, disk=env.disk, samples=target.samples,
         seed=spec.task,
     ) as run:  # fmt: skip
-        collector = Collector(store, task.program, task.ctx, run, task.where)
+        assert task.plan.reducer is not None
+        keys = KeyCodec("", task.plan.reducer.order.descending)
+        collector = Collector(store, task.program, task.ctx, run, task.where, keys=keys)
         bytes_in, records_in = _run_source(task, collector.sink)
         with UserCode(task.where, spec.memory):
             collector.finish()
@@ -216,7 +233,6 @@ def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
 def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskResult:
     """Packs the rows of a sort, a top-N or a join into shuffle records, and writes them to a run file by partition."""
     from mrcore.engine.rows.row_output import RowTaker
-    from mrcore.kernels.python.codec import ValueCodec
     from mrcore.kernels.shuffle.buckets import BucketWriter
     from mrcore.kernels.shuffle.flat_rows import PairPacker, RowLayout, RowPacker
 
@@ -281,24 +297,59 @@ def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
     program = task.program
     with UserCode(task.where):
         set_up(program.setup, ctx)
-    try:
-        if isinstance(source, TextSource):
-            from mrcore.engine.python.text_records import record_steps, run_text
-
-            read = run_text(task, source, Chain(record_steps(program, ctx), sink, ctx))
-        elif isinstance(source, RowSource):
-            chain = Chain(program.steps, sink, ctx)
-            read = _run_rows(task, source, _feed_behind(task, source, chain, sink) or _row_feed(task, chain))
-        else:
-            read = _run_elements(task, Chain(program.steps, sink, ctx))
-    finally:
-        task.page.close()
+    teardown_index = len(program.steps) - task.plan.steps_behind_hooks
+    with contextlib.closing(task.page):
+        if any(kind == MAP_PARTITIONS for kind, _ in program.steps):
+            return _run_partition(task, teardown_index, sink)
+        read = _scan(task, program, sink)
     if program.teardown is not None:
         with UserCode(task.where, task.spec.memory):
             last_elements = program.teardown(ctx)
             if last_elements is not None:
-                Chain((), sink, ctx).push_all(last_elements, "teardown")  # straight to the sink, not through map()
+                Chain(program.steps[teardown_index:], sink, ctx).push_all(last_elements, "teardown")
     return read
+
+
+def _scan(task: MapTask, program: Program, sink: Sink) -> tuple[int, int]:
+    """Pushes what the task reads through the steps of a program."""
+    source = task.spec.source
+    ctx = task.ctx
+    if isinstance(source, TextSource):
+        from mrcore.engine.python.text_records import record_steps, run_text
+
+        return run_text(task, source, Chain(record_steps(program, ctx), sink, ctx))
+    chain = Chain(program.steps, sink, ctx)
+    if not isinstance(source, RowSource):
+        return _run_elements(task, chain)
+    if (feeding := task.plan.feeding) is None:
+        return _run_rows(task, source, _row_feed(task, chain))
+    from mrcore.engine.python.row_feed import RowFeed
+
+    rest = Chain(program.steps[len(feeding.steps) :], sink, ctx)
+    return _run_rows(task, source, RowFeed(feeding, source, chain, rest, task.page.cell, task.progress))
+
+
+def _run_partition(task: MapTask, teardown_index: int, sink: Sink) -> tuple[int, int]:
+    """Lets the functions of ``map_partitions()`` pull what the task reads."""
+    from mrcore.engine.python.partition_steps import run_partition, teardown_step
+    from mrcore.engine.python.scan_thread import ScanThread
+
+    program = task.program
+    steps = list(program.steps)
+    if program.teardown is not None:
+        steps.insert(teardown_index, teardown_step(program.teardown, task.ctx))
+    native_count = 0 if task.plan.feeding is None else len(task.plan.feeding.steps)  # which the scan takes
+    scan = ScanThread(
+        lambda: _scan(task, program._replace(steps=program.steps[:native_count]), scan.elements),
+        task.env.progress, task.ctx, task.page.cell, task.first_offset,
+    )  # fmt: skip
+    # The scan changes its environment, which has to be a copy because a blocked read may outlast the task.
+    task.env = copy.copy(task.env)
+    task.env.progress = scan.pause
+    task.progress = RecordProgress(task.env, task.spec, has_batches=False)
+    with contextlib.closing(scan), task.guard():
+        run_partition(scan.elements, steps[native_count:], sink, task.ctx, task.page.cell)
+    return scan.read
 
 
 def _native_feed(task: MapTask, source: RowSource, sink: Sink) -> ElementFeed | RowFeed | None:
@@ -342,7 +393,7 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
     try:
         for span in map(task.env.located, source.spans):
             is_left = span.document == NO_DOCUMENT
-            task.ctx.open(None if is_left else span.path, lambda: feed.offset, continues=span.continues)
+            task.open(span, lambda: feed.offset)
             task.page.open(span.path)
             feed.skip = offsets_of(span.path, task.env.skip)
             skipped = feed.skipped
@@ -397,16 +448,6 @@ def _row_feed(task: MapTask, chain: Chain) -> ElementFeed | RowBatches:
     return RowBatches(task.program.batches, chain, task.rows, source, task.page.cell, task.ctx, task.progress)
 
 
-def _feed_behind(task: MapTask, source: RowSource, chain: Chain, sink: Sink) -> RowFeed | None:
-    """Returns what takes the rows of a task if native code takes the first steps, else None."""
-    if (feeding := task.plan.feeding) is None:
-        return None
-    from mrcore.engine.python.row_feed import RowFeed
-
-    rest = Chain(task.program.steps[len(feeding.steps) :], sink, task.ctx)
-    return RowFeed(feeding, source, chain, rest, task.page.cell, task.progress)
-
-
 def _finish(task: MapTask, feed: ElementFeed | RowBatches | RowFeed) -> None:
     if task.plan.row_batches is not None:
         with task.guard():
@@ -417,8 +458,9 @@ def _run_elements(task: MapTask, chain: Chain) -> tuple[int, int]:
     feed = _row_feed(task, chain)
     bytes_in = 0
     assert isinstance(task.spec.source, ElementSource)
-    first = max(0, task.spec.source.segments[0].first)
-    task.ctx.open(None, lambda: first + feed.offset)
+    first = task.first_offset
+    is_left = task.spec.source.segments[0].first < 0
+    task.ctx.open(None, lambda: first + feed.offset, is_left=is_left)
     try:
         for source in task.spec.source.segments:
             path = task.env.file(source.name)

@@ -8,6 +8,25 @@ from mrcore.engine.operators import Operator
 from mrcore.engine.operators.user_functions import UserObject
 
 
+class KeyOrder(msgspec.Struct, frozen=True, array_like=True):
+    """How the keys of a secondary sort, which are tuples, are grouped and sorted.
+
+    Attributes:
+        grouping_fields: keys that agree in so many first fields share a partition and a call of ``reduce``; 0: equal
+            keys do.
+        descending: for the first fields, whether their order is reversed.
+    """
+
+    grouping_fields: int = 0
+    descending: tuple[bool, ...] = ()
+
+    def __str__(self) -> str:
+        texts = [f"grouping_fields={self.grouping_fields}"] if self.grouping_fields else []
+        if fields := [field for field, descends in enumerate(self.descending) if descends]:
+            texts.append(f"descending_fields={fields}")
+        return ", ".join(texts)
+
+
 class GroupPairs(Operator, msgspec.Struct, frozen=True, array_like=True):
     """Gives each key with its values, sorted by key. Without ``aggregate`` and ``combine``, a key keeps all values.
 
@@ -16,6 +35,7 @@ class GroupPairs(Operator, msgspec.Struct, frozen=True, array_like=True):
         combine, reduce, setup, teardown: methods of a job's class; see :class:`mrcore.plan.nodes.Group`.
         is_ungrouped: it makes no groups, but gives all pairs, sorted by key.
         combines: map tasks aggregate their own values, too.
+        order: of the keys, if a job's class states one.
     """
 
     aggregate: Operator | None = None
@@ -25,6 +45,7 @@ class GroupPairs(Operator, msgspec.Struct, frozen=True, array_like=True):
     teardown: UserObject | None = None
     is_ungrouped: bool = False
     combines: bool = False
+    order: KeyOrder = KeyOrder()
 
     @property
     def method(self) -> str:
@@ -41,6 +62,9 @@ class GroupPairs(Operator, msgspec.Struct, frozen=True, array_like=True):
         return any((self.combine, self.reduce, self.setup, self.teardown))
 
     def describe(self) -> str:
+        return ", ".join(filter(None, (self._describe_values(), str(self.order))))
+
+    def _describe_values(self) -> str:
         if self.is_ungrouped:
             return "pairs"
         if self.combine is not None or self.reduce is not None:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import contextlib
-from typing import Any, cast
+import functools
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -11,7 +12,9 @@ from mrcore.engine.aggregates import folder_of
 from mrcore.engine.aggregates.verification import is_tried, tried_again
 from mrcore.engine.context import Context
 from mrcore.engine.functions.folder_rows import FolderRow
+from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.task_plan import read_plan
+from mrcore.engine.operators.user_functions import MAP_PARTITIONS, unwrap
 from mrcore.engine.parts import open_part
 from mrcore.engine.python.program import Shuffle
 from mrcore.engine.python.program_input import open_input
@@ -26,13 +29,11 @@ from mrcore.findings import PYTHON_ROWS, report
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec
 from mrcore.kernels.python.pairs import PREFIX_BYTES
-from mrcore.kernels.python.reduce import Reducer
+from mrcore.kernels.python.reduce import GroupingReducer, Reducer
 from mrcore.kernels.python.rows import NotRows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.operators.task_plan import TaskPlan
     from mrcore.engine.python.program import Program
@@ -74,7 +75,8 @@ def write_rows(
         output = PythonOutput(part, plan.columns)
         skipped = 0
         if plan.merging is None:
-            skipped = _reduce(spec, plan.compile(), ctx, env, records, output)
+            with ctx.as_current():
+                skipped = _reduce(spec, plan, ctx, env, records, output)
         else:
             with contextlib.suppress(Enough):
                 write_merged(records.rows(plan.merging[0]), plan.merging[1], output, env.progress, target.folders)
@@ -91,63 +93,68 @@ def write_rows(
 
 
 def _reduce(
-    spec: TaskSpec, program: Program, ctx: Context, env: TaskEnv, records: ProgramInput, output: PythonOutput
+    spec: TaskSpec, plan: TaskPlan, ctx: Context, env: TaskEnv, records: ProgramInput, output: PythonOutput
 ) -> int:
     """Reduces the partition's groups, and returns how many it skipped."""
-    shuffle = program.shuffle if isinstance(program.shuffle, Shuffle) else Shuffle()
-    assert isinstance(spec.source, RunSource)
-    values = ValueCodec(dumps, loads)
-    chain = Chain(program.after, output.sink, ctx)
+    program = plan.compile()
+    grouping = plan.reducer or GroupPairs()
+    teardown = unwrap(grouping.teardown)
     codes: list[object] = [code for _, code in program.after]
     for code in codes:
         if isinstance(code, HoldsRows):
             code.held = HeldRows(records.spill, records.held_max)
-    fold = None
-    if shuffle.aggregate is not None:
-        aggregate: Any = shuffle.aggregate
-        fold = folder_of(aggregate, values) or aggregate.result
-    reduce = shuffle.reduce
-    if program.verify and is_tried(shuffle):  # map tasks have tested only the values that each of them had
-        fold, reduce = _trying(shuffle, cast("Callable[[Any], Any] | None", fold), ctx, lambda: reducer.key)
+    rows = [code for code in codes if isinstance(code, FolderRow)]
+    for row in rows:
+        row.end_folder = output.end_folder
+    is_pulled = any(kind == MAP_PARTITIONS for kind, _ in program.after)
+    chain = Chain(() if is_pulled else program.after, output.sink, ctx)
     page = env.page or RecordPage.private()
-    skip = frozenset(name for name, partition in env.skip if partition == spec.task) or None
-    reducer = Reducer(
-        records.pairs(), KeyCodec(spec.source.key_type), values, chain, output.sink,
-        prefix=PREFIX_BYTES if shuffle.place is not None else 0, fold=fold, reduce=reduce, ctx=ctx,
-        each=shuffle.each, skip=skip, page=page.name,
-    )  # fmt: skip
+    reducer = _reducer(spec, program, grouping, ctx, env, records, chain, output, page)
+    if any(operator.calls_user for operator in plan.after):  # which may not know that a shuffle is before them
+        ctx.open(None, lambda: 0, is_left=True)
     with UserCode(lambda: f"reduce task {spec.task}"):
-        set_up(program.setup, ctx)
+        set_up(unwrap(grouping.setup), ctx)
     page.open(b"", spec.task)
-    try:
-        with (
-            contextlib.suppress(Enough),
-            UserCode(lambda: f"key {shown_value(reducer.key)}, reduce task {spec.task}", spec.memory, page.read),
-        ):
-            rows = [code for _, code in program.after if isinstance(code, FolderRow)]
-            for row in rows:
-                row.end_folder = output.end_folder
+    with (
+        contextlib.closing(page),
+        contextlib.suppress(Enough),
+        UserCode(lambda: f"key {shown_value(reducer.key)}, reduce task {spec.task}", spec.memory, page.read),
+    ):
+        if is_pulled:
+            from mrcore.engine.python.partition_steps import run_partition, teardown_step
+
+            steps = program.after if teardown is None else (teardown_step(teardown, ctx), *program.after)
+            elements = reducer.elements(GROUPS_A_CALL, lambda: env.progress(0))
+            run_partition(elements, steps, output.sink, ctx, page.cell)
+        else:
             while reducer.run(GROUPS_A_CALL):
                 env.progress(0)
-            for row in rows:
-                if row.folder:
-                    output.end_folder(row.folder)
-            if program.teardown is not None:
-                last_elements = program.teardown(ctx)
-                if last_elements is not None:
-                    chain.push_all(last_elements, "teardown")
-    finally:
-        page.close()
+            if teardown is not None and (last_elements := teardown(ctx)) is not None:
+                chain.push_all(last_elements, "teardown")
+        for row in rows:
+            if row.folder:
+                output.end_folder(row.folder)
     return reducer.skipped
 
 
-def _trying(
-    shuffle: Shuffle, fold: Callable[[Any], Any] | None, ctx: Context, key_at_work: Callable[[], Any]
-) -> tuple[Callable[[Any], Any] | None, Callable[..., Any] | None]:
-    """Wraps the fold, or else the reducer, so that it first verifies the combiner on values of several map tasks."""
-    own = shuffle.reduce
-    if fold is not None:
-        finish = fold
-        return lambda values: finish(tried_again(shuffle, key_at_work(), values, ctx)), own
-    assert own is not None  # a shuffle with a combiner has a reducer
-    return None, lambda key, values, ctx: own(key, tried_again(shuffle, key, values, ctx), ctx)
+def _reducer(
+    spec: TaskSpec, program: Program, grouping: GroupPairs, ctx: Context, env: TaskEnv, records: ProgramInput,
+    chain: Chain, output: PythonOutput, page: RecordPage,
+) -> Reducer:  # fmt: skip
+    """Returns what makes the groups of the records, and passes them to the chain."""
+    shuffle = program.shuffle if isinstance(program.shuffle, Shuffle) else Shuffle()
+    assert isinstance(spec.source, RunSource)
+    values = ValueCodec(dumps, loads)
+    aggregate: Any = shuffle.aggregate
+    check = None
+    if program.verify and is_tried(shuffle):  # map tasks have tested only the values that each of them had
+        check = functools.partial(tried_again, shuffle, ctx=ctx)
+    fields = grouping.order.grouping_fields
+    make = functools.partial(GroupingReducer, fields) if fields and grouping.reduce is not None else Reducer
+    return make(
+        records.pairs(), KeyCodec(spec.source.key_type, grouping.order.descending), values, chain, output.sink,
+        prefix=PREFIX_BYTES if shuffle.place is not None else 0, orders_by_prefix=not fields, check=check,
+        fold=None if aggregate is None else folder_of(aggregate, values) or aggregate.result,
+        reduce=unwrap(grouping.reduce), ctx=ctx, each=shuffle.each, page=page.name,
+        skip=frozenset(name for name, partition in env.skip if partition == spec.task) or None,
+    )  # fmt: skip

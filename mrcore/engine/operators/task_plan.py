@@ -9,7 +9,7 @@ function keeps in its object or closure passes from one task to the next. Global
 from __future__ import annotations
 
 import importlib
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 
@@ -72,20 +72,31 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
         operators = [*self.operators, *filter(None, [self.reducer]), *self.after]
         return self.partitioner is not None or any(operator.calls_user for operator in operators)
 
+    @property
+    def steps_behind_hooks(self) -> int:
+        """How many last steps of a map task get the elements that ``teardown`` yields."""
+        hooked = self._hooked_index()
+        return 0 if hooked is None else len(self.operators) - hooked - 1
+
     def compile(self) -> Program:
-        """Returns the Python implementation of all operators."""
+        """Returns the Python implementation of all operators, with the hooks of map tasks."""
         steps = [operator.python_step() for operator in self.operators]
         batches = steps.pop(0)[1] if steps and steps[0][0] == "batches" else None
-        # A job's class gives the same hooks to its map() and to its reducer, and each task calls them once.
-        functions = [operator for operator in reversed(self.operators) if isinstance(operator, PythonFunction)]
-        hooked: list[PythonFunction | GroupPairs] = [*functions, self.reducer or GroupPairs()]
+        setup = None
+        teardown = None
+        if (hooked := self._hooked_index()) is not None:
+            function = cast("PythonFunction", self.operators[hooked])
+            setup = function.setup
+            teardown = function.teardown
+        elif self.reducer is not None and self.reducer.combine is not None:  # whose map() has run in an earlier stage
+            setup = self.reducer.setup
         return Program(
             steps=tuple(steps),
             batches=batches,
             shuffle=self.row_shuffle or self._shuffle(),
             after=tuple([operator.python_step() for operator in self.after]),
-            setup=unwrap(next((operator.setup for operator in hooked if operator.setup), None)),
-            teardown=unwrap(next((operator.teardown for operator in hooked if operator.teardown), None)),
+            setup=unwrap(setup),
+            teardown=unwrap(teardown),
             encoding=self.encoding,
             verify=self.verify,
             columns=self.columns,
@@ -93,12 +104,26 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
             merging=self.merging,
         )
 
+    def _hooked_index(self) -> int | None:
+        """Returns the position of the ``map`` of a class with hooks. The planner gives a task at most one."""
+        for index, operator in enumerate(self.operators):
+            if isinstance(operator, PythonFunction) and (operator.setup or operator.teardown):
+                return index
+        return None
+
     def _shuffle(self) -> Shuffle | None:
         if (reducer := self.reducer) is None:
             return None
         aggregate: Any = None if reducer.aggregate is None else reducer.aggregate.python_step()[1]
-        combine = unwrap(reducer.combine)
-        return Shuffle(aggregate, combine, unwrap(reducer.reduce), reducer.is_ungrouped, unwrap(self.partitioner))
+        reduce = unwrap(reducer.reduce)
+        place = unwrap(self.partitioner)
+        if fields := reducer.order.grouping_fields:
+            from mrcore.engine.python.secondary_sort import OfOneKey
+            from mrcore.kernels.python.key_groups import GroupPartitioner
+
+            reduce = None if reduce is None else OfOneKey(reduce, fields)
+            place = GroupPartitioner(fields, place)
+        return Shuffle(aggregate, unwrap(reducer.combine), reduce, reducer.is_ungrouped, place)
 
 
 class EncodedPlan:

@@ -14,6 +14,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.operators import Step
 
+MAP_PARTITIONS = "map_partitions"  # the kind of a function that gets an iterator of its task's elements
 _METHODS = {"map_record": "map", "batches": "map_batches"}  # kinds of steps that the API calls otherwise
 
 
@@ -62,7 +63,8 @@ class PythonFunction(Operator, msgspec.Struct, frozen=True, array_like=True, tag
 
     Attributes:
         kind: one of :data:`mrcore.kernels.python.chain.STEPS`; ``batches`` for a function of arrays of lines, which
-            directly follows the scan; or ``aggregate`` inside a :class:`~mrcore.engine.operators.pairs.GroupPairs`.
+            directly follows the scan; :data:`MAP_PARTITIONS`; or ``aggregate`` inside a
+            :class:`~mrcore.engine.operators.pairs.GroupPairs`.
         setup, teardown: methods of a job's class that each task calls once, with its ``ctx``.
         called_by: the method of the API that took the function, if ``kind`` does not tell it. Such a function is an
             object of ours around the user's, and its repr is the call.

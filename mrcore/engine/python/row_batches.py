@@ -122,7 +122,7 @@ class RowBatches:
         for row, at in zip(*reader.rows_at(), strict=True):
             for key in row:
                 if key not in self._schema.names:
-                    return f"{key!r} in {shown(ctx.input.file or b'')}, byte {at}"
+                    return f"{key!r} in {shown(ctx.input.path or b'')}, byte {at}"
         return ""
 
     def feed(self, rows: list[dict[str, Any]]) -> None:

@@ -24,8 +24,11 @@ if TYPE_CHECKING:
     from mrcore.engine.python.program import Program
     from mrcore.engine.python.record_progress import RecordProgress
     from mrcore.engine.spec import KeyExtraction, Span, TextSource
+    from mrcore.engine.text.delimited import DelimitedFeed
     from mrcore.engine.text.keys import KeySink
     from mrcore.kernels.python.chain import Chain
+
+    TextFeed = RecordFeed | BatchFeed | DelimitedFeed
 
 RECORD_SHARE = 4  # a record of text may take a quarter of the memory
 
@@ -34,7 +37,7 @@ def run_text(task: MapTask, source: TextSource, chain: Chain) -> tuple[int, int]
     """Runs the text of a task through a chain; returns the bytes and the records that it read."""
     feed = record_feed(task.program, source.keys, chain, task.page.cell)
     sink = RecordSink(feed, task.spec.memory, not is_plain(source.keys))
-    keys = SteppedKeyFeed(source.keys, sink, task.progress, is_whole=not isinstance(feed, RecordFeed))
+    keys = SteppedKeyFeed(source.keys, sink, task.progress, is_whole=task.plan.has_batches)
     bytes_in = 0
     try:
         for span in map(task.env.located, source.spans):
@@ -45,8 +48,8 @@ def run_text(task: MapTask, source: TextSource, chain: Chain) -> tuple[int, int]
     return bytes_in, feed.records
 
 
-def _run_span(task: MapTask, feed: RecordFeed | BatchFeed, keys: KeyFeed, span: Span, source: TextSource) -> int:
-    task.ctx.open(None if span.document == NO_DOCUMENT else span.path, lambda: feed.offset, continues=span.continues)
+def _run_span(task: MapTask, feed: TextFeed, keys: KeyFeed, span: Span, source: TextSource) -> int:
+    task.open(span, lambda: feed.offset)
     task.page.open(span.path)
     feed.skip = offsets_of(span.path, task.env.skip)
     skipped = feed.skipped
@@ -73,12 +76,16 @@ def _run_span(task: MapTask, feed: RecordFeed | BatchFeed, keys: KeyFeed, span: 
 
 def record_feed(
     program: Program, keys: KeyExtraction, chain: Chain, cell: memoryview | None = None
-) -> RecordFeed | BatchFeed:  # fmt: skip
+) -> TextFeed:  # fmt: skip
     """Returns what runs the keys of a text through a chain, one by one or in batches.
 
     Args:
         cell: as of :class:`mrcore.kernels.python.pairs.RecordFeed`.
     """
+    if keys.delimiter:
+        from mrcore.engine.text.delimited import DelimitedFeed
+
+        return DelimitedFeed(chain, keys.delimiter, cell=cell)
     tokenizer, lower = table_keys(keys)
     if program.batches is not None and not isinstance(program.batches, BatchFunction):
         from mrcore.engine.python.batches import BatchFeed
@@ -114,7 +121,7 @@ class RecordSink:
     key_share = RECORD_SHARE
     unit = "record"
 
-    def __init__(self, feed: RecordFeed | BatchFeed, memory: int, written_out: bool) -> None:
+    def __init__(self, feed: TextFeed, memory: int, written_out: bool) -> None:
         self.records = feed
         self.memory = memory
         self._written_out = written_out

@@ -17,6 +17,7 @@ import operator
 import types
 from typing import Any
 
+from mrcore.engine.context import Context, RecordInput
 from mrcore.engine.udf.canonical import address_of
 from mrcore.engine.udf.installed import LibraryModules
 
@@ -31,10 +32,16 @@ _MEMBERS_MAX = 1000  # a larger container is a table of data: it is restored, bu
 
 @contextlib.contextmanager
 def state_restored(function: object) -> Iterator[None]:
-    """Restores, after the body, the state that a function can reach. Cost: a shallow copy of each container in it."""
+    """Restores, after the body, the state that a function can reach. Cost: a shallow copy of each container in it.
+
+    Meanwhile ``mr.context()`` returns a context whose counts are dropped.
+    """
     snapshot = _Snapshot(function)
+    ctx = Context(0, "map", lambda kind, text: None)
+    ctx.input = RecordInput(lambda: 0, "")  # a name, so that what is made of it has the same type as in a task
     try:
-        yield
+        with ctx.as_current():
+            yield
     finally:
         snapshot.restore()
 

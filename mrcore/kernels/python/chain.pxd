@@ -1,3 +1,11 @@
+cdef enum:
+    MAP = 0
+    FILTER = 1
+    FLAT_MAP = 2
+    KEY_BY = 3
+    MAP_RECORD = 4  # flat_map with a function that also gets the context
+
+
 cdef class Sink:
     cdef int take(self, object element) except -1
 
@@ -10,3 +18,7 @@ cdef class Chain:
     cdef int run(self, object element, size_t step) except -1
     cdef int drain(self, object made, size_t step, str name) except -1
     cdef int loop(self, object items, size_t step) except -1
+
+
+cdef int check_flattened_pair(object function, object element, tuple made, object ctx) except -1
+cdef object iterator(object made, str name, object ctx)

@@ -11,13 +11,6 @@ from mrcore.kernels.base cimport _c
 
 STEPS = ("map", "filter", "flat_map", "key_by", "map_record")
 
-cdef enum:
-    MAP = 0
-    FILTER = 1
-    FLAT_MAP = 2
-    KEY_BY = 3
-    MAP_RECORD = 4  # flat_map with a function that also gets the context
-
 
 class YieldError(TypeError):
     """A user's function returned or yielded something that cannot be taken.
@@ -201,8 +194,8 @@ cdef object iterator(object made, str name, object ctx):
     if isinstance(made, (str, bytes, bytearray)):
         raise YieldError(f"{name}() returned {type(made).__name__}, which would be split into characters: "
                          f"write [x] for a single x")
-    if name != "flat_map":  # the others are to return pairs
-        if isinstance(made, tuple):
+    if name != "flat_map":  # the others are to return pairs, or often do
+        if isinstance(made, tuple) and name != "map_partitions":
             made = elements_of_tuple(made, name, ctx)
         elif isinstance(made, dict) and made and type(next(iter(made))) is not tuple:
             report_flattened(ctx, name, "a dict, of which only the keys became elements", "return its items()", made)

@@ -4,19 +4,22 @@
 Each group has a name, by which it can be skipped: ``key`` and the first 4,096 bytes of its encoded key. If the key is
 longer, the last 16 of these bytes are the digits of a checksum.
 """
+cimport cython
 from libc.string cimport memcpy
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t
-from mrcore.kernels.python.chain cimport Chain
+from mrcore.kernels.python.chain cimport Chain, iterator
 from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec
 from mrcore.kernels.python.fold cimport Folder
 from mrcore.kernels.python.groups cimport Groups, single_value, values_of
+from mrcore.kernels.python.key_groups cimport group_of
 from mrcore.kernels.python.output cimport Output
 
 from mrcore.kernels.base.hash import xxh3_64
 from mrcore.kernels.python.chain import elements_of_group
+from mrcore.kernels.python.groups import ValuesReadError
 
 cdef enum:
     KEY_MAX = 4096     # most bytes of a key in the name of its group
@@ -25,6 +28,7 @@ cdef enum:
 
 NAME_BYTES_MAX = MARK + KEY_MAX
 cdef object NO_KEY = object()
+cdef object NO_VALUE = object()
 
 
 cdef bint reads_key(object method) except -1:
@@ -51,6 +55,8 @@ cdef class Reducer:
         chain: takes ``(key, values)`` or, with ``reduce``, the elements that it makes. Its sink is ``output``.
         output: is told each new key.
         prefix: number of bytes before each encoded key that do not belong to it.
+        orders_by_prefix: whether the output gets these bytes, too, so that partitions do not interleave in a merge.
+        check: ``check(key, values)`` returns the values for ``fold`` or ``reduce``; None: they get them as they are.
         fold: a :class:`Folder`, or a function of the values. Its result replaces the values of the group.
         reduce: ``reduce(key, values, ctx)``, a generator function.
         each: whether the chain gets ``(key, value)`` for every value instead.
@@ -68,18 +74,21 @@ cdef class Reducer:
     cdef Output output
     cdef Folder folder
     cdef size_t prefix
-    cdef object fold, reduce, ctx, current, skip
+    cdef size_t unordered  # bytes of the prefix that the output does not get
+    cdef object check, fold, reduce, ctx, current, skip
     cdef bint each
     cdef uint8_t[::1] page
     cdef readonly int64_t skipped
 
     def __init__(self, blocks, KeyCodec keys not None, ValueCodec values not None, Chain chain not None,
                  Output output not None, *, size_t prefix=0, fold=None, reduce=None, ctx=None, bint each=False,
-                 skip=None, page=None):
+                 skip=None, page=None, bint orders_by_prefix=True, check=None):
         self.groups = Groups(blocks)
         self.keys, self.values, self.chain, self.output, self.prefix = keys, values, chain, output, prefix
         self.folder = fold if isinstance(fold, Folder) else None
         self.fold, self.reduce, self.ctx, self.each = fold, reduce, ctx, each
+        self.unordered = 0 if orders_by_prefix else prefix
+        self.check = check
         self.skip = skip
         self.page = bytearray(SIZE + NAME_BYTES_MAX) if page is None else page
         if self.page.shape[0] < SIZE + NAME_BYTES_MAX:
@@ -100,41 +109,83 @@ cdef class Reducer:
 
         Raises what the user's functions raise.
         """
-        cdef Groups groups = self.groups
         cdef int64_t i
         for i in range(groups_max):
             self.tell(0)
-            if not groups.next_group():
+            if not self.next_group():
                 return False
-            if groups.key.used < self.prefix:
-                raise CorruptionError(f"a key of {groups.key.used} bytes, without its partition")
-            if self.passes_over(groups.key.bytes + self.prefix, groups.key.used - self.prefix):
+            if self.passes_over(self.groups.key.bytes + self.prefix, self.groups.key.used - self.prefix):
                 continue
-            key = self.keys.decode(groups.key.bytes + self.prefix, groups.key.used - self.prefix)
-            self.current = key
-            self.output.begin(groups.key.bytes, groups.key.used)
-            if self.folder is not None:
-                value = self.folder.result(groups)
-            elif self.fold is not None:
-                value = self.fold(values_of(groups, self.values))
-            else:
-                value = values_of(groups, self.values)
+            self.current = self.key_of_group()
+            self.output.begin(self.groups.key.bytes + self.unordered, self.groups.key.used - self.unordered)
             if self.reduce is not None:
-                if self.fold is not None:
-                    value = single_value(value)
-                made = self.reduce(key, value, self.ctx)
-                if isinstance(made, tuple):
-                    if self.reads_key is None:
-                        self.reads_key = reads_key(self.reduce)
-                    # Otherwise `return min(v), max(v)` would be a pair wherever the minimum equals the key.
-                    made = elements_of_group(made, key if self.reads_key else NO_KEY, "reduce", self.ctx)
-                self.chain.drain(made, 0, "reduce")
+                self.chain.drain(self.reduced(), 0, "reduce")
             elif self.each:
-                for one in value:
-                    self.chain.run((key, one), 0)
+                for one in self.value():
+                    self.chain.run((self.current, one), 0)
             else:
-                self.chain.run((key, value), 0)
+                self.chain.run((self.current, self.value()), 0)
         return True
+
+    def elements(self, int64_t groups_max, on_progress):
+        """Yields what :meth:`run` gives the chain, and calls ``on_progress()`` after each ``groups_max`` groups.
+
+        The output is told no keys, because what is made of these elements may belong to any of them.
+        """
+        cdef int64_t groups = 0
+        while True:
+            self.tell(0)
+            groups += 1
+            if groups % groups_max == 0:
+                on_progress()
+            if not self.next_group():
+                return
+            if self.passes_over(self.groups.key.bytes + self.prefix, self.groups.key.used - self.prefix):
+                continue
+            self.current = self.key_of_group()
+            if self.reduce is not None:
+                yield from iterator(self.reduced(), "reduce", self.ctx)
+            elif self.each:
+                for one in self.value():
+                    yield self.current, one
+            else:
+                yield self.current, self.value()
+
+    cdef bint next_group(self) except -1:
+        """Moves on to the next key. Returns False after the last."""
+        if not self.groups.next_group():
+            return False
+        if self.groups.key.used < self.prefix:
+            raise CorruptionError(f"a key of {self.groups.key.used} bytes, without its partition")
+        return True
+
+    cdef object key_of_group(self):
+        return self.keys.decode(self.groups.key.bytes + self.prefix, self.groups.key.used - self.prefix)
+
+    cdef object value(self):
+        """Returns the aggregate of the current key if there is one, else its values."""
+        if self.folder is not None:
+            return self.folder.result(self.groups)
+        values = values_of(self.groups, self.values)
+        if self.check is not None:
+            values = self.check(self.whole_key(), values)
+        return values if self.fold is None else self.fold(values)
+
+    cdef object whole_key(self):
+        return self.current
+
+    cdef object values_to_reduce(self):
+        return self.value() if self.fold is None else single_value(self.value())
+
+    cdef object reduced(self):
+        """Returns what ``reduce`` returns for the current group."""
+        made = self.reduce(self.current, self.values_to_reduce(), self.ctx)
+        if not isinstance(made, tuple):
+            return made
+        if self.reads_key is None:
+            self.reads_key = reads_key(self.reduce)
+        # Otherwise `return min(v), max(v)` would be a pair wherever the minimum equals the key.
+        return elements_of_group(made, self.current if self.reads_key else NO_KEY, "reduce", self.ctx)
 
     cdef bint passes_over(self, const uint8_t *key, size_t size) except -1:
         """Whether to skip the group of this key. If not, its name is now on the page."""
@@ -158,6 +209,117 @@ cdef class Reducer:
         _c.atomic_signal_fence(_c.memory_order_seq_cst)
         (<uint32_t *>&self.page[0])[0] = <uint32_t>name_size
         _c.atomic_signal_fence(_c.memory_order_seq_cst)
+
+
+@cython.final
+cdef class GroupingReducer(Reducer):
+    """Calls ``reduce`` once for all consecutive keys with the same first fields: the reducer of a secondary sort.
+
+    A group has the name and the place in the output of its first key. ``fold`` and ``check`` apply to each key.
+
+    Args:
+        fields: how many make a group. The other arguments are those of :class:`Reducer`.
+    """
+
+    cdef Py_ssize_t fields
+    cdef tuple last_key    # that was read: of this group or, if `is_ahead`, the first one of the next
+    cdef tuple first_key   # of this group; None before the first one
+    cdef bint is_ahead, is_over
+    cdef int64_t turn      # number of the group
+
+    def __init__(self, Py_ssize_t fields, *arguments, **options):
+        super().__init__(*arguments, **options)
+        self.fields = fields
+
+    cdef bint next_group(self) except -1:
+        self.turn += 1
+        while self.next_key():  # which reduce has not read
+            pass
+        if self.is_over:
+            return False
+        self.is_ahead = False
+        self.first_key = self.last_key
+        return True
+
+    cdef bint next_key(self) except -1:
+        """Moves on to the next key of this group. Returns False after the last."""
+        cdef Py_ssize_t field
+        if self.is_ahead or self.is_over:
+            return False
+        if not Reducer.next_group(self):
+            self.is_over = True
+            return False
+        self.last_key = Reducer.key_of_group(self)
+        self.is_ahead = self.first_key is None
+        for field in range(0 if self.is_ahead else self.fields):
+            if self.last_key[field] != self.first_key[field]:
+                self.is_ahead = True
+        return not self.is_ahead
+
+    cdef object key_of_group(self):
+        return group_of(self.first_key, self.fields)
+
+    cdef object whole_key(self):
+        return self.last_key
+
+    cdef object values_to_reduce(self):
+        cdef GroupValues values = GroupValues.__new__(GroupValues)
+        values.reducer = self
+        values.turn = self.turn
+        values.of_key = iter(Reducer.values_to_reduce(self))
+        return values
+
+
+@cython.final
+cdef class GroupValues:
+    """The values of all keys of a group, in the order of the keys. They can be iterated once."""
+
+    cdef GroupingReducer reducer
+    cdef int64_t turn
+    cdef object of_key  # iterates over the values of the current key; None after the last key
+
+    def __iter__(self):
+        self.check_unread()
+        return self._remaining()
+
+    def __next__(self):
+        value = self.take()
+        if value is NO_VALUE:
+            raise StopIteration
+        return value
+
+    def items(self):
+        """Returns an iterator of ``(key, value)``, with the whole key of each value. It consumes the values."""
+        self.check_unread()
+        return self._remaining_items()
+
+    def _remaining(self):
+        while (value := self.take()) is not NO_VALUE:
+            yield value
+
+    def _remaining_items(self):
+        while (value := self.take()) is not NO_VALUE:
+            yield self.reducer.last_key, value
+
+    cdef int check_unread(self) except -1:
+        if self.of_key is None:
+            raise ValuesReadError("the values of a group were read twice: they are a one-pass iterator: "
+                                  "to read them again, keep list(values) or list(values.items())")
+        return 0
+
+    cdef object take(self):
+        """Returns the next value; NO_VALUE after the last."""
+        while self.of_key is not None:
+            if self.reducer.turn != self.turn:
+                raise ValuesReadError("the values of a group were read after it had ended: keep list(values)")
+            value = next(self.of_key, NO_VALUE)
+            if value is not NO_VALUE:
+                return value
+            self.of_key = iter(Reducer.values_to_reduce(self.reducer)) if self.reducer.next_key() else None
+        return NO_VALUE
+
+    def __reduce__(self):
+        raise ValuesReadError("the values of a group cannot be kept as they are: keep list(values)")
 
 
 def group_name(bytes key not None):

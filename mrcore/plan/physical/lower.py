@@ -14,8 +14,8 @@ import msgspec
 
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.operators import Operator
-from mrcore.engine.operators.pairs import GroupPairs
-from mrcore.engine.operators.user_functions import PythonFunction, wrap
+from mrcore.engine.operators.pairs import GroupPairs, KeyOrder
+from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunction, wrap
 from mrcore.engine.row_spec import (
     EventTimeStep,
     Grouping,
@@ -98,6 +98,10 @@ def graph_of(
         from mrcore.plan.explain import show_steps
 
         name = show_steps(plan.inputs[0] if isinstance(plan, nodes.Ends) else plan)
+    if graph.calls_user:
+        from mrcore.plan.physical.counter_notes import counter_notes
+
+        graph = msgspec.structs.replace(graph, counter_notes=counter_notes(plan, graph))
     return msgspec.structs.replace(graph, name=name)
 
 
@@ -211,6 +215,8 @@ class _Lowering:
                 stage = self._close_fused(stage, ordered=ordered)
         operator = operator_of(node)
         assert operator is not None, node
+        if isinstance(operator, PythonFunction) and operator.kind in (MAP_PARTITIONS, "map_record"):
+            return self._task_function(node, operator, stage, ordered=ordered)
         return _then(stage, operator)
 
     # ---- nodes with several consumers
@@ -452,6 +458,17 @@ class _Lowering:
             stage = self._close(stage, ordered=ordered)
         return self._close(stage, ordered=ordered)
 
+    def _task_function(self, node: Node, function: PythonFunction, stage: Stage, *, ordered: bool) -> Stage:
+        """Adds a function that may see its whole task; see :mod:`mrcore.plan.physical.task_functions`."""
+        from mrcore.plan.physical.task_functions import has_chosen_partitions, needs_own_stage
+
+        if needs_own_stage(function, stage, ordered=ordered):
+            stage = self._in_order(stage, _sorted_columns(stage)) if ordered else self._close(stage, ordered=False)
+        stage = _then(stage, function)
+        if function.kind == MAP_PARTITIONS and ordered and stage.exchange is None and has_chosen_partitions(node):
+            return self._close(stage, ordered=False)  # an ordered stage would read the shared partitions merged
+        return stage
+
     def _before_key(self, columns: Columns, stage: Stage) -> Stage:
         """Returns the input of a sort or join. Rows from a shuffle are materialized, so that the kernels key them."""
         is_scan = stage.exchange is None and not isinstance(stage.sources[0].read, Output)
@@ -573,12 +590,14 @@ def _reducer_of(node: nodes.Group | nodes.Repartition) -> reducers.FusedReducer 
         return reducers.Index(node.aggregate.counts)
     setup = wrap(node.hooks.setup)
     teardown = wrap(node.hooks.teardown)
+    order = node.order or KeyOrder()
     if isinstance(node, nodes.Repartition):
-        return GroupPairs(setup=setup, teardown=teardown, is_ungrouped=True)
+        return GroupPairs(setup=setup, teardown=teardown, is_ungrouped=True, order=order)
     aggregate = node.aggregate
     if aggregate is not None and not isinstance(aggregate, Operator):
         aggregate = operator_for("aggregate", aggregate)
-    return GroupPairs(aggregate, wrap(node.combine), wrap(node.reduce), setup, teardown, combines=node.early)
+    combine = wrap(node.combine)
+    return GroupPairs(aggregate, combine, wrap(node.reduce), setup, teardown, combines=node.early, order=order)
 
 
 def _aggregated(node: nodes.GroupBy, source: Source) -> Stage:

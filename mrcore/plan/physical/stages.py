@@ -284,6 +284,7 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
     verify: bool = False  # test whether aggregates and combiners keep their promises
     name: str = ""  # of the job, for people; a single fused stage is called by its verb instead
     writers: int = 0  # so many first stages only serve to write intermediate files; see mrcore.plan.physical.subplans
+    counter_notes: tuple[str, ...] = ()  # for the user, if functions count; see mrcore.plan.physical.counter_notes
 
     @property
     def calls_user(self) -> bool:

@@ -7,12 +7,14 @@ stage whose reduce tasks are visible keeps one task for each partition.
 
 from __future__ import annotations
 
+import contextlib
 import itertools
+import sys
 import types
 from typing import Any
 
 from mrcore.engine.operators.pairs import GroupPairs
-from mrcore.engine.operators.user_functions import MapRowBatches, PythonFunction
+from mrcore.engine.operators.user_functions import MAP_PARTITIONS, MapRowBatches, PythonFunction
 from mrcore.plan.physical.outputs import Lines
 
 TYPE_CHECKING = False
@@ -45,7 +47,7 @@ def has_visible_splits(graph: StageGraph, index: int) -> bool:
 
 def functions_see_tasks(stage: Stage) -> bool:
     """Whether the user's code in the map tasks of a stage can tell which records share a task."""
-    if any(_sees_task(operator) for source in stage.sources for operator in source.operators):
+    if any(sees_task(operator) for source in stage.sources for operator in source.operators):
         return True
     reducer = stage.reducer
     if not isinstance(reducer, GroupPairs):
@@ -68,9 +70,10 @@ def reducers_see_tasks(stage: Stage) -> bool:
     if not isinstance(reducer, GroupPairs):
         return False
     assert stage.exchange is not None
-    if stage.exchange.partitioner or reducer.setup or reducer.teardown or any(map(_sees_task, stage.after)):
+    if stage.exchange.partitioner or reducer.setup or reducer.teardown or any(map(sees_task, stage.after)):
         return True
-    if stage.exchange.partitions is not None and any(operator.calls_user for operator in stage.after):
+    is_sort = bool(stage.after) and stage.after[0].method == "sort"  # whose one partition is the planner's choice
+    if stage.exchange.partitions is not None and not is_sort and any(operator.calls_user for operator in stage.after):
         return True  # the user has chosen which keys a function gets together
     return reducer.reduce is not None and not _ignores_task(reducer.reduce.value, 4)
 
@@ -83,18 +86,39 @@ def _shows_parts(stage: Stage) -> bool:
     return not stage.ordered or emit.text is not None
 
 
-def _sees_task(operator: Operator) -> bool:
+def sees_task(operator: Operator) -> bool:
+    """Whether an operator runs code of the user's that can tell which elements share a task."""
     if not isinstance(operator, PythonFunction):
         return isinstance(operator, MapRowBatches)
-    if operator.kind == "batches" or operator.setup or operator.teardown:
+    if operator.kind in ("batches", MAP_PARTITIONS) or operator.setup or operator.teardown:
         return True  # batches end with the split, and a function may add up each of them
-    return operator.kind == "map_record" and not _ignores_task(operator.function.value, 3)
+    if operator.kind == "map_record":
+        return not _ignores_task(operator.function.value, 3)
+    return _asks_for_task(operator.function.value)
+
+
+def _asks_for_task(function: Any) -> bool:
+    """Whether a function's own code may read ``mr.context().task``."""
+    function = getattr(function, "__func__", function)
+    if not isinstance(function, types.FunctionType) or "task" not in function.__code__.co_names:
+        return False
+    from mrcore.engine.context import context
+
+    names = function.__code__.co_names
+    values = [function.__globals__.get(name) for name in names]
+    for cell in function.__closure__ or ():
+        with contextlib.suppress(ValueError):  # it is empty
+            values.append(cell.cell_contents)
+    has_package = "mrcore" in names or any(value is sys.modules["mrcore"] for value in values)
+    return any(value is context for value in values) or (has_package and "context" in names)
 
 
 def _ignores_task(method: Any, arguments: int) -> bool:
     """Whether ``map`` or ``reduce`` leaves out ``self``, which lasts for one task, and uses ``ctx`` only to report."""
     function = getattr(method, "__func__", None)
     if not isinstance(function, types.FunctionType) or function.__code__.co_argcount != arguments:
+        return False
+    if _asks_for_task(function):
         return False
     import dis
 

@@ -123,7 +123,7 @@ def _apart(node: Node) -> Node | None:
     steps = list[Node]()
     while not _is_source(node):
         passes = isinstance(node, Where | Select | Explode | Verify)
-        passes |= isinstance(node, Apply) and node.kind != "map_record"
+        passes |= isinstance(node, Apply) and node.kind not in ("map_record", "map_partitions")
         if isinstance(node, Tokens) and not node.document and not node.keys.cross_lines:
             steps.append(Apply(node.input, "flat_map", TokensOf(node.keys)))
         elif (passes or _is_sampled(node)) and not _hooks(node):

@@ -40,6 +40,7 @@ class OperatorTasks(StageTasks):
         super().__init__(runner, index)
         assert runner.plan_files is not None
         self._files = runner.plan_files
+        self.steps.counters.notes = self.graph.counter_notes
         self._compresses = self.steps.sizing.compresses_buckets(self.steps.options)
         self._changed: dict[int, Sequence[RowSource]] = {}  # what the tasks of a changed source read
         self._rewritten: set[int] = set()  # the sources whose input an earlier step has read and counted

@@ -20,6 +20,7 @@ import msgspec
 from msgspec.structs import replace
 
 from mrcore import config
+from mrcore.engine.operators.pairs import GroupPairs, KeyOrder
 from mrcore.engine.spec import NO_KEYS, KeyRange, PartWrite, RunSource, ShuffleWrite
 from mrcore.errors import CorruptionError, shown
 from mrcore.executors.base import Merge
@@ -155,11 +156,12 @@ def _input_bytes(steps: StageSteps, index: int) -> int | None:
     return total
 
 
-class _StoredRanges(msgspec.Struct, frozen=True):
+class _StoredRanges(msgspec.Struct, frozen=True, omit_defaults=True):
     """The content of ``ranges-STAGE``. A stage with other code can use the ranges if ``scheme`` is the same."""
 
     scheme: tuple[int, int, int]  # partitions, most tasks, columns of a group's key
     ranges: tuple[KeyRange, ...]
+    code: str = ""  # of a secondary sort, the stage's digest: the splitters of other keys might cut its groups
 
 
 class _Ranges:
@@ -178,6 +180,13 @@ class _Ranges:
         self._target = target
         self._path = steps.execution.work.file(f"ranges-{index}")
         self._scheme = partitions, tasks, _group_columns(steps.graph.stages[index])
+        reducer = steps.graph.stages[index].reducer
+        self._order = reducer.order if isinstance(reducer, GroupPairs) else KeyOrder()
+        self._code = ""
+        if self._order.grouping_fields and steps.execution.is_resumable:
+            from mrcore.runtime.identity import stage_digests
+
+            self._code = stage_digests(steps.graph)[index]
         self._chosen = self._stored() if steps.execution.is_resumed else None
 
     def run(self, step: Step, take: Take | None, *, may_guess: bool) -> Reduced:
@@ -251,11 +260,16 @@ class _Ranges:
         if self._chosen is None:
             files = [run.samples for run in self._runs] + [result.samples for result in maps]
             samples = [sample for some in files for sample in some or ()]
+            if self._order.grouping_fields:
+                from mrcore.engine.python.secondary_sort import group_samples
+                from mrcore.runtime.stages.key_types import key_type_of
+
+                samples = group_samples(samples, self._order, key_type_of(self._runs, maps))
             self._chosen = choose_ranges(samples, *self._scheme)
             if self._steps.execution.is_resumable:
                 from mrcore.storage.filesystem.sealed import write_sealed
 
-                write_sealed(self._path, msgspec.msgpack.encode(_StoredRanges(self._scheme, self._chosen)))
+                write_sealed(self._path, msgspec.msgpack.encode(_StoredRanges(self._scheme, self._chosen, self._code)))
         return self._chosen
 
     def _stored(self) -> tuple[KeyRange, ...] | None:
@@ -264,7 +278,7 @@ class _Ranges:
 
         data = read_sealed(self._path)
         stored = None if data is None else msgspec.msgpack.decode(data, type=_StoredRanges)
-        return stored.ranges if stored is not None and stored.scheme == self._scheme else None
+        return stored.ranges if stored and (stored.scheme, stored.code) == (self._scheme, self._code) else None
 
     def _by_partition(self, pieces: Sequence[TaskResult]) -> list[list[TaskResult]]:
         """Returns the pieces of each partition, after checking that they cover every key exactly once."""

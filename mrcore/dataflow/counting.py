@@ -1,0 +1,39 @@
+"""``mr.capture_counters``: the counters of actions that return no result object, such as ``collect()``."""
+
+from __future__ import annotations
+
+import contextlib
+from collections import Counter
+from contextvars import ContextVar
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+_CAPTURING = ContextVar[tuple[Counter[str], ...]]("capturing", default=())
+
+
+@contextlib.contextmanager
+def capture_counters() -> Iterator[Counter[str]]:
+    """Returns a context manager whose value gets the counters of the jobs that this thread starts in its body.
+
+    >>> with mr.capture_counters() as counters:
+    ...     rows = mr.read_text("logs/").map(parse).collect()
+    >>> counters["bad lines"]
+    3
+
+    The value is a ``collections.Counter``, so a name that no function has counted is 0. It has the counters of
+    :func:`mrcore.context` and mrcore's own, added up over all batch jobs that have succeeded so far. The result of a
+    write, or of :meth:`mrcore.Dataset.run`, has those of its job as ``counters``.
+    """
+    counters: Counter[str] = Counter()
+    token = _CAPTURING.set((*_CAPTURING.get(), counters))
+    try:
+        yield counters
+    finally:
+        _CAPTURING.reset(token)
+
+
+def capturing() -> tuple[Counter[str], ...]:
+    """Returns the totals to which a job adds its counters if it starts now."""
+    return _CAPTURING.get()

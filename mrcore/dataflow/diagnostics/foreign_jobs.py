@@ -1,0 +1,91 @@
+"""Recognizes jobs that were written for another framework, and says how to port or run them.
+
+A file is also recognized by its text, because its framework may be missing, or may not import on this Python.
+"""
+
+from __future__ import annotations
+
+import re
+
+from mrcore.errors import UsageError, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+FRAMEWORKS = ("mrjob", "pydoop", "dumbo", "luigi", "hadoopy")
+
+_PORTS = {
+    "mapper": "map(self, record, ctx)",
+    "combiner": "combine(self, key, values, ctx)",
+    "reducer": "reduce(self, key, values, ctx)",
+}
+_JOB_METHODS = (*_PORTS, "map", "reduce", "steps")
+_NEW_CLASS = (
+    "write a class derived from mr.MapReduce, with encoding = 'utf-8', whose map(self, record, ctx) and "
+    "reduce(self, key, values, ctx) yield (key, value) pairs"
+)
+_IMPORT = rf"(?m)^[ \t]*(?:from|import)[ \t]+({'|'.join(FRAMEWORKS)})\b"
+_READS_STDIN = r"\bsys\.stdin\b|\bfileinput\b|\bfrom[ \t]+sys[ \t]+import\b.*\bstdin\b|(?<![\w.])(?:raw_)?input\("
+
+
+def refuse_foreign_class(job: object) -> None:
+    """Refuses a class, or an object, that looks like a job but is not derived from ``MapReduce``."""
+    kind = job if isinstance(job, type) else type(job)
+    packages = [str(base.__module__).partition(".")[0] for base in kind.__mro__]
+    if "mrcore" in packages:
+        return
+    framework = next((package for package in packages[1:] if package in FRAMEWORKS), "")
+    own_classes = [base for base, package in zip(kind.__mro__, packages, strict=True) if package != framework]
+    methods = [name for name in _JOB_METHODS if any(name in vars(base) for base in own_classes)]
+    if framework:
+        base = kind.__mro__[packages.index(framework, 1)].__name__
+        problem = f"{kind.__name__} is derived from {framework}'s {base}, which mrcore does not run"
+        raise UsageError(f"not a job: {problem}: {_remedy(framework, methods)}")
+    if methods and (kind is job or "mapper" in methods or {"map", "reduce"} <= {*methods}):  # a data frame has map()
+        raise UsageError(f"not a job: {kind.__name__} is not derived from mr.MapReduce: {_remedy('', methods)}")
+
+
+def refuse_foreign_source(text: str, path: str) -> None:
+    """Refuses the text of a file without a job of mrcore's, if it has one of another framework."""
+    functions = re.findall(r"(?m)^[ \t]*def[ \t]+(\w+)", text)
+    if (imported := re.search(_IMPORT, text)) is not None:
+        framework = imported[1]
+        has_class = re.search(r"(?m)^class\b", text) is not None
+        remedy = _remedy(framework, functions) if has_class else _NEW_CLASS
+        raise UsageError(f"not a job: {shown(path)} is written for {framework}, which mrcore does not run: {remedy}")
+    refuse_filter_script(text, path)
+    if re.search(r"(?m)^def[ \t]+mapper\b", text) and "mrcore" not in text:
+        raise UsageError(f"not a job: {shown(path)} has a function mapper(), but no class: {_NEW_CLASS}")
+
+
+def refuse_filter_script(text: str, path: str) -> None:
+    """Refuses the text of a script that reads standard input, as a mapper or reducer of Hadoop Streaming does."""
+    if "mrcore" not in text and re.search(_READS_STDIN, text) and not re.search(_IMPORT, text):
+        raise UsageError(f"not a job: {shown(path)} reads standard input: {streaming_remedy(path, 'python3 ')}")
+
+
+def streaming_remedy(path: str, interpreter: str = "") -> str:
+    """Returns the command that runs a program as a job of Hadoop Streaming."""
+    import os
+    import shlex
+
+    name = os.path.basename(path)
+    command = shlex.quote(f'{interpreter}"{name}"' if " " in name else interpreter + name)
+    role = f"-mapper cat -reducer {command}" if "reduc" in name.lower() else f"-mapper {command}"
+    return shown(f"run it with: mrcore streaming -input PATH -output DIR -file {shlex.quote(path)} {role}")
+
+
+def _remedy(framework: str, methods: Collection[str]) -> str:
+    if framework not in ("", "mrjob", "luigi") or not ("mapper" in methods or (not framework and "map" in methods)):
+        remedy = _NEW_CLASS
+    elif "mapper" in methods:
+        renames = [f"{old}() to {new}" for old, new in _PORTS.items() if old in methods]
+        without = f" in place of {framework}" if framework else ""
+        remedy = f"derive the class from mr.MapReduce{without}, set encoding = 'utf-8', and change {', '.join(renames)}"
+    else:
+        signatures = [new for new in _PORTS.values() if new.partition("(")[0] in methods]
+        remedy = f"derive it from mr.MapReduce, with {' and '.join(signatures)}"
+    if "steps" in methods:
+        remedy += "; give each step a class, and chain them: mr.read_text(paths).map_reduce(A).map_reduce(B)"
+    return remedy

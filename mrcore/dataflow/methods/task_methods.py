@@ -1,0 +1,63 @@
+"""The methods of datasets whose code sees whole tasks: a function of partitions, and a class with ``map``."""
+
+from __future__ import annotations
+
+import inspect
+from typing import Any
+
+import msgspec
+
+from mrcore.dataflow.arguments import function_of, warn
+from mrcore.engine.operators.user_functions import MAP_PARTITIONS
+from mrcore.errors import UsageError
+from mrcore.plan import nodes
+from mrcore.plan.properties import element_type
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.dataflow.mapreduce import MapReduce
+    from mrcore.plan.nodes import Node
+
+
+def with_partition_function(plan: Node, function: Any) -> Node:
+    """Implements :meth:`mrcore.Dataset.map_partitions`."""
+    function = function_of(MAP_PARTITIONS, function)
+    if not plan.is_bounded:
+        raise UsageError(
+            "map_partitions() needs partitions that end, and those of a stream never do: use map() or map_batches(), "
+            "and open the model or connection in a function with @functools.cache"
+        )
+    if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
+        raise UsageError(f"map_partitions() got the async function {function.__name__}: call asyncio.run() in a def")
+    return nodes.Apply(plan, MAP_PARTITIONS, function)
+
+
+def with_job(plan: Node, given: MapReduce | type[MapReduce], reducers: int | None) -> Node:
+    """Implements :meth:`mrcore.Dataset.map_reduce`."""
+    from mrcore.dataflow.mapreduce import check_job_reducers, object_of, steps_of
+
+    job = object_of(given)
+    name = type(job).__name__
+    check_job_reducers(reducers)
+    if not plan.is_bounded:
+        raise UsageError(
+            f"map_reduce() needs all elements, which a stream never has: {name}: remove follow=True, or use flat_map() "
+            "and reduce_by_key()"
+        )
+    if job.resources:
+        warn(f"{name}.resources does not apply to a step: pass executor=mr.Local(resources=...) to the action")
+    return steps_of(job, _decoded(plan, job.encoding), is_map_only=reducers == 0, partitions=reducers or None)
+
+
+def _decoded(records: Node, encoding: str | None) -> Node:
+    """Returns the records of a class: text that is known to be bytes is decoded as the class says."""
+    if encoding is None or element_type(records) != "bytes":
+        return records
+    from mrcore.formats.text.encodings import check_encoding
+
+    check_encoding(encoding)
+    if type(records) is nodes.Scan and not getattr(records.paths, "decoding", ""):
+        return msgspec.structs.replace(records, encoding=encoding)
+    import operator
+
+    return nodes.Apply(records, "map", operator.methodcaller("decode", encoding))

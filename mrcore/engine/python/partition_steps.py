@@ -1,0 +1,54 @@
+"""Runs the steps of a task if functions of ``map_partitions()`` are among them.
+
+Up to the last such function, elements are pulled: each of them gets an iterator over the steps before it. What the last
+one returns is pushed through the remaining steps, as in any other task.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Generator
+from typing import Any
+
+from mrcore.engine.operators.user_functions import MAP_PARTITIONS
+from mrcore.kernels.python.chain import Chain
+from mrcore.kernels.python.pull import Partition, elements_returned
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    from mrcore.engine.context import Context
+    from mrcore.engine.operators import Step
+    from mrcore.kernels.python.chain import Sink
+
+
+def run_partition(elements: Iterable[Any], steps: Sequence[Step], sink: Sink, ctx: Context, cell: memoryview) -> None:
+    """Runs the elements of a task through its steps. The generators of the functions are closed when it ends, anyhow.
+
+    Args:
+        cell: names the record at work; see :class:`mrcore.kernels.python.pull.Partition`.
+    """
+    with contextlib.ExitStack() as stack:
+        start = 0
+        for index, (kind, function) in enumerate(steps):
+            if kind != MAP_PARTITIONS:
+                continue
+            partition = stack.enter_context(contextlib.closing(Partition(elements, steps[start:index], ctx, cell)))
+            elements = elements_returned(function(partition), MAP_PARTITIONS, ctx)
+            if isinstance(elements, Generator):  # a traceback would keep it open, and with it what it has opened
+                stack.callback(elements.close)
+            start = index + 1
+        Chain(steps[start:], sink, ctx).push_all(elements, MAP_PARTITIONS)
+
+
+def teardown_step(teardown: Callable[[Context], Any], ctx: Context) -> Step:
+    """Returns a step that passes its elements on, and then those that the ``teardown`` of a class yields."""
+
+    def with_teardown(elements: Iterator[Any]) -> Iterator[Any]:
+        yield from elements
+        last_elements = teardown(ctx)
+        if last_elements is not None:
+            yield from elements_returned(last_elements, "teardown", ctx)
+
+    return MAP_PARTITIONS, with_teardown

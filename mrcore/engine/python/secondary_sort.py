@@ -1,0 +1,74 @@
+"""The groups of a secondary sort outside of the reducer: in the trial calls of ``verify``, and among sampled keys."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.errors import CorruptionError
+from mrcore.kernels.python.codec import KeyCodec
+from mrcore.kernels.python.key_groups import group_of
+from mrcore.kernels.python.pairs import PREFIX_BYTES
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+    from mrcore.engine.context import Context
+    from mrcore.engine.operators.pairs import KeyOrder
+    from mrcore.engine.spec import KeySample
+
+
+class OfOneKey(NamedTuple):
+    """Calls the ``reduce`` of groups with the values of one whole key, as if the group had no other."""
+
+    reduce: Callable[..., Any]
+    fields: int
+
+    def __call__(self, key: Any, values: Iterable[Any], ctx: Context) -> Any:
+        return self.reduce(group_of(key, self.fields), _ValuesOfKey(key, values), ctx)
+
+
+class _ValuesOfKey:
+    """Has the interface of :class:`mrcore.kernels.python.reduce.GroupValues`."""
+
+    def __init__(self, key: Any, values: Iterable[Any]) -> None:
+        self._key = key
+        self._values = iter(values)
+
+    def __iter__(self) -> Iterator[Any]:
+        return self._values
+
+    def __next__(self) -> Any:
+        return next(self._values)
+
+    def items(self) -> Iterator[tuple[Any, Any]]:
+        return ((self._key, value) for value in self._values)
+
+
+def group_samples(samples: Iterable[KeySample], order: KeyOrder, key_type: str) -> list[KeySample]:
+    """Returns the samples with keys that end with their groups. As a splitter, such a key cuts no group.
+
+    Samples of keys so long that they were truncated are left out.
+    """
+    codec = KeyCodec(key_type, order.descending)
+    groups = []
+    for partition, data, weight in samples:
+        try:
+            key = codec.key_of(data[PREFIX_BYTES:])
+        except CorruptionError:
+            continue
+        group = data[:PREFIX_BYTES] + _first_bytes(key[: order.grouping_fields], order.descending)
+        assert data.startswith(group), key
+        groups.append((partition, group, weight))
+    return groups
+
+
+def _first_bytes(fields: tuple[Any, ...], descending: tuple[bool, ...]) -> bytes:
+    """Returns the bytes with which the keys begin that have these first fields."""
+    if not any(descending):
+        return KeyCodec().bytes_of(fields)
+    # All fields have another form if any descends, so these are encoded before such a one, which is then cut off.
+    flags = [index < len(descending) and descending[index] for index in range(len(fields))]
+    last_size = len(KeyCodec("", (True,)).bytes_of((False,)))
+    return KeyCodec("", (*flags, True)).bytes_of((*fields, False))[:-last_size]
