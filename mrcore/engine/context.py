@@ -18,6 +18,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.spec import TaskSpec
+
 TEXT_MAX = 4096  # characters of a log line or a status
 COUNT_MAX = (1 << 63) - 1
 NAME_MAX, COUNTERS_MAX = 256, 2000  # characters of a counter's name, and counters of a task: as many as a message holds
@@ -154,6 +157,7 @@ class Context:
         input: file and offset of the current record, in a map task.
         traceparent: the W3C trace context of this attempt, for creating child spans; empty if the job is not traced.
         other_key: for JSON rows, the first key that was dropped because it is not a column, and its location.
+        spec, env: of the task, for functions of mrcore's own; None in a trial call or a stream.
     """
 
     def __init__(self, task: int, phase: str, note: Callable[[str, str], None], traceparent: str = "") -> None:
@@ -163,6 +167,16 @@ class Context:
         self._counters: dict[str, Counter] = {}
         self.other_key = ""
         self._partition = self.input
+        self.spec: TaskSpec | None = None
+        self.env: TaskEnv | None = None
+
+    @classmethod
+    def of_task(cls, spec: TaskSpec, env: TaskEnv, phase: str) -> Context:
+        """Returns the context of a task attempt (for the engine)."""
+        ctx = cls(spec.task, phase, env.note, env.traceparent)
+        ctx.spec = spec
+        ctx.env = env
+        return ctx
 
     def counter(self, name: str) -> Counter:
         """Returns the counter with this name, creating it on first use.

@@ -86,7 +86,7 @@ class MapTask:
         self.env = env
         self.plan = read_plan(spec.code, env.file(spec.code.name), env.definitions)
         env.contain(spec.code)
-        self.ctx = Context(spec.task, "map", env.note, env.traceparent)
+        self.ctx = Context.of_task(spec, env, "map")
         self.page = env.page or RecordPage.private()
         self.skipped = 0
         self.pruned = 0

@@ -67,7 +67,7 @@ def write_rows(
     Raises:
         NotRows: the kernels have met a record that only Python can decode. Call it again without ``merging``.
     """
-    ctx = Context(spec.task, "reduce", env.note, env.traceparent)
+    ctx = Context.of_task(spec, env, "reduce")
     with (
         open_input(spec, env, spec.memory, plan.row_shuffle) as records,
         open_part(path or env.output, target, sync=spec.sync, disk=env.disk) as part,
