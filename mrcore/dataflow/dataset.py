@@ -361,6 +361,35 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         return self._transform(with_partition_function, function)
 
+    def pipe_through(
+        self, command: str | Sequence[str], *, env: Mapping[str, str] | None = None, timeout: float | None = 600,
+        check: bool = True,
+    ) -> Dataset[Any]:  # fmt: skip
+        """Runs a program on each partition: it reads the elements as lines, and the lines that it writes are kept.
+
+        >>> mr.read_text("logs/").pipe_through("awk '{print $7}'").count().top(10)
+
+        Elements are bytes, str, numbers, or tuples of these, whose fields are joined by TAB. The result is bytes if the
+        first element, or its first field, is bytes, and otherwise str. Partitions are those of :meth:`map_partitions`;
+        an empty one starts no program. Standard error goes to the log of the task, and its lines
+        ``reporter:counter:GROUP,NAME,AMOUNT`` add to the counter ``GROUP,NAME``.
+
+        An attempt fails if the program is missing, is killed, floods standard error or leaves processes behind.
+
+        Args:
+            command: a list of words, or a str that is split as a shell would. No shell runs it. A word that is the name
+                of a file in ``files=`` of the executor is replaced by the path of its copy.
+            env: further variables. They are stored with the job's code, so pass secrets by ``env=`` of the executor.
+            timeout: for how many seconds the program may neither read nor write; None: for ever.
+            check: an exit status other than 0 fails the attempt.
+
+        Raises:
+            UsageError: the command has an operator of the shell, such as ``|``, or the dataset is a stream.
+        """
+        from mrcore.dataflow.methods.piping import piped
+
+        return self._transform(piped, command, env, timeout, check)
+
     def map_reduce(self, job: MapReduce | type[MapReduce], *, reducers: int | None = None) -> Dataset[Any]:
         """Runs a :class:`mrcore.MapReduce` class as a step: its ``map`` gets each element as the record.
 
@@ -619,7 +648,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if key is None and len(keys) == 1 and callable(keys[0]):
             key, keys = keys[0], ()
         is_for_text = unique or separator is not None or any(flags[letter] for letter in flags if letter != "r")
-        has_own_order = columns_of(self._plan) is None and element_type(self._plan) not in ("bytes", "str")
+        is_lines = element_type(self._plan) in ("bytes", "str") and not isinstance(maker_of(self._plan), nodes.Apply)
+        has_own_order = columns_of(self._plan) is None and not is_lines
         if key is not None or (has_own_order and not keys and not is_for_text):
             from mrcore.dataflow.methods.element_methods import sorted_elements
 

@@ -204,7 +204,8 @@ def _show_function(node: nodes.Apply) -> str:
 
     if isinstance(node.code, ColumnOf):
         return f"field({node.code.name!r})"
-    if isinstance(node.code, RowMaker | MapValues | Record | FileContent):
+    is_command = getattr(node.code, "step", None) == "pipe_through"  # whose module loads subprocess
+    if is_command or isinstance(node.code, RowMaker | MapValues | Record | FileContent):
         return repr(node.code)
     if node.code is checked_key or node.code is checked_value:
         return "keys()" if node.code is checked_key else "values()"
