@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 NUMBERS = frozenset({"int", "float", "number"})  # the text shows which it is; before version 3, each of them held both
+LITERALS = frozenset({"literal", "repr"})  # the second also has calls such as datetime.date(2026, 1, 31)
+CALLS = frozenset({"date", "datetime", "time", "decimal", "repr"})  # types of the first column, from version 7 on
 LINES = frozenset({"str line", "bytes line"})  # types of a single column, whose text has no escapes
 
 _ESCAPED = re.compile(rb"\\(.)", re.DOTALL)
@@ -93,12 +95,20 @@ def _parse(text: bytes, kind: str | None, load: Callable[[bytes], Any]) -> Any:
     plain = _unescape(text)
     if kind == "bytes":
         return plain
+    if kind in CALLS and kind != "repr":
+        from mrcore.formats.typed_calls import parse_plain
+
+        return parse_plain(kind, plain.decode())
     return plain.decode() if kind == "str" else _literal(plain)
 
 
 def _literal(text: bytes) -> Any:
     import ast
 
+    if b"datetime." in text or b"Decimal(" in text:
+        from mrcore.formats.typed_calls import parse_repr
+
+        return parse_repr(text.decode())
     return ast.literal_eval(text.decode())
 
 

@@ -6,6 +6,7 @@ import contextlib
 import datetime
 import re
 from decimal import Context, Decimal, InvalidOperation
+from types import NoneType
 from typing import Any, Protocol
 
 from mrcore.errors import UsageError
@@ -22,6 +23,7 @@ _CLASSES = {
 }  # fmt: skip
 _EXACT = Context(prec=40, traps=[InvalidOperation])  # that of the asking thread may have too few digits
 _TEXT, _FLOAT, _ZERO = re.compile(rb"\x41(?:[^\0]|\0\xff)*\0"), 0x30, 0x18
+_NULL = 0x01
 
 
 class Keys(Protocol):
@@ -65,6 +67,8 @@ class WordKeys:
 class PairKeys:
     """Keys that functions made; see :class:`Keys`. Text is the same key as its bytes, and tuples are taken apart.
 
+    None comes first, as in the keys of rows.
+
     Attributes:
         types: of the values in a key, once :meth:`learn` knows them. Then 1 is the same key as 1.0, as in a dict.
     """
@@ -72,18 +76,31 @@ class PairKeys:
     types: tuple[type, ...] = ()
 
     def learn(self, key: bytes) -> None:
-        """Takes the bytes of a key of the view. All keys of a job have the same types."""
+        """Takes the bytes of a key of the view. All keys of a job have the same types, where they are not None."""
         types, at = list[type](), 0
         while at < len(key):
+            if key[at] == _NULL:
+                types.append(self.types[len(types)] if len(types) < len(self.types) else NoneType)
+                at += 1
+                continue
             text = _TEXT.match(key, at)
             types.append(bytes if text else float if key[at] == _FLOAT else int)
             at = text.end() if text else at + 1 + (8 if key[at] == _FLOAT else abs(key[at] - _ZERO))
-        self.types = tuple(types)
+        self.types = (*types, *self.types[len(types) :])
 
     def whole(self, key: Any) -> bytes:
         return _ended(self._typed(key), key)
 
     bound = whole
+
+    def stored(self, key: Any) -> bytes:
+        """Does :meth:`whole` for a key that is being written. Its bytes would not say how many places a Decimal has."""
+        values = self._values(key)
+        for value in values:
+            if type(value) in (Decimal, datetime.time, datetime.timedelta):
+                raise UsageError(f"a view in a directory cannot have a {type(value).__name__} in its keys: {key!r}: "
+                                 "write str(x) for it")  # fmt: skip
+        return _ended(values, key)
 
     def prefix(self, key: Any) -> bytes:
         values = self._typed(key)
@@ -93,7 +110,7 @@ class PairKeys:
         """Returns the values in a key, with numbers as the view has them: ints and floats do not sort together."""
         values = self._values(key)
         for at, (kind, value) in enumerate(zip(self.types, values, strict=False)):
-            if type(value) is not kind and kind is not bytes and type(value) in (int, float):
+            if type(value) is not kind and kind in (int, float) and type(value) in (int, float):
                 with contextlib.suppress(OverflowError, ValueError):
                     values[at] = kind(value)
                 if type(values[at]) is not kind or values[at] != value:
@@ -103,6 +120,8 @@ class PairKeys:
     def _values(self, key: Any) -> list[Any]:
         if isinstance(key, tuple):
             return [value for one in key for value in self._values(one)]
+        if type(key) is datetime.datetime and key.utcoffset() is not None:
+            return [key.astimezone(datetime.UTC).replace(tzinfo=None)]
         return [key.encode("utf-8", "surrogatepass") if type(key) is str else key]
 
 

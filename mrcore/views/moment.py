@@ -88,7 +88,9 @@ class Moment:
         self._tops: dict[str, Scored] = {}
         if isinstance(version.keys, PairKeys) and not version.keys.types:
             for file in [file for file in self._files if file.records][:1]:
-                version.keys.learn(decode_bytes(file.index.read(0, 1))[0][0])
+                records = decode_bytes(file.index.read(0, 1))
+                version.keys.learn(records[0][0])
+                version.keys.learn(records[-1][0])  # the first key is the likeliest to have None
         cut = None if version.current.cut is None else version.current.cut.epoch
         epoch, watermark = (None, None) if live is None else (live.epoch, _time_of(live.watermark))
         self.as_of = AsOf(version.current.number, cut, epoch, watermark)

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from mrcore.views.moment import Moment
 
 FILES_SHOWN = 100
+_KEYS_SAMPLED = 100
 _TYPES = {int: "int", float: "float", bool: "bool"}
 
 
@@ -216,14 +217,21 @@ def _types_of_key(moment: Moment, given: int) -> list[str]:
     form = moment.version.current.form
     if form.kind != "pairs":
         return [dict(form.columns)[name] for name in form.key] if form.columns else ["binary"]
-    first = next(moment.elements(), None)  # all keys of a job have the same types
-    return ["binary"] * given if first is None else _types_in(first[0])
+    # All keys of a job have the same types, but some may be shorter, or have None.
+    types: list[str] = []
+    for key, _ in itertools.islice(moment.elements(), _KEYS_SAMPLED):
+        types = [known or found for known, found in itertools.zip_longest(types, _types_in(key), fillvalue="")]
+        if all(types) and len(types) >= given:
+            break
+    return [kind or "binary" for kind in types] or ["binary"] * given
 
 
 def _types_in(key: Any) -> list[str]:
     if isinstance(key, tuple):
         return [kind for one in key for kind in _types_in(one)]
-    return [_TYPES.get(type(key)) or (counted(key) or ("binary",))[0]]
+    if isinstance(key, datetime.datetime):  # also with a zone
+        return ["timestamp"]
+    return ["" if key is None else _TYPES.get(type(key)) or (counted(key) or ("binary",))[0]]
 
 
 def _behind_cursor(after: str) -> bytes:

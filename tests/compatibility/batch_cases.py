@@ -1,7 +1,9 @@
 """Batch jobs whose output, history and interrupted work the fixtures hold. Add cases, and change none."""
 
+import datetime
 import json
 import random
+from decimal import Decimal
 
 from tests.compatibility.archives import write_input
 
@@ -202,3 +204,13 @@ def write_newer_inputs(folder):
 def write_inputs(folder):
     for name, content in {**TEXTS, **GAPS, "sales.csv": SALES, "faulty.csv": SALES + "a,b\n", "jobs.py": JOBS}.items():
         write_input(folder / name, content)
+
+
+# ---- since 0.11.0: dates, times and Decimals as keys ------------------------------------------------
+
+NOON = datetime.datetime(2026, 3, 1, 12, tzinfo=datetime.UTC)
+TYPED_KEYS = {
+    "date": [NOON.date(), None], "datetime": [NOON, None], "time": [NOON.time(), None],
+    "decimal": [Decimal("-2.5"), None], "repr": [("a", NOON, None), ("b", None, datetime.timedelta(1)), None],
+}  # fmt: skip
+"""Keys in their order, by the type of their column."""

@@ -312,6 +312,17 @@ def with_teams():
     return rows().join(mr.read_csv("teams.csv"), on="user", how="left")
 
 
+def with_typed_key(line):
+    user, number = user_and_n(line)
+    day = datetime.date(2026, 3, 1 + number % 2)
+    return None if number == 7 else (
+        None if number == 3 else user,
+        day,
+        number > 5,
+        decimal.Decimal(number % 2) / 2,
+    ), number
+
+
 GRAPH_CASES = {
     "process": Case(lambda: out(processed(timed(), name="visits"))),
     "process-ttl": Case(lambda: out(processed(timed(), ttl="8s")) + out(timed().late(), "jsonl", "out-late")),
@@ -331,7 +342,11 @@ GRAPH_CASES = {
     ),
 }
 """Streams that 0.10.0 did not have. Their rows do not depend on where the epochs end."""
-ALL_CASES = CASES | NEWER_CASES | GRAPH_CASES
+KEY_CASES = {
+    "pairs-typed-keys": Case(lambda: out(text().map(with_typed_key).reduce_by_key(mr.Sum()).changes(), "tsv"), 1),
+}
+"""Streams with keys that 0.10.0 refused."""
+ALL_CASES = CASES | NEWER_CASES | GRAPH_CASES | KEY_CASES
 
 
 def cases_of(release):

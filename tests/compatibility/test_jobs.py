@@ -18,6 +18,7 @@ from mrcore.kernels.join.lookup import Lookup
 from mrcore.kernels.values.columns import Columns
 from mrcore.storage.intermediate.column_file import read_batches
 from mrcore.storage.intermediate.table_file import map_table
+from mrcore.storage.outputs.manifest import read_parts
 from tests.compatibility import batch_cases as cases
 from tests.compatibility.archives import cases_in, releases_since, releases_with, seal, unpack, unseal
 
@@ -89,6 +90,15 @@ def test_outputs_of_rows_read_back_whole(release, tmp_path):
     totals = [(shop, 4, sum(row["amount"] for row in SALES if row["shop"] == shop)) for shop in "abc"]
     assert [tuple(row.values()) for row in mr.read_csv(tmp_path / "aggregate").collect(mr.Inline())] == totals
     assert json.loads((tmp_path / "skipped/_skipped.jsonl").read_text())["text"] == "a,b"
+
+
+@pytest.mark.parametrize("release", releases_with("typed_keys"))
+def test_outputs_with_dates_and_decimals_as_keys_read_back_whole(release, tmp_path):
+    unpack(release, "typed_keys", tmp_path)
+    for name, keys in cases.TYPED_KEYS.items():
+        (part,) = read_parts(bytes(tmp_path / name / "_manifest.json"))
+        assert part.types == (name, "int")
+        assert list(read_typed(bytes(tmp_path / name / part.file), part.types)) == [(key, 1) for key in keys]
 
 
 @pytest.mark.parametrize("release", releases_since("0.10.0", "outputs"))

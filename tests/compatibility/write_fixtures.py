@@ -74,6 +74,11 @@ def outputs(folder):
     shutil.rmtree(folder / "state", ignore_errors=True)
 
 
+def typed_keys(folder):
+    for name, keys in batch_cases.TYPED_KEYS.items():
+        mr.from_items(keys).count().write_tsv(folder / name, executor=mr.Inline())
+
+
 def _bench(folder):
     assert command(folder, batch_cases.BENCH.format("bench", "")) == 0
     (folder / "bench/bench.html").unlink()  # nothing reads it
@@ -310,7 +315,7 @@ def main():
     if HAS_NEWER_CASES:
         kinds += [upgraded_streams, script_streams, merged_stream]
     if hasattr(mr, "StreamSource"):
-        kinds.append(stream_in_store)
+        kinds += [stream_in_store, typed_keys]
     os.umask(0o022)
     if "surface" in sys.argv[1:] or not sys.argv[1:]:
         found = surface.describe()

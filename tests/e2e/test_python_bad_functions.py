@@ -90,11 +90,10 @@ YIELDING = {  # what is yielded: words of the error
     "None": "not a (key, value) pair: None",
     "1, 2, 3": "not a (key, value) pair: a tuple of 3: (1, 2, 3)",
     "[1, 2]": "not a (key, value) pair: list: [1, 2]",
-    "[1], 2": "a key of type list: keys are bytes, str, int, float, or tuples of these; write tuple(key)"[:40],
-    "'1', 2": "a key of type str, but earlier keys were of type int: all keys must have one type",
+    "[1], 2": "a key of type list: keys are bytes, str, int, float, bool, None",
+    "'1', 2": "a key of type str, but earlier keys were of type int: convert them to one type",
     "(1,), 2": "a key of type tuple[int], but earlier keys were of type int",
-    "True, 2": "a key of type bool",
-    "None, 2": "a key of type NoneType",
+    "True, 2": "a key of type bool, but earlier keys were of type int: write int(x)",
     "1 << 63, 2": "a key outside of int64: an int of 64 bits; write str(key)",
 }
 

@@ -14,9 +14,9 @@ from typing import Any
 
 from mrcore.engine.python.literals import literal
 from mrcore.errors import UserCodeError
-from mrcore.formats.typed_text import LINES, NUMBERS, PICKLE_MARK, parse_line
+from mrcore.formats.typed_text import CALLS, LINES, LITERALS, NUMBERS, PICKLE_MARK, parse_line
 from mrcore.kernels.python.chain import Chain
-from mrcore.kernels.python.output import Output, mixed_lines
+from mrcore.kernels.python.output import ONLY_NONE, Output, mixed_lines
 from mrcore.storage.filesystem.files import reading
 from mrcore.tuples import NamedTuple
 
@@ -32,6 +32,8 @@ Types = tuple[str | None, ...]
 def merged_types(pieces: Sequence[Types]) -> Types:
     """Returns the column types of one file with all pieces. A column with several types of numbers is a ``number``.
 
+    A partition that has only the key None does not decide, because in the file the other keys come before it.
+
     Raises:
         UserCodeError: one piece has lines of text as they are, and another piece has another type.
     """
@@ -39,9 +41,13 @@ def merged_types(pieces: Sequence[Types]) -> Types:
     merged: list[str | None] = []
     for column in range(columns):
         found = [types[column] for types in pieces if types[column]]
+        if ONLY_NONE in found:
+            found = [each for each in found if each != ONLY_NONE] + ["literal"]
         first = found[0] if found else None
         if columns == 1 and any(each != first and not LINES.isdisjoint((each, first)) for each in found):
             raise UserCodeError(mixed_lines(str(first), str(next(each for each in found if each != first))))
+        if first == "literal" and not CALLS.isdisjoint(found):
+            first = "repr"
         merged.append("number" if first in NUMBERS and len(NUMBERS.intersection(found)) > 1 else first)
     return tuple(merged)
 
@@ -49,7 +55,7 @@ def merged_types(pieces: Sequence[Types]) -> Types:
 def differ(found: Types, wanted: Types) -> bool:
     """Whether a column would be written differently if it had the wanted type."""
     return any(
-        None not in (one, other) and one != other and not NUMBERS.issuperset((one, other))
+        None not in (one, other) and one != other and not ({one, other} <= NUMBERS or {one, other} <= LITERALS)
         for one, other in zip(found, wanted, strict=True)
     )
 

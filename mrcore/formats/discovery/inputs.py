@@ -79,7 +79,7 @@ UNREADABLE = "unreadable"
 
 OUTPUT_MARKER, OUTPUT_MANIFEST, OUTPUT_IDENTITY, OUTPUT_WORK = b"_SUCCESS", b"_manifest.json", b"_identity", b"_work"
 OUTPUT_SKIPPED, OUTPUT_RECEIPT = b"_skipped.jsonl", b"_receipt.json"
-OUTPUT_VERSION = 6  # the version in the manifest of an output folder: docs/reference/formats/output.md
+OUTPUT_VERSION = 7  # the version in the manifest of an output folder: docs/reference/formats/output.md
 OUTPUT_STREAM, OUTPUT_STAGED, OUTPUT_MERGED = b"_stream", b"_staged", b"_merged"  # of a stream, which may still run
 OUTPUT_EXTRAS = (
     OUTPUT_MARKER, OUTPUT_MANIFEST, OUTPUT_IDENTITY, OUTPUT_SKIPPED, OUTPUT_RECEIPT, OUTPUT_WORK, OUTPUT_STREAM,

@@ -6,6 +6,7 @@ from typing_extensions import Buffer
 from mrcore.kernels.python.chain import Sink
 from mrcore.kernels.python.codec import ValueCodec
 
+ONLY_NONE: str
 STR_LINE: str
 BYTES_LINE: str
 LINES: tuple[str, str]

@@ -8,6 +8,12 @@ A line is ``key TAB value`` for a pair, or one column. The first value of a colu
     number       both of them: an int has no point, a float has one, an exponent or letters
     literal      of all other types: a Python literal, escaped in the same way
 
+The first column, which has the keys, may also be of these types. In other columns such values are pickled::
+
+    date, datetime, time    ISO 8601
+    decimal                 as ``str`` shows it
+    repr                    literals, and the ``repr`` of dates, times, timedeltas, Decimals and tuples with them
+
 Some values are written after a mark with which no escaped text begins: those of another type than their column, and
 those that no literal can express. The mark is ``\\:`` before a literal, and ``\\!`` before the base64 of a pickle. If
 the only column is text, of type ``str line`` or ``bytes line``, its lines are the elements as they are. Then nothing
@@ -17,6 +23,7 @@ is escaped or marked, and an element that is not a line of that type is refused.
 that its files can be merged by key.
 """
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
+from libc.math cimport isfinite
 from libc.string cimport memchr
 
 from mrcore.errors import CorruptionError
@@ -25,18 +32,28 @@ from mrcore.kernels.base._c cimport uint8_t
 from mrcore.kernels.base.memory cimport Scratch
 from mrcore.kernels.python.chain cimport Sink
 from mrcore.kernels.python.chain import YieldError
-from mrcore.kernels.python.codec cimport ValueCodec, value_end
+from mrcore.kernels.python.codec cimport ValueCodec, is_none_key, value_end
 from mrcore.kernels.python.groups cimport Values
 from mrcore.kernels.shuffle._c cimport MR_RECORD_OVERHEAD, mr_record_decode_bytes, mr_varint_put
+
+from datetime import date, datetime, time, timedelta, timezone
+from decimal import Decimal
 
 cdef enum:
     WRITE_BYTES = 256 << 10   # text is written in pieces of about this size
     RECORD_BYTES = 32 << 10   # size of a keyed record, about
     BLOCK_BYTES = 48 << 10    # least size of a block of such records, about that of a run file's
+    NESTED_MAX = 20           # levels of tuples in a literal
+
+cdef enum:  # how a value can be written, where that of a tuple is the last one among those of its elements
+    AS_LITERAL, AS_CALL, AS_PICKLE
 
 INT_PLAIN = 1 << 63  # a larger int may be too long for a literal
 
 _SCALARS = {str: "str", bytes: "bytes", int: "int", float: "float"}
+_KEY_SCALARS = {date: "date", datetime: "datetime", time: "time", Decimal: "decimal"}
+_LITERALS = ("literal", "repr")
+ONLY_NONE = "none"  # the type of keyed lines that have only the key None so far, and are written as literals
 _NUMBERS = ("int", "float", "number")
 STR_LINE, BYTES_LINE = "str line", "bytes line"  # the types of a column of text
 LINES = (STR_LINE, BYTES_LINE)
@@ -131,15 +148,42 @@ cdef class Output(Sink):
 
     cdef int put_column(self, object value, int column) except -1:
         kind = _SCALARS.get(type(value), "literal")
+        if column == 0 and (kind == "literal" or self.kinds[0] is ONLY_NONE):
+            if self.keyed and self.kinds[0] is None and value is None and (
+                    is_none_key(self.key.bytes, self.key.used)):
+                self.kinds[0] = ONLY_NONE
+            if self.kinds[0] is ONLY_NONE:
+                if value is None:
+                    return self.put_literal(value, False)
+                self.kinds[0] = "literal"
+            if way_of(value, 0) == AS_CALL:
+                return self.put_call(value)
         if self.kinds[column] is None:
             self.kinds[column] = kind
-        if kind != self.kinds[column]:
+        if kind != self.kinds[column] and not (kind == "literal" and self.kinds[column] == "repr"):
             if kind not in _NUMBERS or self.kinds[column] not in _NUMBERS:
                 return self.put_literal(value, True)
             self.kinds[column] = "number"
         if kind == "literal":
             return self.put_literal(value, False)
         return self.put_plain(value, kind)
+
+    cdef int put_call(self, object value) except -1:
+        """Writes a value of the first column that is or has a date, a time or a Decimal."""
+        kind = _KEY_SCALARS.get(type(value), "repr")
+        if kind in ("datetime", "time") and value.fold:
+            kind = "repr"
+        if self.kinds[0] is None:
+            self.kinds[0] = kind
+        if kind == self.kinds[0] != "repr":
+            text = (str(value) if kind == "decimal" else value.isoformat()).encode()
+            return self.payload.put(<const uint8_t *>PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text))
+        if self.kinds[0] in _LITERALS:
+            self.kinds[0] = "repr"
+        else:
+            self.payload.put(<const uint8_t *>b"\\:", 2)
+        text = repr(value).encode("utf-8", "backslashreplace")
+        return put_escaped(self.payload, <const uint8_t *>PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text))
 
     cdef int put_plain(self, object value, str kind) except -1:
         cdef const char *text
@@ -239,6 +283,23 @@ cdef class Output(Sink):
         if self.keyed:
             self.close_record()
         self.flush()
+
+
+cdef int way_of(object value, int depth) except -1:
+    """Returns AS_CALL if the value's repr is a literal but for calls that make dates, times and Decimals."""
+    cdef type kind = type(value)
+    cdef int way = AS_LITERAL
+    if kind is tuple and depth < NESTED_MAX:
+        for element in <tuple>value:
+            way = max(way, way_of(element, depth + 1))
+        return way
+    if kind is str or kind is bytes or kind is bool or value is None:
+        return AS_LITERAL
+    if kind is int or kind is float:
+        return AS_LITERAL if (-INT_PLAIN <= value < INT_PLAIN if kind is int else isfinite(value)) else AS_PICKLE
+    if kind is datetime or kind is time:
+        return AS_CALL if value.tzinfo is None or type(value.tzinfo) is timezone else AS_PICKLE
+    return AS_CALL if kind is date or kind is timedelta or kind is Decimal else AS_PICKLE
 
 
 cdef int put_record(Scratch out, const uint8_t *key, size_t key_size, const uint8_t *value, size_t size) except -1:

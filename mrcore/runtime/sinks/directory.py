@@ -422,7 +422,7 @@ def files_beside(
         | ({"types": part.types} if part.types else {})
         for name, part in named
     ]
-    version = version_of(ending, [name for name, _ in named])
+    version = version_of(ending, [name for name, _ in named], [kind for _, part in named for kind in part.types])
     parts = [one for one in listed if one["file"] not in REPORTS]
     manifest: dict[str, object] = {"format": FORMAT, "version": version, "job": job, "parts": parts}
     if reports := [one for one in listed if one["file"] in REPORTS]:

@@ -14,12 +14,13 @@ from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
 
 T = TypeVar("T")
 
 FORMAT = "mrcore-output"
-VERSIONS = (1, 2, 3, 4, 5, 6)
+VERSIONS = (1, 2, 3, 4, 5, 6, 7)
+_TYPES_OF_VERSION_7 = frozenset({"date", "datetime", "time", "decimal", "repr"})
 REPORTS = ("_removed.jsonl", "_report.json", "_contaminated.jsonl", "_unchecked.jsonl", "_report.html")
 """Of corpus jobs. Readers of a manifest return them behind the parts, because they are the job's files too."""
 
@@ -47,8 +48,10 @@ def is_relative(name: str) -> bool:
     return "\0" not in name and folders[0] != "_work" and {"", ".", ".."}.isdisjoint(folders)
 
 
-def version_of(ending: str, names: Sequence[str] = ()) -> int:
-    """Returns the version for a manifest whose parts have this ending: the oldest one that can describe them."""
+def version_of(ending: str, names: Sequence[str] = (), types: Iterable[str | None] = ()) -> int:
+    """Returns the oldest version of a manifest that can describe parts with this ending and these types of columns."""
+    if not _TYPES_OF_VERSION_7.isdisjoint(types):
+        return 7
     if not all(map(is_part_name, names)):
         return 6
     return 5 if any(name.endswith((".gz", ".zst", ".bz2", ".xz", ".lz4")) for name in (ending, *names)) else 4

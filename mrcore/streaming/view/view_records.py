@@ -34,11 +34,11 @@ def records_of_pairs(pairs: Iterable[tuple[Any, Any]], form: Form) -> Iterator[t
     """Yields keys and values, given pairs.
 
     Raises:
-        UsageError: the view has counts of words, and these are none.
+        UsageError: the view has counts of words, and these are none; or it cannot have such a key.
     """
-    keys = WordKeys() if form.kind == "counts" else PairKeys()
+    bytes_of = WordKeys().whole if form.kind == "counts" else PairKeys().stored
     for key, value in pairs:
-        yield keys.whole(key), value if form.kind == "counts" else pack([key, value])
+        yield bytes_of(key), value if form.kind == "counts" else pack([key, value])
 
 
 def records_of_rows(

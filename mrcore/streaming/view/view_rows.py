@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from datetime import datetime
 from decimal import Context, Decimal
 from typing import Any, Protocol
@@ -14,7 +15,9 @@ from mrcore.engine.scan.csv_pieces import CsvPieces
 from mrcore.errors import UsageError
 from mrcore.formats.csv.csv_header import encode_row
 from mrcore.formats.row_form import Column
-from mrcore.formats.typed_text import parse_line
+from mrcore.formats.typed_text import PICKLE_MARK, parse_line
+from mrcore.kernels.python.codec import KeyTypeError, decode_key
+from mrcore.kernels.python.codec import encode_key as encode_pair_key
 from mrcore.kernels.values.columns import encode_key
 from mrcore.kernels.values.value import DECIMALS, counted
 from mrcore.storage.outputs.partfile import lines_of_part, pieces_of_part
@@ -125,7 +128,11 @@ class _Pairs(RowText):
     def key_of(self, key: Any) -> bytes:
         if isinstance(key, bytes | str):
             return key.encode() if isinstance(key, str) else key
-        return literal(key, True)
+        text = literal(key, True)
+        if text.startswith(PICKLE_MARK):
+            with contextlib.suppress(KeyTypeError, ValueError):  # what no shuffle takes is looked up as it is
+                return literal(decode_key(*encode_pair_key(key)), True)  # equal times and Decimals become one form
+        return text
 
     def value_of(self, row: bytes) -> Any:
         return parse_line(row, TYPED)[1]

@@ -28,7 +28,7 @@ def job(made, aggregate=None):
 
 
 BAD = {
-    "no pair": (None, None), "a triple": ((1, 2, 3), None), "no key": ((None, 1), None),
+    "no pair": (None, None), "a triple": ((1, 2, 3), None), "no key": ((object, 1), None),
     "another key": ((b"key", 1), None),
     "a list as key": (([1], 1), None), "a surrogate": (("\ud800", 1), None), "None in a sum": (("key", None), mr.Sum()),
     "text in a sum": (("key", "1"), mr.Sum()), "None in a mean": (("key", None), mr.Mean()),

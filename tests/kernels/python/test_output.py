@@ -14,6 +14,7 @@ from mrcore.engine.python.literals import literal
 from mrcore.formats.typed_text import parse_line
 from mrcore.kernels.python.chain import Chain, YieldError
 from mrcore.kernels.python.output import Output, escape, lines_of
+from tests.sharing.random_keys import VALUES
 
 Point = namedtuple("Point", "x y")
 
@@ -111,3 +112,19 @@ def test_no_more_is_taken_than_the_limit() -> None:
 @given(st.binary())
 def test_escaped_text_has_no_tab_and_no_newline(text: bytes) -> None:
     assert not set(escape(text)) & {9, 10}
+
+
+def test_dates_and_decimals_in_the_first_column_are_text_that_comes_back() -> None:
+    values = [value for letter in "dtzhlm" for value in VALUES[letter]]
+    for first in "a", None, *[VALUES[letter][0] for letter in "dthlm"]:
+        pairs = [(key, 0) for key in (first, *values, *[("\t'Decimal(", (value, None), -1.5) for value in values])]
+        text, types = written(pairs)
+        assert rb"\!" not in text
+        assert repr([parse_line(line, types) for line in text.splitlines()]) == repr(pairs)
+    assert written([(1, values[0])])[0].startswith(b"1\t\\!")  # as in earlier releases
+
+
+@each("text", [b"datetime.date.today()", b"Decimal('x')", b"datetime.date(10**99)", b"print(Decimal(1))"])
+def test_a_line_calls_nothing_but_the_classes_of_keys(text: bytes) -> None:
+    with pytest.raises(ValueError, match=r"no value|malformed"):
+        parse_line(text, ("repr",))
