@@ -40,7 +40,7 @@ MR_TARGET_AVX2 static size_t find_avx2(const mr_vector *vector, mr_string text, 
 
 #endif
 
-static size_t find_in_long(const mr_vector *vector, mr_string text, mr_string part)
+size_t mr_find_in_long(const mr_vector *vector, mr_string text, mr_string part)
 {
 #if defined(__x86_64__)
     if (vector != &mr_vector_scalar && part.size <= PART_MAX)
@@ -57,7 +57,7 @@ static size_t find_in_adjacent(const mr_vector *vector, const mr_string *strings
     size_t next = 0;
     for (size_t hits = 0; next < count && hits <= HITS_FREE + next / HITS_SHARE; hits++) {
         const uint8_t *from = strings[next].at;
-        const size_t found = find_in_long(vector, (mr_string){from, (size_t)(end - from)}, part);
+        const size_t found = mr_find_in_long(vector, (mr_string){from, (size_t)(end - from)}, part);
         if (found == SIZE_MAX)
             return count;
         while (strings[next].at + strings[next].size <= from + found)

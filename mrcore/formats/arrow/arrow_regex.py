@@ -59,10 +59,52 @@ def mark_matches(
     return None if found is None else (_buffer(found, 1), _buffer(found, 2))
 
 
+def match_bytes(pattern: str, data: memoryview, offsets: memoryview) -> memoryview | None:
+    """Returns a bit for each of some adjacent texts, which is set if it has a match; None as :func:`search` does.
+
+    The texts may have any bytes, each of which is one character for the pattern.
+
+    Args:
+        offsets: the start of each text in ``data``, and the end of the last, as int64.
+    """
+    found = _apply("match_substring_regex", _binary_array(data, offsets), pattern)
+    return None if found is None else _buffer(found, 1)
+
+
+def mark_bytes(pattern: str, data: memoryview, offsets: memoryview, mark: str) -> tuple[memoryview, memoryview] | None:
+    """Returns the data and the offsets of such texts with a mark on both sides of each match."""
+    found = _apply("replace_substring_regex", _binary_array(data, offsets), pattern, rf"{mark}\0{mark}")
+    if found is None:
+        return None
+    marked_offsets = _buffer(found, 1)
+    assert marked_offsets is not None
+    return _buffer(found, 2) or memoryview(b""), marked_offsets[: offsets.nbytes].cast("q")
+
+
+def load() -> Any:
+    """Returns pyarrow, with its compute functions.
+
+    Raises:
+        UsageError: it is missing.
+    """
+    return import_pyarrow("RE2", with_compute=True)
+
+
+def _binary_array(data: memoryview, offsets: memoryview) -> Any:
+    arrow = load()
+    buffers = [None, arrow.py_buffer(offsets), arrow.py_buffer(data)]
+    return arrow.Array.from_buffers(arrow.large_binary(), offsets.nbytes // 8 - 1, buffers)
+
+
 def _call(function: str, data: bytes, bounds: bytes, *options: str) -> Any:
-    arrow, count = import_pyarrow("RE2", with_compute=True), len(bounds) // 8 - 1
+    arrow, count = load(), len(bounds) // 8 - 1
     valid = b"\x55" * (count // 8 + 1)  # the gaps between the texts are nulls
     texts = arrow.Array.from_buffers(arrow.large_string(), count, [*map(arrow.py_buffer, (valid, bounds, data))])
+    return _apply(function, texts, *options)
+
+
+def _apply(function: str, texts: Any, *options: str) -> Any:
+    arrow = load()
     try:
         return getattr(arrow.compute, function)(texts, *options)
     except arrow.ArrowInvalid:

@@ -1,0 +1,242 @@
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* memrchr */
+#endif
+#include "text/mr_grep.h"
+
+#include <string.h>
+
+#include "expr/mr_find.h"
+
+int mr_grep_find_literal(const void *tables, mr_string text, size_t from, int is_longest, mr_match *match)
+{
+    (void)is_longest;
+    const mr_grep_literal *literal = tables;
+    const mr_string rest = {text.at + from, text.size - from};
+    const size_t offset = mr_find_in_long(literal->vector, rest, literal->bytes);
+    *match = (mr_match){from + offset, from + offset + literal->bytes.size};
+    return offset != SIZE_MAX;
+}
+
+static size_t count_line_feeds(const uint8_t *at, size_t size)
+{
+    size_t total = 0;
+    while (size) { /* compilers vectorize a sum in one byte best; 240 is the largest multiple of 16 that fits */
+        const size_t piece = size < 240 ? size : 240;
+        uint8_t count = 0;
+        for (size_t i = 0; i < piece; i++)
+            count += at[i] == '\n';
+        total += count;
+        at += piece;
+        size -= piece;
+    }
+    return total;
+}
+
+size_t mr_grep_count_lines(mr_string text) { return text.size ? count_line_feeds(text.at, text.size - 1) + 1 : 0; }
+
+static inline mr_string without_last_line_feed(mr_string text)
+{
+    return (mr_string){text.at, text.size - (text.at[text.size - 1] == '\n')};
+}
+
+/* Returns the end of the line with an offset, which may be the end itself. */
+static inline size_t line_end(mr_string text, size_t offset)
+{
+    const uint8_t *end = memchr(text.at + offset, '\n', text.size - offset);
+    return end ? (size_t)(end - text.at) : text.size;
+}
+
+/* Returns the start of that line, given the start of the same or an earlier line. */
+static inline size_t line_start(mr_string text, size_t earliest, size_t offset)
+{
+    const uint8_t *before = memrchr(text.at + earliest, '\n', offset - earliest);
+    return before ? (size_t)(before - text.at) + 1 : earliest;
+}
+
+void mr_grep_find(mr_grep_lines *found, const mr_finder *finder, size_t count_max)
+{
+    const mr_string text = without_last_line_feed(found->text);
+    size_t from = 0, count = 0;
+    while (from <= text.size && count < count_max) {
+        mr_match match = {from, from};
+        if (finder && !finder->find(finder->tables, text, from, 0, &match))
+            break;
+        const size_t end = line_end(text, match.end);
+        found->lines[count++] = (mr_match){match.start == from ? from : line_start(text, from, match.start), end};
+        from = end + 1;
+    }
+    found->count = count;
+    if (count == count_max && from < found->text.size)
+        found->text.size = from;
+}
+
+/* ---- for a regular expression ---- */
+
+static inline int is_word(uint8_t byte)
+{
+    return ((uint8_t)((byte | 0x20) - 'a') < 26) | ((uint8_t)(byte - '0') < 10) | (byte == '_');
+}
+
+static inline uint8_t *copy_wrapped(uint8_t *to, const uint8_t *line, size_t size)
+{
+    for (size_t at = 0; at < size; at++) { /* without a branch, which each word would mispredict */
+        const int is_plain = is_word(line[at]);
+        to[0] = to[2] = '\n';
+        to[!is_plain] = line[at];
+        to += 3 - 2 * is_plain;
+    }
+    return to;
+}
+
+void mr_grep_gather(const mr_grep_lines *found, mr_grep_form form, uint8_t *out, int64_t *offsets)
+{
+    uint8_t *to = out;
+    offsets[0] = 0;
+    for (size_t index = 0; index < found->count; index++) {
+        const uint8_t *line = found->text.at + found->lines[index].start;
+        const size_t size = found->lines[index].end - found->lines[index].start;
+        to = form == MR_GREP_WRAPPED ? copy_wrapped(to, line, size) : (uint8_t *)memcpy(to, line, size) + size;
+        if (form == MR_GREP_TERMINATED)
+            *to++ = '\n';
+        offsets[index + 1] = to - out;
+    }
+}
+
+void mr_grep_keep(mr_grep_lines *found, const uint8_t *bits, size_t group)
+{
+    size_t kept = 0;
+    for (size_t index = 0, bit = 0; index < found->count; bit++) {
+        const size_t is_kept = bits[bit / 8] >> bit % 8 & 1;
+        for (size_t left = group; left && index < found->count; left--) {
+            found->lines[kept] = found->lines[index++];
+            kept += is_kept;
+        }
+    }
+    found->count = kept;
+}
+
+/* ---- records ---- */
+
+typedef struct {
+    mr_string text; /* without the last LF, so the range of some lines may end one byte behind it */
+    const mr_grep_layout *layout;
+    uint8_t *to;
+    uint8_t *header;       /* of the record that is being written */
+    size_t counted;        /* the offset of the line with the number `line` */
+    uint64_t line;
+} writer;
+
+static inline writer writer_of(const mr_grep_lines *found, const mr_grep_layout *layout, uint8_t *out)
+{
+    return (writer){.text = without_last_line_feed(found->text), .layout = layout, .to = out};
+}
+
+static inline void begin_record(writer *records, size_t start)
+{
+    if (records->layout->is_numbered) {
+        records->line += count_line_feeds(records->text.at + records->counted, start - records->counted);
+        records->counted = start;
+    }
+    records->header = records->to;
+    records->to += records->layout->is_bare ? 0 : sizeof(mr_grep_header);
+}
+
+static inline void end_record(writer *records, int is_selected)
+{
+    if (records->layout->is_bare)
+        return;
+    const size_t size = (size_t)(records->to - records->header) - sizeof(mr_grep_header);
+    const mr_grep_header header = {records->line, size, (uint64_t)is_selected};
+    memcpy(records->header, &header, sizeof header);
+}
+
+static inline void put_line(writer *records, const uint8_t *bytes, size_t size)
+{
+    memcpy(records->to, bytes, size);
+    records->to[size] = '\n';
+    records->to += size + 1;
+}
+
+static inline void write_run(writer *records, size_t start, size_t stop, int is_selected)
+{
+    if (start == stop)
+        return;
+    begin_record(records, start);
+    put_line(records, records->text.at + start, stop - start - 1);
+    end_record(records, is_selected);
+}
+
+/* Writes consecutive lines if they are selected, and else those at both ends that may be context. */
+static inline void write_range(writer *records, size_t start, size_t stop, int is_selected)
+{
+    if (is_selected) {
+        write_run(records, start, stop, 1);
+        return;
+    }
+    const mr_string text = {records->text.at, stop - 1}; /* so that the lines fit even if a mapped file changes */
+    size_t head_stop = start, tail_start = stop;
+    for (uint64_t left = records->layout->after; left && head_stop < stop; left--)
+        head_stop = line_end(text, head_stop) + 1;
+    for (uint64_t left = records->layout->before; left && tail_start > head_stop; left--)
+        tail_start = line_start(text, head_stop, tail_start - 1);
+    write_run(records, start, head_stop, 0);
+    write_run(records, tail_start, stop, 0);
+}
+
+size_t mr_grep_write_lines(const mr_grep_lines *found, const mr_grep_layout *layout, uint8_t *out)
+{
+    writer records = writer_of(found, layout, out);
+    size_t done = 0;
+    for (size_t index = 0; index < found->count;) {
+        const size_t start = found->lines[index].start;
+        write_range(&records, done, start, layout->is_inverted);
+        do
+            done = found->lines[index++].end + 1;
+        while (index < found->count && found->lines[index].start == done);
+        write_range(&records, start, done, !layout->is_inverted);
+    }
+    write_range(&records, done, records.text.size + 1, layout->is_inverted);
+    return (size_t)(records.to - out);
+}
+
+size_t mr_grep_write_matches(const mr_grep_lines *found, const mr_grep_layout *layout, const mr_finder *finder,
+                             uint8_t *out)
+{
+    writer records = writer_of(found, layout, out);
+    for (size_t index = 0; index < found->count; index++) {
+        const mr_match span = found->lines[index];
+        const mr_string line = {found->text.at + span.start, span.end - span.start};
+        mr_match match;
+        begin_record(&records, span.start);
+        for (size_t from = 0; from < line.size && finder->find(finder->tables, line, from, 1, &match);) {
+            if (match.end > match.start)
+                put_line(&records, line.at + match.start, match.end - match.start);
+            from = match.end + (match.end == match.start);
+        }
+        end_record(&records, 1);
+    }
+    return (size_t)(records.to - out);
+}
+
+size_t mr_grep_write_marked(const mr_grep_lines *found, const mr_grep_layout *layout, mr_grep_form form,
+                            const uint8_t *marked, const int64_t *offsets, uint8_t *out)
+{
+    writer records = writer_of(found, layout, out);
+    for (size_t index = 0; index < found->count; index++) {
+        const uint8_t *at = marked + offsets[index], *end = marked + offsets[index + 1];
+        int is_inside = 0;
+        begin_record(&records, found->lines[index].start);
+        while (at < end) {
+            uint8_t byte = *at++;
+            if (byte == '\n' && form == MR_GREP_WRAPPED && end - at >= 2) {
+                byte = is_word(*at) ? '\n' : *at;
+                at += 2;
+            }
+            if (is_inside) /* the closing mark becomes the end of the output line */
+                *records.to++ = byte;
+            is_inside ^= byte == '\n';
+        }
+        end_record(&records, 1);
+    }
+    return (size_t)(records.to - out);
+}

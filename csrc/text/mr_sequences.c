@@ -1,0 +1,178 @@
+#include "text/mr_sequences.h"
+
+#include <string.h>
+
+#if defined(__x86_64__)
+#include <immintrin.h>
+#endif
+
+#define GROUPS 8
+#define COMMON_SHARE 0.002 /* if more offsets pass the probes, verifying each costs more than the filters */
+
+void mr_sequences_add(mr_sequences *sequences, const uint8_t *sets, size_t positions)
+{
+    const uint64_t bit = (uint64_t)1 << sequences->count;
+    for (size_t position = 0; position < positions; position++)
+        for (unsigned byte = 0; byte < 256; byte++)
+            if (mr_byte_set_has(sets + position * MR_BYTE_SET, byte))
+                sequences->accepting[position][byte] |= bit;
+    sequences->ending[positions - 1] |= bit;
+    if (!sequences->count++ || positions < sequences->shared_positions)
+        sequences->shared_positions = positions;
+}
+
+/* ---- choosing the probes ---- */
+
+static mr_probe probe_of(const mr_sequences *sequences, size_t position)
+{
+    mr_probe probe = {.position = position};
+    for (unsigned byte = 0; byte < 256; byte++)
+        for (uint64_t left = sequences->accepting[position][byte]; left; left &= left - 1) {
+            /* Neighbours share a group: sorted sequences that are alike admit few other bytes together. */
+            const uint8_t group = (uint8_t)(1u << (size_t)__builtin_ctzll(left) * GROUPS / sequences->count);
+            probe.first[byte & 15] |= group;
+            probe.second[byte >> 4] |= group;
+        }
+    return probe;
+}
+
+static mr_probe filter_of(const mr_sequences *sequences, size_t position)
+{
+    mr_probe filter = {.position = position};
+    for (unsigned byte = 0; byte < 256; byte++)
+        if (sequences->accepting[position][byte])
+            (byte < 128 ? filter.first : filter.second)[byte & 15] |= (uint8_t)(1u << (byte >> 4 & 7));
+    return filter;
+}
+
+void mr_sequences_tune(mr_sequences *sequences, mr_string sample)
+{
+    size_t occurrences[256], order[MR_SEQUENCE_POSITIONS] = {0};
+    double shares[MR_SEQUENCE_POSITIONS] = {0}; /* of the bytes that a position accepts, for the average sequence */
+    for (unsigned byte = 0; byte < 256; byte++)
+        occurrences[byte] = 1; /* so that without a sample the smallest sets come first */
+    for (size_t at = 0; at < sample.size; at++)
+        occurrences[sample.at[at]]++;
+    const size_t positions = sequences->shared_positions;
+    for (size_t position = 0; position < positions; position++) {
+        size_t accepted = 0, place = position;
+        for (unsigned byte = 0; byte < 256; byte++)
+            if (sequences->accepting[position][byte])
+                accepted += occurrences[byte] * (size_t)__builtin_popcountll(sequences->accepting[position][byte]);
+        shares[position] = (double)accepted / (double)((sample.size + 256) * sequences->count);
+        for (; place && shares[order[place - 1]] > shares[position]; place--)
+            order[place] = order[place - 1];
+        order[place] = position;
+    }
+    double passing_share = (double)sequences->count;
+    for (size_t rank = 0; rank < MR_SEQUENCE_PROBES; rank++) {
+        sequences->probes[rank] = probe_of(sequences, order[rank < positions ? rank : 0]);
+        passing_share *= rank < positions ? shares[order[rank]] : 1;
+    }
+    /* The probed positions are filtered again, because two halves cannot express a set such as [^,]. */
+    sequences->filter_count = 0;
+    for (size_t rank = 0; passing_share > COMMON_SHARE && rank < positions && shares[order[rank]] < 1; rank++)
+        sequences->filters[sequences->filter_count++] = filter_of(sequences, order[rank]);
+}
+
+/* ---- searching ---- */
+
+static inline int matches_at(const mr_sequences *sequences, mr_string text, size_t start, int is_longest,
+                             mr_match *match)
+{
+    int is_found = 0;
+    uint64_t alive = sequences->accepting[0][mr_finder_byte(text, start - 1)];
+    for (size_t position = 1; alive; position++) {
+        alive &= sequences->accepting[position][mr_finder_byte(text, start + position - 1)];
+        if (alive & sequences->ending[position]) {
+            *match = (mr_match){start, start + position - 1};
+            is_found = 1;
+            alive = is_longest ? alive & ~sequences->ending[position] : 0;
+        }
+    }
+    return is_found;
+}
+
+#if defined(__x86_64__)
+
+MR_TARGET_AVX2 static inline __m256i table_of(const uint8_t *entries)
+{
+    return _mm256_broadcastsi128_si256(_mm_loadu_si128((const __m128i *)entries));
+}
+
+MR_TARGET_AVX2 static inline __m256i high_halves(__m256i bytes)
+{
+    return _mm256_and_si256(_mm256_srli_epi16(bytes, 4), _mm256_set1_epi8(15));
+}
+
+MR_TARGET_AVX2 static inline uint32_t nonzero_bytes(__m256i bytes)
+{
+    return ~(uint32_t)_mm256_movemask_epi8(_mm256_cmpeq_epi8(bytes, _mm256_setzero_si256()));
+}
+
+/* Returns a bit for each of 32 bytes that is in the set of a filter. A shuffle gives 0 for an index from 128 on. */
+MR_TARGET_AVX2 static inline uint32_t filtered(const mr_probe *filter, const uint8_t *at)
+{
+    const __m256i bytes = _mm256_loadu_si256((const __m256i *)(at + filter->position));
+    const __m256i flipped = _mm256_xor_si256(bytes, _mm256_set1_epi8(-128));
+    const __m256i rows = _mm256_or_si256(_mm256_shuffle_epi8(table_of(filter->first), bytes),
+                                         _mm256_shuffle_epi8(table_of(filter->second), flipped));
+    const __m256i bits = _mm256_shuffle_epi8(_mm256_set1_epi64x((long long)0x8040201008040201), high_halves(bytes));
+    return nonzero_bytes(_mm256_and_si256(rows, bits));
+}
+
+MR_TARGET_AVX2 int mr_sequences_probe_avx2(const mr_sequences *sequences, mr_string text, size_t *from, int is_longest,
+                                           mr_match *match)
+{
+    __m256i by_low[MR_SEQUENCE_PROBES], by_high[MR_SEQUENCE_PROBES];
+    size_t positions[MR_SEQUENCE_PROBES];
+    for (size_t i = 0; i < MR_SEQUENCE_PROBES; i++) {
+        by_low[i] = table_of(sequences->probes[i].first);
+        by_high[i] = table_of(sequences->probes[i].second);
+        positions[i] = sequences->probes[i].position;
+    }
+    const size_t reach = sequences->shared_positions + 30; /* from an offset to the end of its last vector */
+    size_t base = *from;
+    for (; base + reach <= text.size; base += 32) {
+        const uint8_t *before = text.at + base - 1;
+        __m256i groups = _mm256_set1_epi8(-1);
+        for (size_t i = 0; i < MR_SEQUENCE_PROBES; i++) {
+            const __m256i bytes = _mm256_loadu_si256((const __m256i *)(before + positions[i]));
+            const __m256i low_halves = _mm256_and_si256(bytes, _mm256_set1_epi8(15));
+            groups = _mm256_and_si256(groups, _mm256_and_si256(_mm256_shuffle_epi8(by_low[i], low_halves),
+                                                               _mm256_shuffle_epi8(by_high[i], high_halves(bytes))));
+        }
+        uint32_t candidates = nonzero_bytes(groups);
+        if (!candidates)
+            continue;
+        for (size_t i = 0; i < sequences->filter_count; i++) {
+            candidates &= filtered(&sequences->filters[i], before);
+            if (i % 8 == 7 && !candidates) /* a test after each filter would be mispredicted */
+                break;
+        }
+        for (; candidates; candidates &= candidates - 1)
+            if (matches_at(sequences, text, base + _tzcnt_u32(candidates), is_longest, match))
+                return 1;
+    }
+    *from = base;
+    return 0;
+}
+
+#endif
+
+int mr_sequences_find(const void *tables, mr_string text, size_t from, int is_longest, mr_match *match)
+{
+    const mr_sequences *sequences = tables;
+    if (!from && matches_at(sequences, text, from++, is_longest, match)) /* no byte before it can be loaded */
+        return 1;
+    if (sequences->probe && sequences->probe(sequences, text, &from, is_longest, match))
+        return 1;
+    const size_t rarest = sequences->probes[0].position, second = sequences->probes[1].position;
+    for (; from <= text.size; from++) {
+        const uint64_t alive = sequences->accepting[rarest][mr_finder_byte(text, from + rarest - 1)] &
+                               sequences->accepting[second][mr_finder_byte(text, from + second - 1)];
+        if (alive && matches_at(sequences, text, from, is_longest, match))
+            return 1;
+    }
+    return 0;
+}

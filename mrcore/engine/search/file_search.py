@@ -1,0 +1,190 @@
+"""Searches sources in parallel, and yields what it finds in input order.
+
+A task is a part of a large file, a stream, or several small files.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+
+from mrcore.config import MIB
+from mrcore.engine.search.blocks import OVERRUN_BYTES, BlockReader, Part, parts_of
+from mrcore.engine.search.budget import Allowance, plan_memory
+from mrcore.engine.search.line_searcher import UNLIMITED, LineSearcher, copies_of
+from mrcore.engine.search.ordered_tasks import OrderedTasks
+from mrcore.errors import InputError, MrcoreError, UsageError, shown
+from mrcore.kernels.base.fault import TruncatedError
+from mrcore.kernels.text.line_search import next_line
+from mrcore.storage.inputs.remote_files import find_object
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Generator, Iterable, Iterator
+
+    from mrcore.engine.search.line_searcher import Selection
+    from mrcore.engine.search.ordered_tasks import Turn
+    from mrcore.engine.search.patterns import Matcher
+    from mrcore.engine.search.sources import Source
+
+TASK_FILES_MAX = 64
+TASK_BYTES = MIB  # from which no further file joins a task
+_LIST_COPIES = 4  # of a block: its buffer, and for each line of it an entry, an offset and headers in several copies
+_PIECE_OBJECT_BYTES = 256
+
+
+class Piece(NamedTuple):
+    """What was found in some consecutive lines of a source.
+
+    Attributes:
+        lines: how many they are, if lines are numbered.
+        records: see ``csrc/text/mr_grep.h``.
+        is_last: no more of the source follows.
+        error: why not, if it could not be searched to its end.
+    """
+
+    source: Source
+    lines: int
+    selected: int
+    records: bytes
+    is_last: bool = False
+    error: MrcoreError | None = None
+
+    @property
+    def memory_bytes(self) -> int:
+        """What it takes, about."""
+        return len(self.records) + _PIECE_OBJECT_BYTES
+
+
+class FileSearch:
+    """One search.
+
+    Args:
+        threads: at most; fewer if the budget requires it.
+
+    Raises:
+        BudgetError: it is too small even for one.
+    """
+
+    def __init__(self, matcher: Matcher, selection: Selection, *, threads: int, budget: int) -> None:
+        self._matcher = matcher
+        self._selection = selection
+        self._copies = copies_of(matcher, selection)
+        self._plan = plan_memory(
+            budget, threads, copies=self._copies + _LIST_COPIES, table_bytes=matcher.memory_bytes,
+            has_regex=matcher.regex is not None,
+        )  # fmt: skip
+        self._of_thread: dict[int, tuple[BlockReader, LineSearcher]] = {}
+
+    def pieces(self, sources: Iterable[Source]) -> Generator[list[Piece]]:
+        """Yields the pieces of all sources, each time all that are ready. Closing it stops the search.
+
+        Once a source is marked as done, its further pieces may be incomplete or missing.
+        """
+        return OrderedTasks[Piece](self._plan.threads, self._plan.waiting_bytes).results(self._tasks(sources))
+
+    def _tasks(self, sources: Iterable[Source]) -> Iterator[_Task]:
+        parts: list[Part] = []
+        size = 0
+        for source in sources:
+            for part in parts_of(source):
+                is_large = source.size is None or source.size >= TASK_BYTES
+                if parts and is_large:
+                    yield _Task(self, parts)
+                    parts = []
+                size = (size if parts else 0) + (source.size or 0)
+                parts.append(part)
+                if is_large or size >= TASK_BYTES or len(parts) == TASK_FILES_MAX:
+                    yield _Task(self, parts)
+                    parts = []
+        if parts:
+            yield _Task(self, parts)
+
+    def search_parts(self, parts: list[Part], turn: Turn) -> Generator[Piece]:
+        """Yields the pieces of a task."""
+        with self._fetching(parts):
+            for part in parts:
+                turn.check()
+                if part.source.error is not None:
+                    yield Piece(part.source, 0, 0, b"", True, part.source.error)
+                elif not part.source.is_done:
+                    yield from self._search_part(part, turn)
+
+    def _search_part(self, part: Part, turn: Turn) -> Iterator[Piece]:
+        source = part.source
+        block_bytes = self._plan.block_bytes
+        reader, searcher = self._tools()
+        allowance = Allowance(self._plan, turn.wait, source.name)
+        # Context behind the last selected line may be needed, and only the report knows which line that is.
+        count_left = UNLIMITED if self._selection.after else self._selection.count_max
+        lines = 0  # since the last piece, and the same for `selected`
+        selected = 0
+        has_long_line = False
+        error = None
+        try:
+            with contextlib.closing(reader.blocks(part, allowance)) as blocks:
+                for data, start, end in blocks:
+                    while start < end and count_left > 0 and not source.is_done:
+                        turn.check()
+                        stop = end if end - start <= block_bytes else next_line(data, start + block_bytes - 1, end)
+                        if stop - start > block_bytes + OVERRUN_BYTES:
+                            has_long_line = True
+                            allowance.add_line(stop - start - block_bytes, self._copies + (part.stop is None))
+                        searched = searcher.search(data, start, stop, count_left)
+                        start = searched.stop
+                        count_left -= searched.selected
+                        if searched.records:
+                            if lines:
+                                yield Piece(source, lines, 0, b"")
+                            yield Piece(source, searched.lines, searched.selected, searched.records)
+                            lines = 0
+                        else:
+                            lines += searched.lines
+                            selected += searched.selected
+                    if count_left <= 0 or source.is_done:
+                        break
+        except TruncatedError:
+            error = InputError(f"truncated while it was read: {shown(source.name)}: search it again")
+        except UsageError:  # of the pattern, and not of this file
+            raise
+        except MrcoreError as caught:
+            error = caught
+        if has_long_line:
+            searcher.release_memory()
+        yield Piece(source, lines, selected, b"", part.is_last or error is not None, error)
+
+    def _tools(self) -> tuple[BlockReader, LineSearcher]:
+        thread = threading.get_ident()
+        if thread not in self._of_thread:
+            block_bytes = self._plan.block_bytes
+            self._of_thread[thread] = (
+                BlockReader(block_bytes),
+                LineSearcher(self._matcher, self._selection, block_bytes),
+            )
+        return self._of_thread[thread]
+
+    def _fetching(self, parts: list[Part]) -> contextlib.AbstractContextManager[None]:
+        """Fetches the parts that are in objects ahead of a body that reads them in order."""
+        ranges = [
+            [(stored, part.start - 1, stored.size if part.stop is None else part.stop + OVERRUN_BYTES)]
+            for part in parts
+            if (stored := find_object(part.source.path)) is not None and not part.source.is_done
+        ]
+        if not ranges:
+            return contextlib.nullcontext()
+        from mrcore.storage.stores.read_ahead import expecting
+
+        return expecting(ranges, self._plan.read_ahead_bytes)
+
+
+class _Task(NamedTuple):
+    search: FileSearch
+    parts: list[Part]
+
+    @property
+    def may_block(self) -> bool:
+        return self.parts[0].source.size is None
+
+    def run(self, turn: Turn) -> Generator[Piece]:
+        return self.search.search_parts(self.parts, turn)

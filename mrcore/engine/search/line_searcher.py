@@ -1,0 +1,137 @@
+"""Searches blocks of text for one thread, with the finder that is fastest on a sample of that text."""
+
+from __future__ import annotations
+
+import time
+
+from mrcore.config import MIB
+from mrcore.kernels.text.line_search import LineSearch, copy_of
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Literal
+
+    from typing_extensions import Buffer
+
+    from mrcore.engine.search.patterns import Matcher
+    from mrcore.kernels.text.finders import Finder
+
+UNLIMITED = 1 << 60
+BYTES_FOR_LINE = 64  # of a block, for each line that may be listed at a time
+
+SAMPLE_BYTES = 64 << 10
+HISTOGRAM_BYTES = 8 << 10
+TUNING_INTERVAL_MIN, TUNING_INTERVAL_MAX = 256 << 10, 128 * MIB  # bytes of text; it doubles from one to the other
+RE2_BYTE_NS, RE2_LINE_NS = 2, 80  # about, on one core of an AMD EPYC
+RARE_SHARE = 1 / 32  # of the lines; then most groups of 16 have no match
+
+
+class Selection(NamedTuple):
+    """Which lines are selected, and what is kept of them.
+
+    Attributes:
+        keeps: ``nothing`` but their number, the ``lines``, or the ``matches`` in them.
+        is_numbered: the numbers of the lines are needed.
+        is_bare: the lines are printed as they are, so the records need no headers.
+        before, after: lines of context.
+        count_max: of each file; no further ones are needed.
+    """
+
+    is_inverted: bool = False
+    keeps: Literal["nothing", "lines", "matches"] = "lines"
+    is_numbered: bool = False
+    is_bare: bool = False
+    before: int = 0
+    after: int = 0
+    count_max: int = UNLIMITED
+
+
+class Searched(NamedTuple):
+    """The result for a text up to the offset ``stop``. Its ``lines`` are counted only if they are needed."""
+
+    stop: int
+    lines: int
+    selected: int
+    records: bytes
+
+
+def copies_of(matcher: Matcher, selection: Selection) -> int:
+    """Returns the most bytes of memory that a search takes for each byte of a line, besides the line itself."""
+    # Records exist in the kernel, as a result, and as a result that the report holds; then twice as output.
+    for_records = {"nothing": 0, "lines": 5, "matches": 6}[selection.keeps]
+    return for_records + (matcher.regex.copies if matcher.regex else 0)
+
+
+class LineSearcher:
+    """The state of one thread."""
+
+    def __init__(self, matcher: Matcher, selection: Selection, block_bytes: int) -> None:
+        self._regex = matcher.regex
+        self._selection = selection
+        self._lines_max = max(1, block_bytes // BYTES_FOR_LINE)
+        self._finders: list[Finder | None] = [make() for make in matcher.finders]
+        if matcher.regex:
+            self._finders.append(None)  # RE2 gets all lines
+        self._finder = self._finders[0]
+        self._searched_bytes = 0
+        self._tuned_until = TUNING_INTERVAL_MIN
+        self._are_matches_rare = False
+        self._search = self._new_search()
+
+    def release_memory(self) -> None:
+        """Frees the buffers, after a long line has made them grow."""
+        self._search = self._new_search()
+
+    def search(self, data: Buffer, start: int, stop: int, count_max: int) -> Searched:
+        """Searches the first lines of ``data[start:stop]``, or all of them. It may stop after so many selected ones."""
+        selection = self._selection
+        search = self._search
+        if self._searched_bytes + stop - start >= self._tuned_until:
+            self._tune(copy_of(data, start, min(stop, start + SAMPLE_BYTES)))
+            searched_bytes = self._searched_bytes + stop - start
+            self._tuned_until = searched_bytes + min(searched_bytes, TUNING_INTERVAL_MAX)
+        is_final = self._regex is None and not selection.is_inverted  # each listed line is selected
+        stop = search.find(self._finder, data, start, stop, count_max if is_final else UNLIMITED)
+        self._searched_bytes += stop - start
+        if self._regex is not None and (candidates := search.count):
+            self._regex.keep_matching(search, data, are_rare=self._are_matches_rare)
+            self._are_matches_rare = search.count < candidates * RARE_SHARE
+        lines = search.count_lines(data) if selection.is_numbered or selection.is_inverted else 0
+        selected = lines - search.count if selection.is_inverted else search.count
+        if selection.keeps == "nothing" or not (selected or selection.before or selection.after):
+            records = b""
+        elif selection.keeps == "lines":
+            records = search.write_lines(data)
+        elif self._regex is not None:
+            records = self._regex.write_matches(search, data)
+        else:
+            assert self._finder is not None
+            records = search.write_matches(self._finder, data)
+        return Searched(stop, lines, selected, records)
+
+    def _new_search(self) -> LineSearch:
+        selection = self._selection
+        return LineSearch(
+            self._lines_max, is_inverted=selection.is_inverted, is_numbered=selection.is_numbered,
+            is_bare=selection.is_bare, before=selection.before, after=selection.after,
+        )  # fmt: skip
+
+    def _tune(self, sample: bytes) -> None:
+        """Chooses the finder. All give the same output, so it does no harm that timing decides."""
+        for finder in self._finders:
+            if finder is not None:
+                finder.tune(sample[:HISTOGRAM_BYTES])
+        if len(self._finders) > 1:
+            line_bytes = len(sample) / (sample.count(b"\n") + 1)
+            line_ns = RE2_LINE_NS + RE2_BYTE_NS * line_bytes if self._regex else 0
+            self._finder = min(self._finders, key=lambda finder: self._cost_ns(finder, sample, line_ns))
+
+    def _cost_ns(self, finder: Finder | None, sample: bytes, line_ns: float) -> float:
+        """Returns the time for each byte of the sample, if each line that is found takes ``line_ns`` more."""
+        times_ns = []
+        for _ in range(2):  # the first time, the tables are not in the cache
+            began_ns = time.perf_counter_ns()
+            stop = self._search.find(finder, sample, 0, len(sample), UNLIMITED)
+            times_ns.append(time.perf_counter_ns() - began_ns)
+        return (min(times_ns) + self._search.count * line_ns) / stop

@@ -1,0 +1,156 @@
+"""Decides how patterns are matched: by a literal search alone, or by RE2 in the lines that one lets through."""
+
+from __future__ import annotations
+
+import functools
+
+from mrcore.engine.search import tree
+from mrcore.engine.search.posix import literal_of, parse, show_pattern
+from mrcore.engine.search.sequences import ByteSets, Expander, Spelling, trimmed
+from mrcore.engine.search.tree import ALL, EMPTY, LINE_FEED, NOT_WORD, Choice, Concat
+from mrcore.errors import BudgetError
+from mrcore.kernels.text.finders import (
+    POSITIONS_MAX,
+    SEQUENCES_MAX,
+    TRIE_BYTES_MAX,
+    Finder,
+    LiteralFinder,
+    SequenceFinder,
+    TrieFinder,
+    trie_bytes,
+)
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from typing import Literal
+
+    from mrcore.engine.search.line_regex import LineRegex
+
+PREFILTERS_MAX = 4  # that are tried on the text
+_TRIE_FROM = 9  # literals, from which a trie can be faster than the eight groups of a SequenceFinder
+
+
+class Query(NamedTuple):
+    """What to look for.
+
+    Attributes:
+        patterns: each without LF. A line matches if one of them does.
+        extent: what a match must be: any ``part`` of a line, whole ``words``, or the whole ``line``.
+        wants_matches: the matches are needed, and not only the lines.
+    """
+
+    patterns: Sequence[bytes]
+    syntax: Literal["basic", "extended", "fixed"] = "basic"
+    ignores_case: bool = False
+    extent: Literal["part", "words", "line"] = "part"
+    wants_matches: bool = False
+
+
+class Matcher(NamedTuple):
+    """A compiled query, which threads share.
+
+    Attributes:
+        finders: each returns a finder for the calling thread. Any one of them will do; the text decides which is best.
+        regex: must confirm the lines that they find. If it is None, they find exactly the matches.
+        memory_bytes: of the tables that all threads share.
+    """
+
+    finders: list[Callable[[], Finder]]
+    regex: LineRegex | None
+    memory_bytes: int
+
+
+def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], None]) -> Matcher:
+    """Returns the matcher of a query. ``warn`` hears of valid syntax that is probably a mistake.
+
+    Raises:
+        UsageError: a pattern is invalid or not supported, or needs a library that is missing.
+        BudgetError: the tables for the patterns are too large.
+    """
+    finders = _Finders(query.ignores_case, memory_bytes_max)
+    is_extended = query.syntax == "extended"
+    patterns = list(dict.fromkeys(query.patterns))
+    literals = [one if query.syntax == "fixed" else literal_of(one, is_extended=is_extended) for one in patterns]
+    if None not in literals:
+        around = {"part": ALL, "words": NOT_WORD, "line": LINE_FEED}[query.extent]
+        finders.add_literals([literal for literal in literals if literal is not None], around, around)
+        return Matcher(finders.makers, None, finders.memory_bytes)
+
+    before, behind = {
+        "part": (EMPTY, EMPTY),
+        "words": (tree.NO_WORD_BEFORE, tree.NO_WORD_BEHIND),
+        "line": (tree.LINE_START, tree.LINE_END),
+    }[query.extent]
+    trees = [parse(one, is_extended=is_extended, ignores_case=query.ignores_case, warn=warn) for one in patterns]
+    if query.extent != "part":
+        trees = [Concat((before, pattern, behind)) for pattern in trees]
+    elif not query.wants_matches:
+        trees = [trimmed(pattern) for pattern in trees]
+    whole = trees[0] if len(trees) == 1 else Choice(tuple(trees))
+    # These limits admit any list of literals, but no product of several lists.
+    bars = sum([pattern.count(b"|") + 1 for pattern in patterns])
+    expander = Expander(max(SEQUENCES_MAX, bars), max(POSITIONS_MAX, max(map(len, patterns)) + 2))
+    if (sequences := expander.exact(whole)) is not None and finders.add_exact(sequences):
+        return Matcher(finders.makers, None, finders.memory_bytes)
+
+    from mrcore.engine.search.line_regex import LineRegex
+
+    shown = show_pattern(patterns[literals.index(None)]) + (" and others" if len(patterns) > 1 else "")
+    regex = LineRegex(trees, wants_matches=query.wants_matches, shown=shown)
+    for required in Expander(SEQUENCES_MAX, POSITIONS_MAX).required(whole)[:PREFILTERS_MAX]:
+        finders.add_prefilter(required)
+    return Matcher(finders.makers, regex, finders.memory_bytes)
+
+
+class _Finders:
+    """Collects the finders that can search for some sequences."""
+
+    def __init__(self, ignores_case: bool, memory_bytes_max: int) -> None:
+        self._ignores_case = ignores_case
+        self._memory_bytes_max = memory_bytes_max
+        self._spelling = Spelling(ignores_case=ignores_case)
+        self.makers: list[Callable[[], Finder]] = []
+        self.memory_bytes = 0
+
+    def add_literals(self, literals: list[bytes], before: int, behind: int) -> None:
+        """Adds finders for literals between bytes of two sets."""
+        are_few = 0 < len(literals) <= SEQUENCES_MAX and max(map(len, literals)) + 2 <= POSITIONS_MAX
+        is_single = len(literals) == 1 and literals != [b""] and before == behind == ALL and not self._ignores_case
+        if is_single:
+            self.makers.append(functools.partial(LiteralFinder, literals[0]))
+        if are_few:
+            self._add_sequences([(before, *self._spelling.sets_of(literal), behind) for literal in literals])
+        if len(literals) >= _TRIE_FROM or not (are_few or is_single):
+            self._add_trie(b"\n".join([*literals, b""]), before, behind)
+
+    def add_exact(self, sequences: list[ByteSets]) -> bool:
+        """Adds finders with the matches of some sequences. Returns whether there are any."""
+        literals = list(map(self._spelling.longest_literal, sequences))
+        before, *_, behind = sequences[0] if sequences else (ALL, ALL)
+        pairs = zip(sequences, literals, strict=True)
+        if all((sets[0], sets[-1], len(sets)) == (before, behind, len(literal) + 2) for sets, literal in pairs):
+            self.add_literals(literals, before, behind)
+            return True
+        if fits := len(sequences) <= SEQUENCES_MAX and max(map(len, sequences)) <= POSITIONS_MAX:
+            self._add_sequences(sequences)
+        return fits
+
+    def add_prefilter(self, sequences: list[ByteSets]) -> None:
+        """Adds finders that find at least the lines with one of some sequences."""
+        if not self.add_exact(sequences) and all(literals := list(map(self._spelling.longest_literal, sequences))):
+            self.add_literals(literals, ALL, ALL)
+
+    def _add_sequences(self, sequences: list[ByteSets]) -> None:
+        self.makers.append(functools.partial(SequenceFinder, sorted(sequences)))
+
+    def _add_trie(self, literals: bytes, before: int, behind: int) -> None:
+        self.memory_bytes += trie_bytes(literals)
+        if len(literals) > TRIE_BYTES_MAX or self.memory_bytes > self._memory_bytes_max:
+            from mrcore.config import show_size
+
+            what = f"not enough memory: the tables for the patterns take {show_size(self.memory_bytes)}"
+            raise BudgetError(f"{what}: raise --memory to twice that, or search for fewer patterns at a time")
+        trie = TrieFinder(literals, before, behind, self._ignores_case)
+        self.makers.append(lambda: trie)

@@ -1,0 +1,109 @@
+"""The syntax tree of a pattern that matches bytes within a line.
+
+A leaf is a set of bytes: an int whose bit b stands for the byte b. No leaf has LF. In the conditions of an anchor, LF
+stands for both ends of the line.
+"""
+
+from __future__ import annotations
+
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+
+def byte_range(first: int, last: int) -> int:
+    """Returns the set of the bytes from ``first`` to ``last``, including both."""
+    return (2 << last) - (1 << first)
+
+
+ALL = byte_range(0, 255)
+LINE_FEED = 1 << 10
+UPPER = byte_range(ord("A"), ord("Z"))
+LOWER = byte_range(ord("a"), ord("z"))
+DIGITS = byte_range(ord("0"), ord("9"))
+WORD = UPPER | LOWER | DIGITS | 1 << ord("_")
+NOT_WORD = ALL & ~WORD
+
+
+class Anchor(NamedTuple):
+    """A position. ``contexts`` has the pairs of sets from which the bytes before and behind it may be."""
+
+    contexts: tuple[tuple[int, int], ...]
+
+
+class Concat(NamedTuple):
+    """Items that match one after the other."""
+
+    items: tuple[Node, ...]
+
+
+class Choice(NamedTuple):
+    """Alternatives. Without any, it never matches."""
+
+    branches: tuple[Node, ...]
+
+
+class Repeat(NamedTuple):
+    """A repetition. ``most`` is None if it has no limit."""
+
+    body: Node
+    least: int
+    most: int | None
+
+
+Node = int | Anchor | Concat | Choice | Repeat
+
+EMPTY = Concat(())
+LINE_START = Anchor(((LINE_FEED, ALL),))
+LINE_END = Anchor(((ALL, LINE_FEED),))
+WORD_START = Anchor(((NOT_WORD, WORD),))
+WORD_END = Anchor(((WORD, NOT_WORD),))
+BOUNDARY = Anchor(((NOT_WORD, WORD), (WORD, NOT_WORD)))
+NO_BOUNDARY = Anchor(((WORD, WORD), (NOT_WORD, NOT_WORD)))
+NO_WORD_BEFORE = Anchor(((NOT_WORD, ALL),))  # only -w makes these two, at the ends of the whole pattern
+NO_WORD_BEHIND = Anchor(((ALL, NOT_WORD),))
+
+
+def in_any_case(members: int) -> int:
+    """Returns a set with the other case of each of its ASCII letters."""
+    return members | (members & UPPER) << 32 | (members & LOWER) >> 32
+
+
+def children(node: Node) -> tuple[Node, ...]:
+    """Returns the nodes directly below one."""
+    if isinstance(node, Concat):
+        return node.items
+    if isinstance(node, Choice):
+        return node.branches
+    return (node.body,) if isinstance(node, Repeat) else ()
+
+
+def walk(node: Node) -> Iterator[Node]:
+    """Yields a node and all below it."""
+    waiting = [node]
+    while waiting:
+        yield (node := waiting.pop())
+        if not isinstance(node, int):
+            waiting += children(node)
+
+
+def shortest(node: Node) -> int:
+    """Returns how many bytes a match has at least."""
+    if isinstance(node, Concat):
+        return sum(map(shortest, node.items))
+    if isinstance(node, Choice):
+        return min(map(shortest, node.branches), default=1)
+    if isinstance(node, Repeat):
+        return node.least * shortest(node.body)
+    return int(isinstance(node, int))
+
+
+def unrolled_size(node: Node) -> int:
+    """Returns the number of nodes if counted repetitions are written out, as an automaton needs them."""
+    if isinstance(node, int):
+        return 1
+    if isinstance(node, Repeat):
+        return 1 + max(1, node.most or node.least) * unrolled_size(node.body)
+    return 1 + sum(map(unrolled_size, children(node)))

@@ -1,0 +1,19 @@
+from collections.abc import Sequence
+
+SEQUENCES_MAX: int
+POSITIONS_MAX: int
+TRIE_BYTES_MAX: int
+
+class Finder:
+    def tune(self, sample: bytes) -> None: ...
+
+class LiteralFinder(Finder):
+    def __init__(self, text: bytes) -> None: ...
+
+class SequenceFinder(Finder):
+    def __init__(self, sequences: Sequence[Sequence[int]]) -> None: ...
+
+class TrieFinder(Finder):
+    def __init__(self, literals: bytes, before: int, after: int, ignores_case: bool) -> None: ...
+
+def trie_bytes(literals: bytes) -> int: ...

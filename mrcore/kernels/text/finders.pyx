@@ -1,0 +1,129 @@
+"""The literal searches of ``mrcore grep`` (``csrc/text/mr_finder.h``).
+
+A set of bytes is an int whose bit b stands for the byte b. :class:`mrcore.kernels.text.line_search.LineSearch` applies
+a finder to text.
+"""
+from libc.stdint cimport uint8_t, uint32_t
+from libc.string cimport memcpy
+
+from mrcore.kernels.base.cpu cimport dispatch
+from mrcore.kernels.base.memory cimport Pages
+from mrcore.kernels.text cimport _grep as _c
+
+SEQUENCES_MAX = _c.MR_SEQUENCES_MAX
+POSITIONS_MAX = _c.MR_SEQUENCE_POSITIONS
+TRIE_BYTES_MAX = (1 << 31) - 1
+
+# The bitmap of a trie has 64 bits or more for each literal, so that it lets few offsets through, and stays in the cache.
+_START_BITS_MIN, _START_BITS_MAX = 16, 24
+
+
+cdef class Finder:
+    """The base class. Threads may share a finder, as long as none tunes it."""
+
+    def tune(self, bytes sample not None):
+        """Adapts the speed to text like a sample. The matches stay the same."""
+
+
+cdef class LiteralFinder(Finder):
+    """Finds one literal.
+
+    Raises:
+        ValueError: it is empty, or has an LF.
+    """
+    cdef _c.mr_grep_literal literal
+    cdef bytes text
+
+    def __cinit__(self, bytes text not None):
+        if not text or b"\n" in text:
+            raise ValueError(f"not a part of a line: {text[:40]!r}")
+        self.text = text
+        self.literal.vector = dispatch().vector
+        self.literal.bytes.at = text
+        self.literal.bytes.size = len(text)
+        self.finder.find = _c.mr_grep_find_literal
+        self.finder.tables = &self.literal
+
+
+cdef class SequenceFinder(Finder):
+    """Finds any of a few sequences of byte sets (``csrc/text/mr_sequences.h``).
+
+    Args:
+        sequences: each has the set of the byte before a match, one for each of its bytes, and that of the byte behind.
+
+    Raises:
+        ValueError: there are none or too many, one is too long, or one matches an LF.
+    """
+    cdef Pages pages
+
+    def __cinit__(self, sequences):
+        if not 0 < len(sequences) <= SEQUENCES_MAX:
+            raise ValueError(f"{len(sequences)} sequences")
+        self.pages = Pages(sizeof(_c.mr_sequences))
+        cdef _c.mr_sequences *tables = <_c.mr_sequences *>self.pages.address
+        for sequence in sequences:
+            if not 2 <= len(sequence) <= POSITIONS_MAX or any([members >> 10 & 1 for members in sequence[1:-1]]):
+                raise ValueError(f"a sequence of {len(sequence)} sets, or with an LF")
+            sets = b"".join([_bitmap(members) for members in sequence])
+            _c.mr_sequences_add(tables, sets, len(sequence))
+        tables.probe = _c.mr_dispatch_probe(dispatch())
+        self.finder.find = _c.mr_sequences_find
+        self.finder.tables = tables
+        self.tune(b"")
+
+    def tune(self, bytes sample not None):
+        """Chooses the positions to look at first: those whose bytes are rarest in the sample."""
+        cdef _c.mr_string text
+        text.at = sample
+        text.size = len(sample)
+        _c.mr_sequences_tune(<_c.mr_sequences *>self.pages.address, text)
+
+
+cdef class TrieFinder(Finder):
+    """Finds any of many literals (``csrc/text/mr_trie.h``). It takes up to :func:`trie_bytes` of memory.
+
+    Args:
+        literals: each ends with LF.
+        before, after: the bytes that may be next to a match.
+
+    Raises:
+        ValueError: the last LF is missing, or there are more than :data:`TRIE_BYTES_MAX` bytes.
+    """
+    cdef _c.mr_trie trie
+    cdef Pages nodes, slots, starts
+
+    def __cinit__(self, bytes literals not None, before, after, bint ignores_case):
+        if literals[-1:] not in (b"", b"\n") or len(literals) > TRIE_BYTES_MAX:
+            raise ValueError(f"{len(literals)} bytes of literals, which end with {literals[-1:]!r}")
+        count = literals.count(b"\n")
+        self.trie.slot_bits, self.trie.start_bits = _table_bits(len(literals), count)
+        self.nodes = Pages((len(literals) + 1) * sizeof(_c.mr_trie_node))
+        self.slots = Pages(sizeof(uint32_t) << self.trie.slot_bits)
+        self.starts = Pages(<size_t>1 << self.trie.start_bits >> 3)
+        cdef Pages cursors = Pages((count + 1) * sizeof(_c.mr_trie_cursor))
+        self.trie.nodes = <_c.mr_trie_node *>self.nodes.address
+        self.trie.slots = <uint32_t *>self.slots.address
+        self.trie.starts = <uint8_t *>self.starts.address
+        self.trie.ignores_case = ignores_case
+        before, after = _bitmap(before), _bitmap(after)
+        memcpy(self.trie.before, <const uint8_t *>before, _c.MR_BYTE_SET)
+        memcpy(self.trie.after, <const uint8_t *>after, _c.MR_BYTE_SET)
+        _c.mr_trie_build(&self.trie, literals, count, <_c.mr_trie_cursor *>cursors.address)
+        self.finder.find = _c.mr_trie_find
+        self.finder.tables = &self.trie
+
+
+def trie_bytes(bytes literals not None):
+    """Returns the most memory that a :class:`TrieFinder` of these literals takes."""
+    count = literals.count(b"\n")
+    slot_bits, start_bits = _table_bits(len(literals), count)
+    arrays = (len(literals) + 1) * sizeof(_c.mr_trie_node) + count * sizeof(_c.mr_trie_cursor)
+    return arrays + (4 << slot_bits) + (1 << start_bits >> 3)
+
+
+def _table_bits(size, count):
+    return (size + size // 2 + 1).bit_length(), min(max(_START_BITS_MIN, (64 * count).bit_length()), _START_BITS_MAX)
+
+
+def _bitmap(members):
+    return members.to_bytes(_c.MR_BYTE_SET, "little")
