@@ -36,7 +36,7 @@ class KnownColumns(RowMaker):
         made = {name: row[name] for name in self.names}
         if ctx is not None and not ctx.other_key:
             key = next(name for name in row if name not in made)
-            ctx.leave_out_key(f"{key!r}" if ctx.input.file is None else f"{key!r} in {ctx.input}")
+            ctx.leave_out_key(f"{key!r}" if ctx.input.path is None else f"{key!r} in {ctx.input}")
         return (made,)
 
 

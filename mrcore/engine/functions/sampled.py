@@ -37,10 +37,10 @@ class ByPlace:
 
     def __call__(self, element: Any, ctx: Context) -> Iterable[Any]:
         place = ctx.input
-        offset = place.offset
+        offset = place.position
         if place is not self._input:
             self._input = place
-            self._salt = self.sample.salt(b"" if place.file is None else os.fsencode(place.file))
+            self._salt = self.sample.salt(b"" if place.path is None else os.fsencode(place.path))
             self._offset = -1
         self._number = self._number + 1 if offset == self._offset else 0
         self._offset = offset

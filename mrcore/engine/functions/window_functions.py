@@ -57,7 +57,7 @@ class ClockOfRows:
         if self._input is not ctx.input:
             self._input = ctx.input
             disorder, future = [None if one < 0 else one for one in (self.step.disorder, self.step.future)]
-            horizon, later = self.step.horizons_of(ctx.input.file)
+            horizon, later = self.step.horizons_of(ctx.input.path)
             times, self._has_time = self._clock.state[:3], False
             self._clock = PartitionClock(disorder, future, TIME_MIN, horizon, later)
             if self._partition is ctx.partition():
