@@ -13,7 +13,7 @@ import os
 import sys
 from operator import itemgetter
 from types import BuiltinFunctionType, FunctionType
-from typing import Any, Generic, Literal, NoReturn, TypeVar, overload
+from typing import Any, Generic, Literal, NoReturn, TypeVar, cast, overload
 
 import msgspec
 
@@ -455,11 +455,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Raises:
             UsageError: ``fraction`` is out of range, or ``seed`` is not an integer.
         """
-        if isinstance(fraction, bool) and type(seed) is float:  # the arguments of an RDD
+        given: Any = fraction
+        if type(given) is bool and type(seed) is not int:  # the arguments of an RDD
             raise UsageError(f"sample() takes the fraction first, and never an element twice: write sample({seed})")
         if type(seed) is not int:
             raise UsageError(f"the seed of sample() must be an integer, got {seed!r}")
-        given: Any = fraction
         if n is None and type(given) is int and given > 1:
             fraction, n = None, given
         if fraction is None and n is not None:
@@ -793,8 +793,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             approx: only estimate the number of distinct elements, which :meth:`size` returns. The HyperLogLog sketch
                 has a standard error of 0.81 % and takes 16 KiB per task.
         """
-        if columns and not isinstance(columns[0], str) and within is None:
-            call = "key_by(f).reduce_by_key(mr.First()).values()" if callable(columns[0]) else "distinct()"
+        if within is None and not all(isinstance(column, str) for column in columns):
+            call = "key_by(f).reduce_by_key(mr.First()).values()" if any(map(callable, columns)) else "distinct()"
             raise UsageError(f"distinct() takes neither a key function nor a number of partitions: write {call}")
         if columns or within is not None:
             return self._deduplicate(columns, within)
@@ -1236,7 +1236,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 raise UsageError("sort_by() takes one function: let it return a tuple, or pass descending= by name")
             return self.sort(*columns, descending=descending)
         rows = self._rows()
-        return rows._transform(fit_order, order_of("sort_by", rows.plan, columns, descending), nodes.Order)
+        names = cast("tuple[str, ...]", columns)
+        return rows._transform(fit_order, order_of("sort_by", rows.plan, names, descending), nodes.Order)
 
     @waits_for_others
     def join(
@@ -1294,7 +1295,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         if isinstance(on, FunctionType | BuiltinFunctionType | itemgetter):
             raise UsageError("join() takes columns or pairs: for key functions, write key_by(f).join(other.key_by(g))")
-        if type(on) is int:
+        if not isinstance(on, str) and hasattr(type(on), "__index__"):
             raise UsageError(f"join() takes no number of partitions, got {on}: write join(other)")
         if how not in (hows := (*joins.HOWS, "full", "cross")):
             raise UsageError(f"unknown join type {how!r}: use one of {', '.join(hows)}")
@@ -1790,7 +1791,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         results = self._transform(reduced, "reduce", aggregate)._collect(None, executor, run=run)
         if isinstance(results, Sink):
             return results
-        if not results and default is ... and aggregate is function:
+        if not results and default is ... and hasattr(function, "fold"):
             return aggregate.finish(aggregate.zero())
         return only_value("reduce", results, default)
 

@@ -63,6 +63,7 @@ def _rdd_remedy(name: str, elements: str | None) -> str | None:
 
 def _after(step: str, remedy: str) -> str:
     """Returns a remedy with a step before its calls."""
+    remedy = remedy.replace("(other", f"(other.{step}")
     if "dataset." in remedy:
         return remedy.replace("dataset.", f"dataset.{step}.")
     return remedy.replace("write ", f"write {step}.")

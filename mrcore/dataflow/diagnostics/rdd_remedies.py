@@ -54,7 +54,6 @@ OF_ELEMENTS = {
     "variance": "write var(ddof=0)",
     "sampleStdev": "write std(ddof=1)",
     "sampleVariance": "write var(ddof=1)",
-    "stats": "write map(float).named(value=float).describe()",
     "cartesian product": "write join(other, how='cross')",
     "subtract": f"write {_MARKED}.join(other.{_MARKED}, how='anti').keys()",
     "intersection": f"write {_MARKED}.join(other.{_MARKED}, how='semi').keys().distinct()",
@@ -81,7 +80,7 @@ OF_ELEMENTS = {
 }
 """For datasets whose elements may be anything."""
 
-FOR_NUMBERS = ("histogram", "stats", "sumApprox", "meanApprox", "stdev", "variance", "sampleStdev", "sampleVariance")
+FOR_NUMBERS = ("histogram", "sumApprox", "meanApprox", "stdev", "variance", "sampleStdev", "sampleVariance")
 """Text and pairs have to become numbers before these."""
 
 OF_PAIRS = {
@@ -111,6 +110,7 @@ OF_PAIRS = {
 
 OF_TEXT = {
     "cartesian product": "write map(lambda x: x).join(other, how='cross')",  # otherwise it gives rows
+    "flatten": "the elements are text; for their words, write words()",
     "saveAsTextFile to_textfiles": "write write_text(path)",
     "toDF to_dataframe": "write named('line'); extract() parses the lines instead",
 }
@@ -146,7 +146,6 @@ OF_ROWS = {
     "variance": "write field('column').map(float).var(ddof=0)",
     "sampleStdev": "write select(mr.col('column').std())",
     "sampleVariance": "write select(mr.col('column').var())",
-    "stats": "write describe()",
     "subtract": "write join(other, on='column', how='anti')",
     "intersection": "write join(other, on='column', how='semi')",
     "zip": "write with_row_index().join(other.with_row_index(), on='index')",

@@ -136,6 +136,7 @@ _MODULE = {
     "asc desc": "write dataset.sort('column', descending=True)",
     "format concat_ws": "write mr.concat_str('a', 'b', separator='-'), or add strings with +",
     "struct concat_list element": f"mrcore has no such expression: {_BY_FUNCTION}",
+    "input_file_name": "in a function of map(), it is mr.context().input.file",
     "udf": _BY_FUNCTION,
     "selectors nth": "select columns by name or by pattern, as in mr.col('^price_.*$'), or by type: mr.col(mr.Int64)",
     "Duration": "a difference of timestamps is a float of seconds: write mr.Float64, or mr.duration() for a constant",

@@ -11,6 +11,7 @@ from mrcore.dataflow.sink import place_at
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
 from mrcore.plan.options import parse_split
+from mrcore.plan.properties import maker_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -216,6 +217,9 @@ class CorpusMethods:
         from mrcore.corpus.planning import ended
         from mrcore.corpus.steps import stats_step
 
+        items = maker_of(self._plan)
+        if isinstance(items, nodes.Items) and items.items and isinstance(items.items[0], int | float):
+            raise UsageError("stats() measures texts: for numbers, write map(float).named(value=float).describe()")
         end = ended(_bounded(self._plan, "stats"), stats_step(field, by, tokens, special_as_text))
         rows, kind = self._execute(end, executor, run=True).elements, cast("type[Dataset[Any]]", type(self))
         return kind(nodes.Items(tuple(rows)))

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import functools
+import operator
 from typing import Any
 
 from mrcore.dataflow.arguments import function_of
 from mrcore.engine.aggregates import Max, Mean, Min, Sum, check_aggregate
+from mrcore.engine.functions.elements import listed
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
 from mrcore.plan.properties import element_type, has_groups, schema_of
@@ -142,9 +144,13 @@ def _extreme(
 ) -> Any:  # fmt: skip
     from mrcore.engine.functions.folds import Fold
 
-    if key is not None:
-        return _run(dataset, method, Fold(method, function_of(method, key)), default, executor)
-    return _run(dataset, method, Min() if method == "min" else Max(), default, executor)
+    if key is None:
+        return _run(dataset, method, Min() if method == "min" else Max(), default, executor)
+    if has_groups(dataset.plan):
+        dataset = dataset.map(listed)
+    keyed = dataset.key_by(function_of(method, key))  # a step of its own, so that skip_bad covers its failures
+    fold = Fold(method, operator.itemgetter(0))
+    return only_value(method, keyed._transform(reduced, method, fold).values().collect(executor), default)
 
 
 def _spread(method: str, dataset: Dataset[Any], ddof: int | None = None, *, executor: Executor | None = None) -> Any:

@@ -30,6 +30,8 @@ class Fold(Several):
         rest = iter(elements)
         return [self.result(itertools.chain([first], rest)) for first in itertools.islice(rest, 1)]
 
+    __call__ = fold  # as the function of map_partitions()
+
     def result(self, elements: Iterable[Any], /) -> Any:
         """Returns the result of at least one element."""
         if self.method == "reduce":

@@ -7,9 +7,10 @@ the user's functions twice. The reduce tasks still work in parallel: each takes 
 from __future__ import annotations
 
 from mrcore.engine.functions.elements import INDEX
+from mrcore.engine.functions.folds import Fold
 from mrcore.engine.operators.builtins import Builtin
 from mrcore.engine.operators.sort_keys import SortKey
-from mrcore.engine.operators.user_functions import wrap
+from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunction, UserObject, wrap
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, Operate
 from mrcore.plan.ordering import in_logical_order
@@ -47,6 +48,9 @@ def _reduced(node: nodes.Reduce) -> Node:
     elements = _storable(node.input)
     if not getattr(aggregate, "commutative", False):
         elements = in_logical_order(elements)
+    if isinstance(aggregate, Fold):
+        # A combiner alone would encode each element, and fold whenever the buffer is full, so by the task's memory.
+        elements = Operate(elements, PythonFunction(MAP_PARTITIONS, UserObject(aggregate), called_by=aggregate.method))
     keyed = Operate(elements, Builtin("key_by", "nothing"))
     group = nodes.Group(keyed, aggregate, partitions=1, early=not keeps_all(aggregate))
     return Operate(group, Builtin("map", "value_of"))

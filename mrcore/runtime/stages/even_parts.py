@@ -31,7 +31,8 @@ def leave_even_parts(steps: StageSteps, index: int, results: Sequence[TaskResult
     parts = []
     for number in range(count):
         size = total * (number + 1) // count - total * number // count
-        with steps.open_part(f"even-{index}-{number}", PartWrite("elements")) as part:
+        name = f"lines-{index}-{number}"  # a resumed job accepts only the names of work_files.py
+        with steps.open_part(name, PartWrite("elements")) as part:
             output = PythonOutput(part, 0)
             Chain((), output.sink).push_all(itertools.islice(elements, size), "flat_map")
             output.finish()
