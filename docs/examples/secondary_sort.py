@@ -9,23 +9,19 @@ has all visits by visitor and time, each with the seconds since the visitor's pr
     ('ann', 1060)   (60, '/about')
     ('bob', 990)    (0, '/home')
 
-The key consists of visitor and second, so the engine sorts by both. ``partition`` looks at the visitor alone, so one
-reduce task gets all visits of a visitor, one after the other, and the job holds no group in memory.
+The key consists of visitor and second, so the engine sorts by both. ``grouping_fields`` makes the visitor alone the
+group, so one call of ``reduce`` gets all visits of a visitor, one after the other, and the job holds no group in
+memory.
 """
-
-import zlib
 
 import mrcore as mr
 
 
 class Pauses(mr.MapReduce):
-    """Remembers the previous visit in ``self``, which lives as long as its task."""
+    """Add ``descending_fields = [1]`` to get the latest visit first."""
 
     encoding = "utf-8"
-
-    def setup(self, ctx):
-        """Begins a task without a previous visit. Each task has its own copy of the job."""
-        self.visitor = self.second = None
+    grouping_fields = 1
 
     def map(self, record, ctx):
         """All keys of a job have one type, here a tuple of str and int."""
@@ -34,15 +30,9 @@ class Pauses(mr.MapReduce):
             visitor, second, page = fields
             yield (visitor, int(second)), page
 
-    def partition(self, key, reducers):
-        """Returns a checksum, because Python's own ``hash`` of a str differs from process to process."""
-        visitor, _ = key
-        return zlib.crc32(visitor.encode())
-
-    def reduce(self, key, values, ctx):
-        """Yields the pause before each visit. Keys come in order, and visits of the same second in input order."""
-        visitor, second = key
-        for page in values:
-            pause = second - self.second if visitor == self.visitor else 0
-            self.visitor, self.second = visitor, second
-            yield key, (pause, page)
+    def reduce(self, visitor, visits, ctx):
+        """Yields the pause before each visit. Visits come by time, and those of the same second in input order."""
+        previous = None
+        for (_, second), page in visits.items():
+            yield (visitor, second), (0 if previous is None else second - previous, page)
+            previous = second

@@ -41,8 +41,8 @@ _OTHER_KEY = Kind(
 
 _NO_FILE = Kind(
     "files_unknown",
-    "ctx.input.file is None behind a shuffle, limit(), cache(), checkpoint(), a corpus step or a dataset that is used "
-    "twice",
+    "ctx.input has no file and no offset behind a shuffle, limit(), cache(), checkpoint(), a corpus step or a dataset "
+    "that is used twice",
     "read it in a function before that step, and keep it in the element",
 )  # fmt: skip
 
@@ -115,7 +115,8 @@ class RecordInput:
         """Offset of the record's first byte in the file; approximate for tokens of a pattern or of Unicode words.
 
         In Parquet and Arrow it is the row's number, and for ``from_items()`` the index. A batch has that of its first
-        record. In ``map_partitions()``, file and offset are those of the record that was read last.
+        record. In ``map_partitions()``, file and offset are those of the record that was read last. It is 0 if
+        there is neither a file nor an index.
         """
         return self._at()
 
@@ -135,7 +136,7 @@ class RecordInput:
 
 
 class _LeftInput(RecordInput):
-    """The location of an element that an earlier stage has left. A function that asks for its file may expect one."""
+    """The location of an element that an earlier stage has left. A function that asks for it expects a file."""
 
     __slots__ = ()
 
@@ -146,6 +147,11 @@ class _LeftInput(RecordInput):
     @property
     def file(self) -> None:  # type: ignore[override]
         report(_NO_FILE, 0)
+
+    @property
+    def offset(self) -> int:
+        report(_NO_FILE, 0)
+        return 0  # that in the intermediate file would depend on the workers
 
 
 class Context:

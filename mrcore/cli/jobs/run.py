@@ -6,6 +6,7 @@ import argparse
 import atexit
 import contextlib
 import os
+import re
 import sys
 
 from mrcore.cli.arguments.input_options import input_paths
@@ -13,7 +14,8 @@ from mrcore.cli.arguments.options import add_common, add_verb, check_streams, op
 from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands
 from mrcore.cli.printing.output import check_open
-from mrcore.errors import InputError, UsageError, did_you_mean, shown
+from mrcore.errors import InputError, UsageError, UserCodeError, did_you_mean, shown
+from mrcore.notes import note
 from mrcore.tuples import NamedTuple
 from mrcore.urls import is_url
 
@@ -27,6 +29,8 @@ if TYPE_CHECKING:
     from mrcore.dataflow.sink import Sink
     from mrcore.plan.nodes import Node
     from mrcore.plan.options import TaskResources
+    from mrcore.plan.physical.stages import StageGraph
+    from mrcore.runtime.sinks.base import Sink as Place
 
     R = TypeVar("R")
 
@@ -37,7 +41,8 @@ mrcore run jobs.py:Grep corpus/ -- 'err(or)?'
 _NOTES = """\
 NAME is a subclass of mrcore.MapReduce, or a function that takes the input paths and returns a dataset. It is optional
 if the file has one such class. Arguments after -- are passed as strings to the class, or to the function after the
-paths. The job can import modules from its own directory.
+paths. The job can import modules from its own directory. With --reducers 0, only the map of a class runs, and its
+output keeps the input order. Scripts that read standard input run with 'mrcore streaming'.
 
 In place of a dataset, the function may return write_kafka(..., run=False) or write_postgres(..., run=False).
 """
@@ -57,6 +62,7 @@ def add_parser(verbs: Commands) -> None:
     code.add_argument("--file", action="append", metavar="FILE", help="send a file along, for mrcore.data_file(NAME)")
     code.add_argument("--verify", action="store_true", help="check on the data that combiners are associative")
     code.add_argument("--combiner", choices=("on", "off"), default="on", help="off: shuffle all values uncombined")
+    code.add_argument("--like-input", action="store_true", help="write documents and reports as the corpus commands do")
     add_common(parser)
     add_server_output(parser)
 
@@ -80,12 +86,39 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     with prints_are_notes() as stdout, naming_arguments():
         with variables_set({} if attachments is None else attachments.variables()):
             job = load_job(arguments)
-        sink, graph = sink_and_graph(job.plan, arguments, stdout, job.name, job.end)
+        if arguments.like_input:
+            sink, graph = _corpus_sink_and_graph(job, arguments, stdout)
+        else:
+            sink, graph = sink_and_graph(job.plan, arguments, stdout, job.name, job.end)
         options = options_of(arguments)._replace(task=job.resources, attachments=attachments)
         result = None if arguments.dry_run else perform(graph, options, arguments, sink, may_log=True)
     with naming_arguments():
         report(graph, options, arguments, result)
     return 0
+
+
+def _corpus_sink_and_graph(
+    job: LoadedJob, arguments: argparse.Namespace, stdout: int
+) -> tuple[Place | None, StageGraph]:
+    """Returns where the documents of a chain of corpus steps go, and the stages that copy them as they are."""
+    from mrcore.cli.jobs.graph_run import refuse_terminal, sink_of
+    from mrcore.corpus.planning import ended
+    from mrcore.corpus.sources import write_step
+    from mrcore.formats.row_form import Columnar
+    from mrcore.plan.nodes import Curate, walk
+    from mrcore.plan.physical.lower import graph_of
+
+    nodes = walk(job.plan)
+    if not any(isinstance(node, Curate) for node in nodes):
+        raise UsageError(f"--like-input needs a corpus step such as dedup(), but {job.name} has none: remove it")
+    if arguments.to or arguments.verify or names_server(arguments.output):
+        other = "--to" if arguments.to else "--verify" if arguments.verify else "a server as output"
+        raise UsageError(f"--like-input cannot be combined with {other}: remove one of them")
+    sink = sink_of(arguments, stdout)
+    if sink is not None and any(isinstance(getattr(node, "form", None), Columnar) for node in nodes):
+        refuse_terminal(sink, "columnar data")
+    write = write_step(arguments.target, arguments.output_compression, None, reducers=arguments.reducers)
+    return sink, graph_of(ended(job.plan, write), job.name, options_of(arguments).memory)
 
 
 def _start_workers(arguments: argparse.Namespace) -> None:
@@ -164,7 +197,7 @@ def load_job(arguments: argparse.Namespace) -> LoadedJob:
         InputError, UsageError, UserCodeError: as of :func:`make_job`.
     """
     from mrcore.dataflow.mapreduce import MapReduce
-    from mrcore.plan.nodes import Verify
+    from mrcore.plan.nodes import Curate, Verify
     from mrcore.plan.properties import element_type
     from mrcore.plan.rewrite.raw_texts import all_files, raw
 
@@ -172,16 +205,22 @@ def load_job(arguments: argparse.Namespace) -> LoadedJob:
         return isinstance(value, type) and issubclass(value, MapReduce)
 
     paths = input_paths(arguments, is_table=False)
-    job = make_job(arguments, is_default, lambda made, name: _job_of(made, name, paths))
+    is_map_only = getattr(arguments, "reducers", None) == 0
+    job = make_job(arguments, is_default, lambda made, name: _job_of(made, name, paths, is_map_only), wants_class=True)
+    if is_map_only:
+        arguments.reducers = None  # there is a part file for each split
     if not job.plan.is_bounded:
         raise UsageError(f"{job.name} reads with follow=True: remove that, or use 'mrcore stream run'")
     if job.end is not None:
         _check_own_sink(job.name, arguments)
         return job
-    if (kind := element_type(job.plan)) in ("bytes", "str") and not names_server(getattr(arguments, "output", None)):
-        raise UsageError(
-            f"{job.name} produces {kind}, but 'mrcore run' writes pairs: return a dataset of pairs (key, value)"
-        )
+    takes_any = getattr(arguments, "like_input", False) or names_server(getattr(arguments, "output", None))
+    is_corpus = isinstance(job.plan, Curate) and not takes_any
+    if (kind := element_type(job.plan)) in ("bytes", "str") and not takes_any:
+        remedy = "add --like-input" if is_corpus else "return a dataset of pairs (key, value)"
+        raise UsageError(f"{job.name} produces {kind}, but 'mrcore run' writes pairs: {remedy}")
+    if is_corpus and not getattr(arguments, "to", None):
+        note("the documents are written as rows: add --like-input to copy them unchanged, with reports")
     plan = raw(job.plan) if arguments.compression == "none" else job.plan
     plan = all_files(plan) if getattr(arguments, "all_files", False) else plan
     if arguments.combiner == "off":  # then there is nothing to verify
@@ -195,38 +234,42 @@ def _check_own_sink(name: str, arguments: argparse.Namespace) -> None:
     flags = {
         "-o": getattr(arguments, "output", None), "--to": getattr(arguments, "to", None), "--verify": arguments.verify,
         "--combiner": arguments.combiner == "off", "--compression": arguments.compression == "none",
-        "--all-files": getattr(arguments, "all_files", False),
+        "--all-files": getattr(arguments, "all_files", False), "--like-input": getattr(arguments, "like_input", False),
     }  # fmt: skip
     if flag := next((flag for flag, value in flags.items() if value), None):
         raise UsageError(f"{name} returns a sink, to which {flag} does not apply: remove it, or return a dataset")
 
 
-def _job_of(made: object, name: str, inputs: tuple[str | bytes, ...]) -> LoadedJob:
+def _job_of(made: object, name: str, inputs: tuple[str | bytes, ...], is_map_only: bool) -> LoadedJob:
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.mapreduce import MapReduce, plan_of, resources_of
     from mrcore.dataflow.sink import Sink
     from mrcore.dataflow.unbounded.deferred import resolved
     from mrcore.plan.options import TaskResources
 
+    if is_map_only and isinstance(made, Dataset | Sink):
+        raise UsageError(f"--reducers 0 is for a MapReduce class, but {name} is a function: remove it")
     if isinstance(made, Sink) and getattr((end := resolved(made)).stream_end or end.place(), "is_external", False):
         return LoadedJob(end.end, name, TaskResources(), end)
     if isinstance(made, MapReduce):
         if names_server(*map(os.fsdecode, inputs)):
             raise UsageError(f"a MapReduce class cannot read a topic: replace {name} with a function and read_kafka()")
-        return LoadedJob(plan_of(made, inputs), type(made).__name__, resources_of(made))
+        return LoadedJob(plan_of(made, inputs, is_map_only=is_map_only), type(made).__name__, resources_of(made))
     if isinstance(made, Dataset):
         return LoadedJob(made.plan, name, TaskResources())
     raise UsageError(f"{name} returned {type(made).__name__}: return a dataset that has not been run")
 
 
 def make_job(
-    arguments: argparse.Namespace, is_default: Callable[[object], bool], take: Callable[[object, str], R]
-) -> R:
+    arguments: argparse.Namespace, is_default: Callable[[object], bool], take: Callable[[object, str], R], *,
+    wants_class: bool = False,
+) -> R:  # fmt: skip
     """Loads the file of a job, and calls what the user names in it.
 
     Args:
         is_default: chooses among the values of the file if the user names none.
         take: gets what was made, and its name. Its errors count as those of the file.
+        wants_class: the job may be a ``MapReduce`` class, so those of other frameworks are told how to become one.
 
     Returns:
         What ``take`` returns.
@@ -238,7 +281,9 @@ def make_job(
     """
     from mrcore.engine.python.user_code import UserCode
 
-    path, name, module = _module_of(arguments)
+    path, name, module = _module_of(arguments, wants_class=wants_class)
+    if wants_class:
+        _check_base(module, name, path, is_default)
     found = _find(module, name, path, is_default)
     is_job = not name or name in _names(module) or (isinstance(found, type) and is_default(found))
     if getattr(arguments, "is_distrusted", False) and not is_job:
@@ -261,32 +306,71 @@ def load_definition(arguments: argparse.Namespace, is_default: Callable[[object]
     return _find(module, name, path, is_default)
 
 
-def _module_of(arguments: argparse.Namespace) -> tuple[str, str, ModuleType]:
+def _module_of(arguments: argparse.Namespace, *, wants_class: bool = False) -> tuple[str, str, ModuleType]:
     """Returns the path of the user's file, the name behind it, and the module."""
     from mrcore.engine.python.user_code import UserCode
     from mrcore.storage.inputs import standard_input
+    from mrcore.storage.inputs.source_file import is_stream, read_source
 
     path, name = _job_and_name(arguments)
     if standard_input.is_named(os.fsencode(path)):  # a here-document, which own_process() has put aside
         path = f"/dev/fd/{standard_input.descriptor()}"
     if not os.path.exists(path) or os.path.isdir(path):
         raise InputError(f"cannot read: {shown(path)}: no such file: name a Python file with a job in it")
-    with UserCode(lambda: f"while {shown(path)} was loaded"):
-        return path, name, _load(path, arguments.job_arguments)
+    has_name = not path.startswith("/dev/fd/") and not is_stream(os.fsencode(path))
+    if has_name and not path.endswith(".py"):
+        remedy = "name one that ends in .py"
+        if wants_class and os.access(path, os.X_OK):
+            from mrcore.dataflow.diagnostics.foreign_jobs import streaming_remedy
+
+            remedy += f", or {streaming_remedy(path)}"
+        raise UsageError(f"not a Python file: {shown(path)}: {remedy}")
+    source = read_source(os.fsencode(path))  # here, and never again
+    may_be_foreign = wants_class and re.search(rb"(?m)^class\b[^:]*\bMapReduce\b[^:]*\):", source) is None
+    if may_be_foreign and not name and b"class " not in source:  # it has no job, and might wait for a terminal
+        _refuse_foreign(source, path)
+    try:
+        with UserCode(lambda: f"while {shown(path)} was loaded"):
+            return path, name, _load(path, source, arguments.job_arguments, has_name=has_name)
+    except UserCodeError as error:
+        if may_be_foreign and isinstance(error.__cause__, ImportError | SyntaxError):  # as of mrjob, or of Python 2
+            _refuse_foreign(source, path)
+        raise
 
 
-def _load(path: str, arguments: list[str]) -> ModuleType:
-    """Returns the module of the job's file. The bytes of the file are read here, and never again."""
+def _refuse_foreign(source: bytes, path: str) -> None:
+    from mrcore.dataflow.diagnostics.foreign_jobs import refuse_foreign_source
+
+    refuse_foreign_source(source.decode(errors="replace"), path)
+
+
+def _check_base(module: ModuleType, name: str, path: str, is_default: Callable[[object], bool]) -> None:
+    """Refuses a class with another base than ``MapReduce``: the named one, or any if the file has no job of ours."""
+    if name:
+        found = getattr(module, name, None)
+        classes = [found] if isinstance(found, type) and not is_default(found) else []
+    elif _defaults(module, is_default):
+        return
+    else:
+        classes = _defaults(module, lambda value: isinstance(value, type))
+    if name and not classes:
+        return
+    from mrcore.dataflow.diagnostics.foreign_jobs import refuse_foreign_class
+    from mrcore.engine.udf.job_file import job_file_of
+
+    for kind in classes:
+        refuse_foreign_class(kind)
+    if not name:
+        _refuse_foreign(job_file_of(module).source, path)
+
+
+def _load(path: str, source: bytes, arguments: list[str], *, has_name: bool) -> ModuleType:
+    """Returns the module of the job's file, which may be a pipe without a name."""
     from mrcore.engine.udf.beside import shadowing
     from mrcore.engine.udf.job_file import JobFile, load_job_file, module_name
     from mrcore.engine.udf.module_files import module_finder
-    from mrcore.storage.inputs.source_file import is_stream, read_source
 
-    has_name = not path.startswith("/dev/fd/") and not is_stream(os.fsencode(path))
-    if has_name and not path.endswith(".py"):
-        raise UsageError(f"not a Python file: {shown(path)}: name one that ends in .py")
     full = os.path.abspath(path)  # tracebacks recognise users' files by the full path, wherever the job runs
-    source = read_source(os.fsencode(path))
     module_finder()
     folder = os.path.dirname(os.path.realpath(full)) if has_name else os.getcwd()  # as Python does for a linked script
     names = shadowing(folder, sys.path)
@@ -305,12 +389,17 @@ def _find(module: ModuleType, name: str, path: str, is_default: Callable[[object
         named: Callable[..., Any] = found
         return named
     jobs = _defaults(module, is_default)
-    if len(jobs) != 1:
-        some = ", ".join(_names(module)) if not jobs else ", ".join(job.__name__ for job in jobs)
-        if not some:
-            raise UsageError(f"no job: {shown(path)} has no class or function: write one, as 'mrcore help run' says")
-        raise UsageError(f"ambiguous job: {shown(path)} has {some}: write {shown(path)}:NAME")
-    return jobs[0]
+    if len(jobs) == 1:
+        return jobs[0]
+    file = shown(path)
+    names = [name for name, value in vars(module).items() if any(value is job for job in jobs)] or _names(module)
+    if not names:
+        raise UsageError(f"no job: {file} has no class or function: write one, as 'mrcore help run' says")
+    if len(names) == 1:
+        raise UsageError(f"no default job: {file} has only {names[0]}: write {file}:{names[0]} to run that")
+    # The function that builds a dataset tends to follow those that it uses.
+    example = f"{file}:{names[0 if jobs else -1]}"
+    raise UsageError(f"ambiguous job: {file} has {', '.join(names)}: write {file}:NAME, such as {example}")
 
 
 def _defaults(module: ModuleType, is_default: Callable[[object], bool]) -> list[Callable[..., Any]]:

@@ -49,20 +49,17 @@ def refuse_foreign_class(job: object) -> None:
 def refuse_foreign_source(text: str, path: str) -> None:
     """Refuses the text of a file without a job of mrcore's, if it has one of another framework."""
     functions = re.findall(r"(?m)^[ \t]*def[ \t]+(\w+)", text)
-    if (imported := re.search(_IMPORT, text)) is not None:
+    has_class = re.search(r"(?m)^class\b", text) is not None
+    if (imported := re.search(_IMPORT, text)) is not None and (has_class or "mrcore" not in text):
         framework = imported[1]
-        has_class = re.search(r"(?m)^class\b", text) is not None
         remedy = _remedy(framework, functions) if has_class else _NEW_CLASS
         raise UsageError(f"not a job: {shown(path)} is written for {framework}, which mrcore does not run: {remedy}")
-    refuse_filter_script(text, path)
-    if re.search(r"(?m)^def[ \t]+mapper\b", text) and "mrcore" not in text:
-        raise UsageError(f"not a job: {shown(path)} has a function mapper(), but no class: {_NEW_CLASS}")
-
-
-def refuse_filter_script(text: str, path: str) -> None:
-    """Refuses the text of a script that reads standard input, as a mapper or reducer of Hadoop Streaming does."""
-    if "mrcore" not in text and re.search(_READS_STDIN, text) and not re.search(_IMPORT, text):
+    if "mrcore" in text:
+        return
+    if re.search(_READS_STDIN, text):  # as the mappers and reducers of Hadoop Streaming do
         raise UsageError(f"not a job: {shown(path)} reads standard input: {streaming_remedy(path, 'python3 ')}")
+    if "mapper" in functions:
+        raise UsageError(f"not a job: {shown(path)} has a function mapper(), but no class: {_NEW_CLASS}")
 
 
 def streaming_remedy(path: str, interpreter: str = "") -> str:

@@ -108,7 +108,7 @@ class MapTask:
         """Tells the context from which span the next records come."""
         is_stages = span.document == NO_DOCUMENT
         path = None if is_stages else span.path
-        self.ctx.open(path, offset, continues=span.continues, is_left=is_stages)
+        self.ctx.open(path, offset, continues=span.continues, is_left=is_stages or bool(span.left))
 
     def native_rows(self) -> RowSource | None:
         """Returns the source of the rows for native code: files, or the output of a function on batches; else None."""

@@ -177,3 +177,14 @@ def test_a_job_whose_reader_has_left_has_succeeded(folder):
         done = folder.run("run", "jobs.py:Count", "in", "-j", "1", stdout=out)
     assert (done.status, done.err.replace(b"loaded\n", b"")) == (0, b"")
     assert b"succeeded" in folder.run("jobs", "list").out
+
+
+def test_like_input_writes_a_chain_of_corpus_steps_as_the_commands_do(shell):
+    (shell.folder / "in.jsonl").write_text('{"text": "a",  "n": 1}\n{"text": "a"}\n')
+    (shell.folder / "chain.py").write_text("import mrcore as mr\ndef clean(paths): return mr.read_jsonl(paths).dedup()")
+    as_rows = shell.run("run", "chain.py:clean", "in.jsonl", "-j", "0")
+    assert as_rows.out == b"text,n\na,1\n" and b"add --like-input" in as_rows.err
+    assert shell.run("run", "chain.py:clean", "in.jsonl", "-j", "0", "--like-input", "-o", "ran/").status == 0
+    assert shell.run("dedup", "in.jsonl", "-o", "made/").status == 0
+    for name in ("in.jsonl", "_removed.jsonl"):
+        assert (shell.folder / "ran" / name).read_bytes() == (shell.folder / "made" / name).read_bytes()
