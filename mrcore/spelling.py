@@ -43,7 +43,7 @@ def _cost(words: list[str], other: str) -> tuple[int, int] | None:
         return None
     surplus = abs(len(typed) - len(meant))
     if surplus <= 2 and _is_typo(words, other_words, edits := _edit_distance(typed, meant)):
-        return edits, 0
+        return edits, abs(len(words) - len(other_words))
     if words[:-1] == other_words[:-1] and _is_other_form(words[-1], other_words[-1]):
         return 3, surplus
     # `unit` for `time_unit`. The last word of an option says too little: --limit is not --tmp-limit.
@@ -62,9 +62,10 @@ def _is_typo(words: list[str], other_words: list[str], edits: int) -> bool:
     typed = "".join([word for word in words if word not in other_words])
     meant = "".join([word for word in other_words if word not in words])
     length = max(len(typed), len(meant))
-    return edits == 2 and length >= _TWO_EDITS_MIN and typed[:1] == meant[:1] and (
-        length >= _LONG or typed[-1:] == meant[-1:]
-    )  # fmt: skip
+    if edits > 2 or length < _TWO_EDITS_MIN or typed[:1] != meant[:1]:
+        return False
+    is_other_word = len(typed) == len(meant) and sorted(typed) != sorted(meant)  # as `rename` is for `resume`
+    return length >= _LONG or (typed[-1:] == meant[-1:] and not is_other_word)
 
 
 def _is_other_form(typed: str, meant: str) -> bool:

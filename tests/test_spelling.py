@@ -19,7 +19,7 @@ def test_slips(typed, meant):
     ("cut", "cluster"), ("filter", "cluster"), ("select", "inspect"), ("--sum", "--resume"), ("--count", "--comment"),
     ("--columns", "--comment"), ("--limit", "--delimiter"), ("--limit", "--tmp-limit"), ("--max", "--max-attempts"),
     ("--desc", "--detach"), ("version", "verify"), ("markdown", "arrow"), ("stop", "top"), ("read", "head"),
-    ("write_orc", "write_ipc"), ("x", "y"), ("", "a"), ("a" * 10**6, "a" * 10**6 + "b"),
+    ("--rename", "--resume"), ("write_orc", "write_ipc"), ("x", "y"), ("", "a"), ("a" * 10**6, "a" * 10**6 + "b"),
 ], ids=lambda text: text[:12])  # fmt: skip
 def test_unrelated_names(typed, other):
     assert likely_meant(typed, [other]) is None

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
     Perform = Callable[[argparse.Namespace, set[int]], int]
 
+_TABLES = (".csv", ".csv.gz", ".parquet")  # files of which the lines or words are seldom meant
 _SIGINT = 2  # the module `signal` takes longer to load than the help page to print
 
 
@@ -103,14 +104,18 @@ def _perform(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.verb != "submit":  # whose job runs elsewhere
         _get_ready(arguments)
         _skip_reports(arguments)
-        _note_tables(arguments)
         if has_urls:
             from mrcore.cli.arguments.store_urls import start_workers
 
             start_workers(arguments)
+    first_path = "".join(getattr(arguments, "paths", ())[:1])  # sort replaces them
     status: int = arguments.run(arguments, closed)
     if sys.stdout is not None:
         write_out()
+    if arguments.verb in ("sort", "top", "distinct") and not arguments.quiet and first_path.endswith(_TABLES):
+        from mrcore.cli.guesses.tables_as_text import note_table_as_text
+
+        note_table_as_text(arguments, first_path)
     return status
 
 
@@ -121,15 +126,6 @@ def _skip_reports(arguments: argparse.Namespace) -> None:
 
         if len(data_paths := text_paths(arguments.paths)) < len(arguments.paths):
             arguments.paths = list(data_paths)
-
-
-def _note_tables(arguments: argparse.Namespace) -> None:
-    if arguments.verb in ("sort", "wordcount", "top", "distinct") and not arguments.quiet:
-        for path in arguments.paths[:1]:
-            if path.removesuffix(".gz").endswith((".csv", ".parquet")) and os.path.exists(path):
-                from mrcore.cli.guesses.tables_as_text import note_table_as_text
-
-                note_table_as_text(arguments, path)
 
 
 def _load_msgspec() -> None:

@@ -66,14 +66,14 @@ def parse(given: Sequence[str]) -> argparse.Namespace:
     """
     parser = build_parser(given[0] if given and given[0] in _VERBS else None)
     try:
-        return _parse(parser, given)
+        return parse_with(parser, given)
     except UsageError as error:
         from mrcore.cli.guesses.advice import for_bad_usage, for_unknown_command
 
         advice = None
         if given[0] in _VERBS:
             flags = below(parser)[given[0]]._option_string_actions
-            advice = for_bad_usage(given, str(error), flags, lambda words: _parse(parser, words))
+            advice = for_bad_usage(given, str(error), flags, lambda words: parse_with(parser, words))
         elif str(error).startswith("bad usage: unknown command"):
             advice = for_unknown_command(given)
         if advice is None:
@@ -81,15 +81,20 @@ def parse(given: Sequence[str]) -> argparse.Namespace:
         raise UsageError(advice) from None
 
 
-def _parse(parser: Parser, given: Sequence[str]) -> argparse.Namespace:
+def parse_with(parser: Parser, given: Sequence[str]) -> argparse.Namespace:
+    """Does what :func:`parse` does, with a parser that has been built, and without advice from other tools."""
     cut = given.index("--") if "--" in given else len(given)
+    named, start = _command_in(parser, given)
     try:
-        if given and (named := below(parser).get(given[0])) is not None and named.parse_words is not None:
-            arguments = named.parse_words(named, given[1:])
+        if named.parse_words is not None:
+            arguments = named.parse_words(named, given[start:])
+            if start > 1:  # the options of submit may also stand before its verb
+                outer = below(parser)[given[0]].parse_args(given[1 : start - 1])
+                arguments = argparse.Namespace(**vars(outer) | vars(arguments) | {"action": given[start - 1]})
             arguments.verb, arguments.parser = given[0], parser
             return _with_executor(arguments)
         # argparse puts all paths before the first option into `paths`, and does not recognise those after it.
-        arguments, more = parser.parse_known_args(_with_count(_with_numbers(parser, given[:cut])))
+        arguments, more = parser.parse_known_args(_with_count(_with_numbers(named, given[:cut])))
         chosen = parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))
         _check_unknown(chosen, arguments, [*more, *([] if "paths" in arguments else given[cut + 1 :])])
     except SystemExit:  # argparse has printed the help or the version
@@ -109,10 +114,24 @@ def _parse(parser: Parser, given: Sequence[str]) -> argparse.Namespace:
     return _with_executor(arguments)
 
 
-def _with_numbers(parser: Parser, words: Sequence[str]) -> list[str]:
+def _command_in(parser: Parser, words: Sequence[str]) -> tuple[Parser, int]:
+    """Returns the parser of the innermost command that the words name, and the index of the word behind its name."""
+    start = at = 0
+    while at < len(words) and below(parser):
+        option = parser._option_string_actions.get(words[at].partition("=")[0])
+        if words[at] in below(parser):
+            parser = below(parser)[words[at]]
+            start = at = at + 1
+        elif option is not None and start:
+            at += 1 if option.nargs == 0 or "=" in words[at] else 2
+        else:
+            break
+    return parser, start
+
+
+def _with_numbers(named: Parser, words: Sequence[str]) -> list[str]:
     """Gives an option with an optional number its default if none follows, so that it takes no path."""
-    named = below(parser).get(words[0]) if words else None
-    defaults = dict(named.optional_numbers if named else ())
+    defaults = dict(named.optional_numbers)
     return [
         f"{word}={defaults[word]}" if word in defaults and not re.fullmatch(r"-?\d*[.,]?\d+%?", following) else word
         for word, following in zip(words, [*words[1:], ""], strict=False)

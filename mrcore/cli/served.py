@@ -49,6 +49,8 @@ class ServedJob:
 
     def _perform(self, arguments: argparse.Namespace, closed: set[int]) -> int:
         from mrcore.cli.main import perform
+        from mrcore.cli.served_inputs import check_inputs
+        from mrcore.service.job_variables import load_variables
         from mrcore.storage.filesystem.files import reading
 
         arguments.record = self._record
@@ -58,57 +60,38 @@ class ServedJob:
             if (cwd := self._order.submission.cwd) is not None:
                 with reading(os.fsencode(cwd)):
                     os.chdir(cwd)
-            self._check_inputs(arguments)
-            if self._order.submission.verb == "run":
-                self._prepare_code(arguments.job)
-            elif arguments.executor == "local" and not arguments.dry_run:  # the thread prevents a fork
+            check_inputs(arguments, self._order.roots)
+            os.environ.update(load_variables(self._order.variables))
+            if "job" in arguments:
+                self._compare_libraries(arguments.job)
+            elif getattr(arguments, "executor", "") == "local" and arguments.verb != "streaming":
+                # The thread prevents a fork.
                 from mrcore.executors.local.early import start_for_native
 
                 start_for_native(arguments.paths, arguments.workers)
-            return perform(arguments, closed)
+            status = perform(arguments, closed)
+            if "no_match_status" in arguments and status in (0, arguments.no_match_status):
+                self._record.end("succeeded", counters={"matched": int(not status)})
+                return 0
+            return status
         except BaseException as error:
             self._error = error
             raise
 
-    def _prepare_code(self, job: str) -> None:
-        """Sets the job's variables, and warns of libraries that have another version here than at the submitter."""
+    def _compare_libraries(self, job: str) -> None:
+        """Warns of libraries that have another version here than at the submitter."""
         import msgspec
 
         from mrcore.cli.printing.output import write_note
         from mrcore.engine.spec import Library
         from mrcore.engine.udf.libraries import LIBRARIES_FILE, LIBRARIES_MAX, differences, warning
-        from mrcore.service.job_variables import load_variables
         from mrcore.storage.filesystem.small_files import read_beginning
 
-        os.environ.update(load_variables(self._order.variables))
         path = os.path.join(os.path.dirname(job.partition(".py:")[0]), LIBRARIES_FILE)
         with contextlib.suppress(msgspec.DecodeError):  # another client may have made the bundle
             sent = msgspec.json.decode(read_beginning(os.fsencode(path), 1 << 20) or b"[]", type=list[Library])
             for difference in dict.fromkeys(differences(sent[:LIBRARIES_MAX])):
                 write_note(warning(*difference, f"the service's machine {os.uname().nodename}"))
-
-    def _check_inputs(self, arguments: argparse.Namespace) -> None:
-        """Refuses files that a link in a folder or a pattern has brought in from outside the roots."""
-        from mrcore.cli.arguments.input_options import input_paths
-        from mrcore.errors import InputError
-        from mrcore.formats.discovery.inputs import find_inputs
-        from mrcore.formats.discovery.paths import like
-        from mrcore.service.allowed import Allowed
-        from mrcore.service.refusal import Refusal
-        from mrcore.storage.inputs.remote_files import dataset_of
-        from mrcore.urls import is_url
-
-        allowed = Allowed(self._order.roots)
-        local = [path for path in arguments.paths if path != "-" and dataset_of(os.fsencode(path)) is None]
-        local = [path for path in local if not is_url(path)]  # a listing stays below the prefix that was checked
-        # A user's program chooses its readers itself, so all files count. Verbs for text have the option --field.
-        is_table = getattr(arguments, "field", "") is not None
-        read = local if "job" in arguments else like(input_paths(arguments, is_table=is_table), local)
-        for found in find_inputs(read, raw=True):
-            try:
-                allowed.resolve(os.fsdecode(found.path))
-            except Refusal as refusal:
-                raise InputError(str(refusal)) from None
 
     def _wait_for_cancel(self) -> None:
         """Ends a job that does not look for the request itself: it plans, or runs a function in this process."""

@@ -76,6 +76,15 @@ def bundle_of_object(job: object, data_files: Mapping[str, str] = {}) -> bytes:
     return _zip(folder, {OBJECT_FILE.partition(":")[0]: _LOADER, "submitted_object.pickle": pickled, **others})
 
 
+def bundle_of_files(sources: Mapping[str, str]) -> bytes:
+    """Returns the zip of some files, whose paths are given by their names in it. Errors are those of the others."""
+    if sum(map(os.path.getsize, sources.values())) > BYTES_MAX:
+        largest = max(sources.values(), key=os.path.getsize)
+        what = f"more than 64 MiB of shipped files: {shown(largest)} is the largest"
+        raise UsageError(f"{what}: copy the files to the service's machine, and add --on-server (on_server=)")
+    return _packed({name: read_data_file(path) for name, path in sources.items()})
+
+
 def _others(data_files: Mapping[str, str], libraries: tuple[Library, ...]) -> dict[str, bytes]:
     """Returns what a zip has beside code: the data files, and the versions of the libraries that the code imports."""
     found = {f"{DATA_FOLDER}/{name}": read_data_file(path) for name, path in data_files.items()}
@@ -95,9 +104,13 @@ def _zip(folder: str, files: Mapping[str, bytes]) -> bytes:
             size += len(found[name])
     if size > BYTES_MAX:
         raise UsageError(f"more than 64 MiB of code and data files: {shown(folder)}: give the job a folder of its own")
+    return _packed(found)
+
+
+def _packed(files: Mapping[str, bytes]) -> bytes:
     packed = io.BytesIO()
     with zipfile.ZipFile(packed, "w") as archive:  # not compressed: it is little, and no ratio can look like a bomb
-        for name, content in sorted(found.items()):
+        for name, content in sorted(files.items()):
             archive.writestr(zipfile.ZipInfo(name), content)
     return packed.getvalue()
 

@@ -59,7 +59,7 @@ class Client:
         options: Mapping[str, object] = {}, arguments: Sequence[str] = (), reducers: int | None = None,
         combiner: bool = True, priority: int = 0, workers: int | None = None, memory: str | None = None, name: str = "",
         on_server: bool = False, key: str | None = None, env: Mapping[str, str] | Sequence[str] | None = None,
-        files: Sequence[Path] | None = None,
+        files: Sequence[Path] | None = None, verb: str = "run",
     ) -> ServedHandle:  # fmt: skip
         """Submits a job, and returns its handle once the service has stored it. It then runs exactly once.
 
@@ -69,21 +69,30 @@ class Client:
             inputs, output: paths on the service's machine, or URLs, which it reaches with its own settings and
                 credentials. Relative paths start at its first allowed folder, or at your current folder if you run
                 the service yourself on this machine.
-            options: the verb's options, such as ``{"lower": True, "top": 20}``.
+            options: the verb's options, such as ``{"lower": True, "top": 20}``, ``{"regexp": ["^a"]}`` for ``grep``, or
+                ``{"mapper": "map.py"}`` for ``streaming``. Relative paths among them start at the first allowed folder.
             arguments: for the class or function in a file.
             combiner: False: map tasks shuffle all their values.
             priority: among your queued jobs, the highest priority starts first.
             workers, memory: resources to reserve on the service's machine.
-            on_server: the file is under the service's ``--jobs-dir``.
+            on_server: the file is under the service's ``--jobs-dir``; for ``streaming``, nothing is uploaded.
             key: an idempotency key: submitting again with the same key returns the earlier job.
-            env, files: environment variables and local data files for a Python job; see :class:`mrcore.Local`.
+            env, files: environment variables and local data files for a Python job; see :class:`mrcore.Local`. For
+                ``streaming``, they are its variables and its shipped files or directories, each as ``PATH`` or
+                ``PATH#NAME``. Local files that its commands name are uploaded too.
+            verb: what loads a job that is a file: ``"run"``, or ``"score"`` for a model.
 
         Raises:
             UsageError, InputError, OutputExistsError, AuthenticationError: the service refuses the job.
             MrcoreError: it cannot be reached, or its queue is full.
         """
-        variables, data_files = variables_of(env), files_of(files)
-        verb, file, bundle = self._code(job, data_files, on_server=on_server)
+        variables = variables_of(env)
+        if isinstance(job, str) and job == "streaming":
+            verb, file, data_files = job, None, dict[str, str]()
+            bundle, options = self._shipped(files or (), options, on_server=on_server)
+        else:
+            data_files = files_of(files)
+            verb, file, bundle = self._code(job, verb, data_files, on_server=on_server)
         if data_files and bundle is None:
             raise UsageError("data files are uploaded with the job's code: submit them with a local JOB.py")
         paths = [inputs] if isinstance(inputs, str | bytes | os.PathLike) else inputs
@@ -91,7 +100,7 @@ class Client:
         submission = Submission(
             verb, [self._path(one) for one in paths], None if output is None else self._path(output),
             dict(options), file, bundle, list(arguments), reducers, combiner, priority,  # type: ignore[arg-type]
-            Resources(workers, memory), name, os.getcwd() if bundle and self.is_local else None, variables,
+            Resources(workers, memory), name, os.getcwd() if file and bundle and self.is_local else None, variables,
             [f"{DATA_FOLDER}/{name}" for name in data_files],
         )  # fmt: skip
         try:
@@ -104,19 +113,37 @@ class Client:
             headers["traceparent"] = f"00-{parent[0]}-{parent[1]}-{parent[2]:02d}"
         return ServedHandle(self._requests, self._requests.send("POST", "jobs", Job, body, headers).id)
 
-    def _code(self, job: object, files: Mapping[str, str], *, on_server: bool) -> tuple[str, str | None, str | None]:
+    def _code(
+        self, job: object, verb: str, files: Mapping[str, str], *, on_server: bool
+    ) -> tuple[str, str | None, str | None]:
         """Returns the verb, the file and the bundle of a job. It sends the bundle."""
         if isinstance(job, str | os.PathLike):
             given = os.fspath(job)
             if not given.endswith(".py") and ".py:" not in given:
                 return given, None, None
             if on_server:
-                return "run", given, None
+                return verb, given, None
             packed, file = bundle_of_file(given, files)
         else:
             packed, file = bundle_of_object(self._checked(job), files), OBJECT_FILE
-        blob = self._requests.send("POST", "blobs", Blob, packed, {"Content-Type": "application/octet-stream"})
-        return "run", file, blob.blob
+        return verb, file, self._upload(packed)
+
+    def _shipped(
+        self, files: Path | Sequence[Path], options: Mapping[str, object], *, on_server: bool
+    ) -> tuple[str | None, Mapping[str, object]]:
+        """Returns the bundle of a streaming job, which it sends, and the options that go with it."""
+        from mrcore.client.shipped import shipped_bundle
+
+        paths = [os.fsdecode(path) for path in ([files] if isinstance(files, str | os.PathLike) else files)]
+        if on_server:
+            if paths:
+                raise UsageError("with on_server, nothing is uploaded: name the service's files in the option files")
+            return None, options
+        packed, options = shipped_bundle(paths, options)
+        return None if packed is None else self._upload(packed), options
+
+    def _upload(self, packed: bytes) -> str:
+        return self._requests.send("POST", "blobs", Blob, packed, {"Content-Type": "application/octet-stream"}).blob
 
     def _checked(self, job: object) -> object:
         from mrcore.dataflow.dataset import Dataset

@@ -182,6 +182,7 @@ class JobController:
         except MrcoreError as error:
             raise Refusal(409, "not_resumable", f"the variables of job {identity} are gone: submit it again") from error
         can_resume = "resume" in self._settings.grammar.verbs.get(again.verb, ())
+        can_resume &= again.verb != "sort" or (again.output or "").endswith("/")  # else it writes one file
         if can_resume and again.output is not None and not again.options.get("single"):
             options = dict(again.options)
             if not options.get("overwrite") or _has_left_work(record):  # else the old output is still to be replaced

@@ -39,21 +39,26 @@ class Submission(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=
     """A job to be run.
 
     Attributes:
-        verb: of the command, such as ``wordcount``; ``run`` for a job in Python.
+        verb: of the command, such as ``wordcount``; ``run`` for a job in Python. ``score`` and ``streaming`` run
+            code too, so a service that takes no bundles refuses them.
         inputs: files, folders, patterns or URLs under an allowed root, or allowed topics: ``kafka://HOST:PORT/TOPIC``.
-            A relative path starts at the first folder.
+            A relative path starts at the first folder. For ``mix``, each is ``PATH=WEIGHT``.
         output: a folder or URL for part files, an allowed topic, or ``postgresql://HOST:PORT/DATABASE`` with the option
-            ``table``. Without it, the service keeps what the command prints.
-        options: long options of the verb without their dashes, as in ``{"lower": true, "agg": ["count"]}``.
-        file: for ``run``, ``JOB.py`` or ``JOB.py:NAME``, in the bundle or else under ``--jobs-dir``.
-        bundle: a blob with a zip of this file and its modules, or with the file alone.
+            ``table``. ``grep`` writes one file, as does ``sort`` unless the name ends in a slash. Without it, the
+            service keeps what the command prints.
+        options: options of the verb without their dashes, as in ``{"lower": true, "agg": ["count"]}``. The patterns of
+            ``grep`` are ``regexp``. Models and tokenizers must be files under a root.
+        file: for ``run`` and ``score``, ``JOB.py`` or ``JOB.py:NAME``, in the bundle or else under ``--jobs-dir``. For
+            ``streaming``, the name of a bundle that is no zip.
+        bundle: a blob with a zip of this file and its modules, or with the file alone. The programs of ``streaming``
+            get all of it in their working directory.
         arguments: for the class or function of the job.
         reducers: how many part files.
         combiner: false: map tasks of a job in Python shuffle all their values.
         priority: among one token's queued jobs, the highest priority starts first.
         name: a display name; by default the file or the verb.
         cwd: the working directory for the code of a bundle; by default the first root.
-        env: environment variables for a job in Python. The service shows their names, and never their values.
+        env: environment variables for ``run`` and ``streaming``. The service shows only their names.
         files: data files for all workers, by their paths in the bundle.
     """
 

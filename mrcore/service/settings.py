@@ -12,6 +12,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 PORT = 7463
+Kind = Literal["switch", "value", "list", "path", "paths"]
+PathUse = Literal["read", "file written", "folder written", "model", "shipped"]
 
 
 class Option(NamedTuple):
@@ -19,24 +21,29 @@ class Option(NamedTuple):
 
     Attributes:
         flag: as the command takes it; empty: it stands before the inputs, without a name.
-        kind: a ``list`` may be repeated; a ``path`` must be under an allowed root.
+        kind: a ``list`` may be repeated; a ``path`` must be under an allowed root; ``paths`` is both.
         choices: all of its values; empty: any.
         is_usual: a form always has a field for it.
         is_required: a submission must have it, or else the option ``unless``.
+        letter: of its short flag, by which a submission may name it too.
+        use: what a job does with its paths.
     """
 
     flag: str
-    kind: Literal["switch", "value", "list", "path"]
+    kind: Kind
     help: str = ""
     choices: tuple[str, ...] = ()
     is_usual: bool = False
     is_required: bool = False
     unless: str = ""
+    letter: str = ""
+    use: PathUse = "read"
 
 
 def is_text(name: str, value: str, path: str) -> bool:
-    """Whether the value of an option of kind ``path`` is the content itself, as a schema may be."""
-    return name == "schema" and (" " in value or "\n" in value) and not is_url(value) and not os.path.lexists(path)
+    """Whether the value of an option of kind ``path`` is no path: a schema itself, or the built-in stop words."""
+    is_schema = name == "schema" and (" " in value or "\n" in value) and not is_url(value)
+    return (is_schema or (name, value) == ("stop-words", "english")) and not os.path.lexists(path)
 
 
 class Grammar(NamedTuple):
@@ -44,13 +51,17 @@ class Grammar(NamedTuple):
 
     Attributes:
         verbs: those that can be submitted, and their options by name.
-        check: parses a command line, and raises UsageError if it is wrong.
+        check: parses a command line, and returns its inputs, or raises UsageError if it is wrong.
         streams: as ``verbs``, for streams.
+        fields: those of a submission that each verb takes, such as ``reducers``.
+        corpus_verbs: those that name their output files themselves.
     """
 
     verbs: Mapping[str, Mapping[str, Option]]
-    check: Callable[[list[str]], None]
+    check: Callable[[list[str]], list[str]]
     streams: Mapping[str, Mapping[str, Option]]
+    fields: Mapping[str, tuple[str, ...]]
+    corpus_verbs: tuple[str, ...]
 
 
 class Settings(NamedTuple):

@@ -94,10 +94,7 @@ GUESSES = {
     "view a.csv": "head -n 10 a.csv",
     "schema c.wet.gz": "extract -o pages/ c.wet.gz",
 }
-MISLEADING = {
-    "sort a.csv": "convert --sort", "distinct a.csv": "convert --unique a.csv", "top 2 a.csv": "head -n",
-    "wordcount a.csv": "aggregate --by",
-}  # fmt: skip
+MISLEADING = {"sort a.csv": "convert --sort", "distinct a.csv": "convert --unique a.csv", "top 2 a.csv": "head -n"}
 RECIPES = list(dict.fromkeys([
     recipe
     for table in (known.COMMANDS, known.SUBCOMMANDS, known.OPTIONS, known.WITH_COLUMN, known.WITH_TABLE,
@@ -123,7 +120,7 @@ def check_runs(shell, command):
     assert done.status == 0, (command, done.err)
 
 
-@pytest.mark.sampled(4)
+@pytest.mark.sampled(8)
 @pytest.mark.parametrize("guess", [*GUESSES, *MISLEADING])
 def test_a_guess_is_answered_with_commands_that_run(shell, guess):
     done = shell.run(*shlex.split(guess))
@@ -135,7 +132,7 @@ def test_a_guess_is_answered_with_commands_that_run(shell, guess):
         check_runs(shell, command)
 
 
-@pytest.mark.sampled(4)
+@pytest.mark.sampled(8)
 @pytest.mark.parametrize("recipe", RECIPES, ids=lambda recipe: recipe.purpose)
 def test_each_example_runs(shell, recipe):
     (command,) = commands_in(written([recipe], []))
@@ -152,7 +149,7 @@ def test_no_table_has_what_exists_or_has_a_name_twice():
 
 @pytest.mark.parametrize(("verbs", "flags", "replacement"), known.RENAMED)
 def test_each_other_name_of_an_option_is_replaced(verbs, flags, replacement):
-    value = {"--format {}": "csv", "--to {}": "csv"}.get(replacement, "2")
+    value = {"--format {}": "csv", "--to {}": "csv", "--output-compression {}": "xz"}.get(replacement, "2")
     verb = (verbs or "convert").split()[0]
     for flag in flags.split():
         with pytest.raises(UsageError) as caught:
@@ -182,7 +179,7 @@ def test_distinct_says_that_it_splits_values(shell):
 
 @pytest.mark.parametrize("line", [
     "sort -t, -k2 a.csv", "sort -q a.csv", "distinct --of lines a.csv", "distinct --of tokens --field k a.csv",
-    "wordcount --field k a.csv", "wordcount --tokenizer ascii a.csv",
+    "top 1 --field k a.csv", "top 1 --tokenizer ascii a.csv",
 ])  # fmt: skip
 def test_no_note_where_an_option_shows_the_intent(shell, line):
     done = shell.run(*line.split())

@@ -209,7 +209,7 @@ def test_a_key_gives_one_job_however_often_and_at_once_it_is_sent(service):
         ({"options": {"output": "/"}}, "the field output"),
         ({"options": {"executor": "ray"}}, "not started with it"),
         ({"verb": "top", "options": {"top": "--help"}}, "needs a number"),
-        ({"combiner": False}, "always combines"),
+        ({"combiner": False}, "has no combiner"),
         ({"resources": {"memory": "999TiB"}}, "for all jobs: ask for less"),
         ({"verb": "run", "file": "job.py"}, "no bundle"),
         ({"cwd": "/"}, "cwd requires a bundle"),

@@ -70,6 +70,7 @@ JOIN = Recipe("join two tables", "mrcore join --on {key} {two_tables}")
 DIFFERENCE = Recipe("find the keys that a second table lacks", "mrcore join --how anti --on {key} {two_tables}")
 PARTITION = Recipe("write a folder for each value", "mrcore convert --partition-by {key} -o parts/ {table}")
 RUN = Recipe("run a job written in Python", "mrcore run {job}")
+TRANSFORM = Recipe("change rows or lines in other ways, with a job written in Python", RUN.command)
 STREAMING = Recipe("run a Hadoop Streaming job, without Java", "mrcore streaming {streaming}")
 READ_URL = Recipe("read files, for which URLs such as hdfs://HOST/PATH may stand", "mrcore grep -h '' {text}")
 JOBS = Recipe("list jobs", "mrcore jobs list")
@@ -84,7 +85,7 @@ _BY_AGGREGATE = {
 }
 
 COMMANDS: dict[str, tuple[Recipe, ...]] = {
-    "cut select project pick csvcut": (SELECT,),
+    "cut select project pick keep drop reorder csvcut": (SELECT,),
     "filter where csvgrep": (FILTER, SEARCH),
     "search find match rg ag egrep fgrep zgrep": (SEARCH, FILTER),
     "awk gawk jq mlr miller xsv qsv csvtk csvkit": (SELECT, FILTER, GROUP),
@@ -93,11 +94,11 @@ COMMANDS: dict[str, tuple[Recipe, ...]] = {
     "uniq unique dedupe deduplicate drop-duplicates extdedup": (UNIQUE_LINES, UNIQUE_ROWS),
     "wc": (COUNT_LINES, COUNT_WORDS, COUNT_ROWS),
     "count len nrows size": (COUNT_ROWS, COUNT_LINES, COUNT_WORDS),
-    "freq frequency frequencies value-counts count-distinct tally histogram hist": (FREQUENCIES, LINE_FREQUENCIES),
-    "groupby group-by group agg stats1 datamash pivot rollup": (GROUP,),
+    "freq frequency frequencies value-counts count-distinct most-frequent tally hist": (FREQUENCIES, LINE_FREQUENCIES),
+    "groupby group-by group agg aggregation stats1 datamash pivot rollup": (GROUP,),
     "cat print dump read csvstack concat union": (PRINT_ROWS, PRINT_LINES),
     "zcat gunzip decompress": (PRINT_LINES,),
-    "show look preview peek less more table csvlook limit first take slice": (HEAD, HEAD_LINES),
+    "show look preview peek less more table column csvlook limit first take slice": (HEAD, HEAD_LINES),
     "tail last": (TAIL, TAIL_LINES),
     "sample random": (SAMPLE,),
     "shuf": (SHUFFLE, SAMPLE),
@@ -108,8 +109,10 @@ COMMANDS: dict[str, tuple[Recipe, ...]] = {
     "parquet to-parquet csv2parquet export copy cp to": (TO_PARQUET,),
     "merge csvjoin lookup": (JOIN,),
     "diff comm except": (DIFFERENCE,),
+    "put mutate apply rename replace sed tr insert update explode unnest melt unpivot reshape transpose": (TRANSFORM,),
+    "nlargest topk top-k": (TOP_ROWS, TOP_WORDS),
     "split partition": (PARTITION,),
-    "map reduce mapreduce mr mrjob python exec spark-submit": (RUN, STREAMING),
+    "map reduce mapreduce map-reduce mr mrjob python exec spark-submit": (RUN, STREAMING),
     "hadoop jar mapred yarn hadoop-streaming pipe": (STREAMING,),
     "hdfs fs dfs": (READ_URL,),
     "ps status history list": (JOBS,),
@@ -163,16 +166,20 @@ RENAMED: tuple[tuple[str, str, str], ...] = (
     ("", "--icsv", "--format csv"),
     ("", "--ijson --ijsonl", "--format jsonl"),
     ("", "--output-format --out-format", "--to {}"),
-    ("", "--ocsv --j2c", "--to csv"),
-    ("", "--otsv --c2t", "--to tsv"),
-    ("", "--ojson --ojsonl --c2j --c2l", "--to jsonl"),
+    ("", "--csv --ocsv --j2c", "--to csv"),
+    ("", "--tsv --otsv --c2t", "--to tsv"),
+    ("", "--jsonl --ojson --ojsonl --c2j --c2l", "--to jsonl"),
+    ("", "--parquet", "--to parquet"),
+    ("", "--gzip", "--output-compression gzip"),
+    ("", "--compress", "--output-compression {}"),
+    ("", "--partition", "--partition-by {}"),
     ("", "--threads --jobs --cores --cpus --procs --processes --parallel", "--workers {}"),
     ("", "--mem --memory-limit --max-memory", "--memory {}"),
     ("", "--tmpdir --temp-dir --temp-directory", "--tmp {}"),
     ("", "--outfile --outdir --output-dir --output-file --dest", "--output {}"),
     ("", "--force", "--overwrite"),
     ("", "--random-state --random-seed", "--seed {}"),
-    ("", "--input --infile", "{}"),
+    ("", "--input --infile --file", "{}"),
 )
 """Commands (empty: any), options that they lack, and what replaces these, with ``{}`` for the value."""
 
@@ -187,6 +194,9 @@ OPTIONS: dict[str, tuple[Recipe, ...]] = {
     f"{_LIMITS} --rows -n": (HEAD, HEAD_LINES),
     "--tail --last": (TAIL, TAIL_LINES),
     "--sample --fraction --frac": (SAMPLE,),
+    "--exclude --drop": (SELECT,),
+    "--rename": (TRANSFORM,),
+    "--stats --summary --describe": (DESCRIBE,),
     "--sql": (QUERY,),
     "--pretty --opprint --c2p": (Recipe("print a table on a terminal", HEAD.command),),
     **{" ".join([f"--{name}" for name in names.split()]): recipes for names, recipes in _BY_AGGREGATE.items()},
@@ -217,7 +227,7 @@ WITH_COLUMN: dict[str, tuple[Recipe, ...]] = {
 """The recipes for commands that have got the name of a column in the place of a file."""
 
 WITH_TABLE: dict[str, tuple[Recipe, ...]] = {
-    "sort": (SORT,), "distinct": (UNIQUE_ROWS,), "top": (TOP_ROWS, FREQUENCIES), "wordcount": (FREQUENCIES,),
+    "sort": (SORT,), "distinct": (UNIQUE_ROWS,), "top": (TOP_ROWS, FREQUENCIES),
     "stats": (DESCRIBE,), "dedup": (UNIQUE_ROWS,), "view": (HEAD,), "inspect": (SCHEMA,),
 }  # fmt: skip
 """The recipes for commands that are not meant for tables, but have got one."""

@@ -52,13 +52,9 @@ def written(recipes: Sequence[Recipe], words: Sequence[str]) -> str:
         words: what followed the name of the command.
     """
     values = _values_in(words)
-    fitting = [recipe for recipe in recipes if any(f"{{{kind}}}" in recipe.command for kind in _kinds_of(values))]
+    kind = "table" if "table" in values else "text"
+    fitting = [recipe for recipe in recipes if kind in values and f"{{{kind}}}" in recipe.command]
     return "; ".join([_sentence(recipe, values) for recipe in fitting or recipes])
-
-
-def _kinds_of(values: dict[str, str]) -> list[str]:
-    """Returns the placeholder of the kind of the user's files, if there are any."""
-    return [kind for kind in ("table", "text") if kind in values][:1]
 
 
 def _sentence(recipe: Recipe, values: dict[str, str]) -> str:

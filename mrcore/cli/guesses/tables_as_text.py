@@ -19,9 +19,9 @@ def note_table_as_text(arguments: argparse.Namespace, path: str) -> None:
             note(f"{path} is sorted as plain lines, with any header among them: {written([known.SORT], [path])}")
     elif arguments.tokenizer != "whitespace" or not isinstance(getattr(arguments, "of", Unstated()), Unstated):
         return
-    elif arguments.field is None and not path.endswith(".parquet"):  # which is refused
+    elif arguments.field is None:
         counts = [str(arguments.top)] if verb == "top" else []
-        advice = written(known.WITH_TABLE[verb], [*counts, *arguments.paths])
+        advice = written(known.WITH_TABLE[verb], [*counts, path])
         note(f"{path} is read as plain text, with its header and delimiters, unless --field names a column; {advice}")
     elif verb == "distinct" and arguments.field not in (None, "text"):
         note(f"the values of {arguments.field!r} are split into words: add --of lines to take each as a whole")

@@ -9,7 +9,7 @@ from mrcore.cli.arguments.options import add_common, add_verb
 from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
 from mrcore.cli.arguments.server_options import add_server_output
 from mrcore.cli.parser import Commands
-from mrcore.cli.rows.row_steps import STEPS_HELP, add_row_steps, check_row_steps, with_row_steps
+from mrcore.cli.rows.row_steps import STEPS_HELP, add_row_steps, check_row_steps, needs_all_rows, with_row_steps
 from mrcore.cli.text.follow import add_follow, check_follows, run_stream
 from mrcore.errors import InputError, shown
 
@@ -52,7 +52,6 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     import shlex
 
     from mrcore.cli.jobs.graph_run import run_native
-    from mrcore.dataflow.dataset import Dataset
 
     check_row_steps(arguments)
     if check_follows(arguments):
@@ -64,7 +63,12 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if inputs and arguments.output is None and _is_new_name(last) and not _is_new_name(inputs[0]):
         command = shlex.join(["mrcore", "convert", "-o", last, *inputs[:3]]) + " ..." * (len(inputs) > 3)
         raise InputError(f"no such input: {shown(last)}: name the output with -o, as in: {command}")
-    rows = with_row_steps(Dataset[object](rows_of(arguments, arguments.where)), arguments)
+    table = rows_of(arguments, arguments.where)
+    if not (arguments.where or arguments.select or needs_all_rows(arguments)):
+        return run_native(table, arguments, closed)
+    from mrcore.dataflow.dataset import Dataset  # which a plain conversion does not wait for
+
+    rows = with_row_steps(Dataset[object](table), arguments)
     if arguments.sort and arguments.reducers is None:
         arguments.reducers = 1  # each part is sorted on its own
     return run_native(rows.plan, arguments, closed)

@@ -12,6 +12,7 @@ from mrcore.service.job_index import JobFilter, find_jobs
 from mrcore.service.messages import Blob, Job, JobDetail, JobPage, Submission
 from mrcore.service.operations import API, BYTES, Call, Operation
 from mrcore.service.refusal import bad_request
+from mrcore.service.settings import Option
 
 KEY, TRACEPARENT = "Idempotency-Key", "traceparent"
 KEY_MAX = 200
@@ -28,7 +29,7 @@ class Cancelling(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class VerbOption(msgspec.Struct):
-    """An option. Its ``kind`` is ``switch``, ``value``, ``list`` or ``path``.
+    """An option. Its ``kind`` is ``switch``, ``value``, ``list``, ``path``, or ``paths`` for a list of paths.
 
     Attributes:
         choices: all of its values; empty: any.
@@ -53,7 +54,8 @@ class Verbs(msgspec.Struct):
         stream_verbs: the same for streams.
         roots: folders and URL prefixes in which jobs may read and write, and the brokers or topics, databases or
             tables, and schema registries (``registry+URL``) that they may use.
-        takes_bundles: whether a submitter may send code.
+        takes_bundles: whether a submitter may send code, and so use the verbs ``score`` and ``streaming``.
+        fields: those of a submission that each verb takes, such as ``output`` and ``reducers``.
     """
 
     verbs: dict[str, list[VerbOption]]
@@ -62,6 +64,7 @@ class Verbs(msgspec.Struct):
     has_jobs_dir: bool
     has_cluster: bool
     stream_verbs: dict[str, list[VerbOption]]
+    fields: dict[str, list[str]]
 
 
 async def submit_job(call: Call, body: Submission) -> Job:
@@ -107,7 +110,7 @@ async def delete_job(call: Call) -> None:
 
 
 async def add_blob(call: Call) -> Blob:
-    """Uploads a bundle of up to 64 MiB for submissions: a zip of JOB.py and its modules, or JOB.py alone."""
+    """Uploads a bundle of up to 64 MiB for submissions: a zip of code and its files, or one file alone."""
     call.service.lines.check_bundles()
     bundles = call.service.bundles
     with bundles.upload() as upload:
@@ -122,11 +125,18 @@ async def list_verbs(call: Call) -> Verbs:
     """Lists the verbs and options that a submission may have, and the folders that it may name."""
     settings = call.service.settings
     verbs, streams = [
-        {verb: [VerbOption(name, *one[1:]) for name, one in options.items()] for verb, options in its.items()}
+        {verb: [_described(name, one) for name, one in options.items()] for verb, options in its.items()}
         for its in (settings.grammar.verbs, settings.grammar.streams)
     ]
     has_jobs_dir, has_cluster = bool(settings.jobs_dir), bool(settings.cluster)
-    return Verbs(verbs, list(settings.roots), settings.takes_bundles, has_jobs_dir, has_cluster, streams)
+    fields = {verb: list(names) for verb, names in settings.grammar.fields.items()}
+    return Verbs(verbs, list(settings.roots), settings.takes_bundles, has_jobs_dir, has_cluster, streams, fields)
+
+
+def _described(name: str, option: Option) -> VerbOption:
+    return VerbOption(
+        name, option.kind, option.help, option.choices, option.is_usual, option.is_required, option.unless
+    )
 
 
 def key_of(call: Call) -> str | None:

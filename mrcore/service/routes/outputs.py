@@ -24,7 +24,7 @@ from mrcore.storage.job_history.history_served import RESULT
 from mrcore.urls import is_url
 
 MANIFEST, MANIFEST_BYTES_MAX = "_manifest.json", 64 << 20
-BESIDE_PARTS = (MANIFEST, "_skipped.jsonl", "_receipt.json")
+BESIDE_PARTS = (MANIFEST, "_skipped.jsonl", "_receipt.json", "_removed.jsonl", "_report.json", "_report.html")
 ATTEMPT_LOG_BYTES_MAX = 8 << 20
 _Name = Annotated[str, msgspec.Meta(max_length=200)]
 _TRACES = {"chrome": (JSON, "json"), "otlp": (JSON, "otlp.json"), "perfetto": (BYTES, "pftrace")}
@@ -95,7 +95,13 @@ def _output(call: Call) -> tuple[StoredJob, Output]:
             parts = msgspec.json.decode(file.read(MANIFEST_BYTES_MAX), type=_Manifest).parts
         except (msgspec.MsgspecError, ValueError, RecursionError) as error:
             raise Refusal(410, "output_gone", f"damaged: {path}/{MANIFEST}: {error}: run the job again") from error
-    return record, Output(path, [one for one in parts if _is_part(one.file)], has_manifest=True)
+    is_listed = _is_inside if job.verb in call.service.settings.grammar.corpus_verbs else _is_part
+    return record, Output(path, [one for one in parts if is_listed(one.file)], has_manifest=True)
+
+
+def _is_inside(name: str) -> bool:
+    """Whether a path stays in the output. The files of a corpus have the names of its inputs."""
+    return "\0" not in name and not any(word in ("", ".", "..") for word in name.split("/"))
 
 
 def _is_part(name: str) -> bool:

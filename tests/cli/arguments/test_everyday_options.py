@@ -63,7 +63,7 @@ def test_errors_speak_of_options(shell, words, status, said):
 def test_distinct_values(shell, lines):
     assert shell.run("distinct", "--values", stdin_bytes=b"b \xff a\\ b\n").out == b"a\\\nb\n\xff\n"
     assert shell.run("distinct", "--values", "--of", "lines", stdin_bytes=b"b\t1\n\nb\t1\n").out == b"\nb\t1\n"
-    lines("distinct", "--values", "--field", "country", "-o", "found.csv")
+    lines("distinct", "--values", "--of", "lines", "--field", "country", "-o", "found.csv")
     assert (shell.folder / "found.csv").read_bytes() == b"country\nDE\nFR\nUK\n"
 
 

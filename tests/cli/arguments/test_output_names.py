@@ -27,8 +27,8 @@ def run(shell):
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("words", "text"), [
     ("wordcount -o out.gz", COUNTS),
-    ("top 1 -o out.gz", b"a,1\t1\n"),
-    ("distinct -o out.gz", b"3\n"),
+    ("top 1 -q -o out.gz", b"a,1\t1\n"),
+    ("distinct -q -o out.gz", b"3\n"),
     ("ngrams -n 1 --single -o out.gz", COUNTS),
     ("index -o out.gz", COUNTS.replace(b"\t1", b"\tin.csv")),
     ("aggregate --by k --agg v=sum:v -o out.jsonl.gz", JSON),

@@ -66,7 +66,7 @@ def test_top(shell, text, args):
 
 
 @pytest.mark.parametrize(("args", "said"), [
-    (("top",), "required: K"), (("top", "0", "x"), "top out of range: 0"), (("top", "x"), "invalid int value: 'x'"),
+    (("top",), "required: K"), (("top", "0", "x"), "top out of range: 0"), (("top", "x"), "needs their number first"),
     (("top", "9" * 30, "x"), "top out of range"), (("top", "1", "--min-count", "2", "x"), "--min-count"),
     (("top", "1", "--single", "x"), "--single"), (("distinct", "--top", "1", "x"), "--top"),
     (("distinct", "--of", "words", "x"), "invalid choice: 'words'"), (("index", "--top", "1", "x"), "--top"),

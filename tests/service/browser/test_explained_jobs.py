@@ -2,6 +2,7 @@
 
 import pytest
 
+from mrcore.cli.overview import COMMANDS
 from tests.service.browser.checks import check_looks, download, has_state, open_tab, press, see
 from tests.service.browser.chromium import go
 from tests.service.running_service import wait_for
@@ -69,13 +70,17 @@ FORMS = {
     "ngrams": ({"Inputs": "text"}, b""),
     "distinct": ({"Inputs": "ages.csv"}, b"2\n"),
     "convert": ({"Inputs": "ages.csv"}, b"id,age\n1,7\n"),
+    "sort": ({"Inputs": "ages.csv"}, b"1,7\nid,age\n"),
+    "grep": ({"Inputs": "text", "Patterns": " or "}, b"to be or not"),
+    "dedup": ({"Inputs": "text"}, b"to be or not"),
+    "stats": ({"Inputs": "text"}, b"documents"),
 }
 
 
 def test_the_required_fields_of_each_verb_make_a_job(page, service):
     (service.data / "people.csv").write_text("id,name\n1,a\n2,b\n")
     (service.data / "ages.csv").write_text("id,age\n1,7\n")
-    assert {*FORMS, "run"} == set(service.get("verbs")["verbs"])
+    assert {*FORMS, "run", "streaming", *COMMANDS["corpora"]} == set(service.get("verbs")["verbs"])
     for verb, (fields, result) in FORMS.items():
         go(page, "#/submit")
         page.get_by_label("What to run").select_option(verb)
@@ -92,3 +97,16 @@ def test_the_required_fields_of_each_verb_make_a_job(page, service):
     go(page, f"#/submit?like={service.get('jobs?verb=join')['jobs'][0]['id']}")
     labels = ("Right input", "Key columns", "Join type")
     assert [page.get_by_label(label).input_value() for label in labels] == ["ages.csv", "id", "inner"]
+
+
+def test_a_streaming_job_ships_the_uploaded_program(page, service):
+    go(page, "#/submit")
+    page.get_by_label("What to run").select_option("streaming")
+    program = {"name": "upper.sh", "mimeType": "text/plain", "buffer": b"#!/bin/sh\ntr a-z A-Z\n"}
+    page.get_by_label("Shipped files").set_input_files(program)
+    for label, text in {"Inputs": "text", "Mapper": "upper.sh", "Output": "upper"}.items():
+        page.get_by_label(label, exact=True).fill(text)
+    check_looks(page)
+    press(page, "Submit")
+    has_state(page, "succeeded")
+    assert (service.data / "upper" / "part-00000").read_bytes() == b"TO BE OR NOT TO BE\t\n"

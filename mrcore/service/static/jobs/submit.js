@@ -10,13 +10,27 @@ import { pathOf } from "./states.js";
 
 const LABELS = {
   top: "Number of words", n: "Words per n-gram", of: "What to count", by: "Group by", agg: "Aggregates",
-  to: "Output format", on: "Key columns", how: "Join type",
+  to: "Output format", on: "Key columns", how: "Join type", where: "Conditions", select: "Columns", sort: "Sort by",
+  key: "Sort keys", "field-separator": "Field separator", regexp: "Patterns", near: "Near duplicates",
+  min: "Least score", tokens: "Token budget",
 };
+const TITLES = { run: "A job in Python", streaming: "A Hadoop Streaming job" };
+const INPUTS = { sort: "Files", mix: "Sources as PATH=WEIGHT" };
+const OUTPUTS = {
+  grep: "A file", sort: "A file, or a folder for part files if it ends in a slash",
+};
+/** Blanks are a part of these options' values. */
+const VERBATIM = ["regexp", "field-separator"];
 
 const without = (chosen, name) => Object.fromEntries(Object.entries(chosen).filter(([one]) => one !== name));
 const lines = (text) => text.split("\n").map((line) => line.trim()).filter(Boolean);
+const valuesOf = (name, text) => (VERBATIM.includes(name) ? text.split("\n").filter(Boolean) : lines(text));
+const isList = (kind) => kind === "list" || kind === "paths";
+const loadsFile = (verb) => verb === "run" || verb === "score";
+const hasBundle = (verb) => loadsFile(verb) || verb === "streaming";
 /** The field of a usual option may stay empty. */
-const isGiven = ({ name, kind }, chosen) => name in chosen && (kind === "switch" || chosen[name].trim() !== "");
+const isGiven = ({ name, kind }, chosen) =>
+  name in chosen && (kind === "switch" || valuesOf(name, chosen[name]).length > 0);
 const numberOf = (text) => (text === "" ? undefined : Number(text));
 
 export function SubmitPage({ query, me }) {
@@ -47,28 +61,35 @@ function draftOf({ resources = {}, options = {}, ...like }, verb) {
 
 const inputsOf = (draft) => (draft.verb === "join" ? [draft.left.trim(), draft.right.trim()] : lines(draft.inputs));
 
-function submissionOf(draft, known, bundle) {
+function submissionOf(draft, known, fields, bundle) {
   const options = known.filter((one) => isGiven(one, draft.options)).map(({ name, kind }) => {
-    return [name, kind === "switch" || (kind === "list" ? lines(draft.options[name]) : draft.options[name])];
+    return [name, kind === "switch" || (isList(kind) ? valuesOf(name, draft.options[name]) : draft.options[name])];
   });
-  const code = { bundle, file: draft.file.trim(), arguments: lines(draft.arguments), combiner: draft.combiner };
+  const taken = (name, value) => (fields.includes(name) ? value : undefined);
+  const code = loadsFile(draft.verb) ? { bundle, file: draft.file.trim(), arguments: lines(draft.arguments) }
+    : { bundle, file: bundle && (draft.upload?.name ?? (draft.file || undefined)) };
   return {
-    verb: draft.verb, inputs: inputsOf(draft), output: draft.output.trim() || undefined, name: draft.name,
-    options: Object.fromEntries(options), reducers: numberOf(draft.reducers), priority: numberOf(draft.priority),
+    verb: draft.verb, inputs: inputsOf(draft), output: taken("output", draft.output.trim() || undefined),
+    name: draft.name, options: Object.fromEntries(options), reducers: taken("reducers", numberOf(draft.reducers)),
+    priority: numberOf(draft.priority), combiner: taken("combiner", draft.combiner),
     resources: { workers: numberOf(draft.workers), memory: draft.memory.trim() || undefined },
-    ...(draft.verb === "run" ? code : {}),
+    ...(hasBundle(draft.verb) ? code : {}),
   };
 }
 
 function Form({ known, like, me }) {
-  const verbs = Object.keys(known.verbs).filter((one) => one !== "run" || known.takes_bundles || known.has_jobs_dir);
+  const verbs = Object.keys(known.verbs)
+    .filter((one) => !hasBundle(one) || known.takes_bundles || (one === "run" && known.has_jobs_dir));
   const [draft, setDraft] = useState(() => draftOf(like, verbs.includes("run") ? "run" : verbs[0]));
   const change = (changes) => setDraft((old) => ({ ...old, ...changes }));
   const [deed, tried] = [useDeed(), useRef({})];
-  const [isCode, options] = [draft.verb === "run", known.verbs[draft.verb] ?? []];
+  const [isCode, options] = [loadsFile(draft.verb), known.verbs[draft.verb] ?? []];
+  const fields = known.fields[draft.verb] ?? [];
+  const isStreaming = draft.verb === "streaming";
   const submit = async () => {
-    const bundle = isCode && draft.upload ? (await send("POST", "blobs", { body: draft.upload })).blob : draft.bundle;
-    const body = submissionOf(draft, options, bundle);
+    const upload = hasBundle(draft.verb) && draft.upload;
+    const bundle = upload ? (await send("POST", "blobs", { body: upload })).blob : draft.bundle;
+    const body = submissionOf(draft, options, fields, bundle);
     // If an answer gets lost and the user tries again, the same key keeps the job from running twice.
     if (tried.current.text !== JSON.stringify(body)) tried.current = { text: JSON.stringify(body), key: newKey() };
     location.assign(hrefOf("jobs", (await send("POST", "jobs", { body, key: tried.current.key })).id));
@@ -84,30 +105,35 @@ function Form({ known, like, me }) {
     <div class="fields">
       <div class="field"><label for="verb">What to run</label>
         <${Choice} id="verb" value=${draft.verb} choose=${(verb) => change({ verb })}
-          options=${verbs.map((one) => [one, one === "run" ? "A job in Python" : one])} /></div>
+          options=${verbs.map((one) => [one, TITLES[one] ?? one])} /></div>
       ${field("name", "Name", "", { placeholder: (isCode && draft.file) || draft.verb, maxlength: 200 })}
     </div>
     ${isCode && known.takes_bundles && html`<${Field} id="upload" label="Code" type="file" accept=".py,.zip"
       required=${!draft.bundle && !known.has_jobs_dir} onChange=${pick}
       hint=${draft.bundle ? "Without a new file, the code of the earlier job runs."
         : "JOB.py, or a zip of it and its modules."} />`}
+    ${isStreaming && html`<${Field} id="upload" label="Shipped files" type="file" onChange=${pick}
+      hint=${draft.bundle ? "Without a new file, those of the earlier job are shipped."
+        : "A program, or a zip of the working directory."} />`}
     ${isCode && html`<div class="fields">
       ${field("file", "Job file", `JOB.py or JOB.py:NAME${elsewhere}.`, { required: true })}
       ${field("arguments", "Arguments", "For its class or function, one per line.", { tag: "textarea", rows: 1 })}</div>`}
     ${draft.verb === "join" ? html`${field("left", "Left input", `A file, folder or pattern ${under}`, { required: true })}
         ${field("right", "Right input", "", { required: true })}`
-      : field("inputs", "Inputs", `Files, folders or patterns, one per line, ${under}`,
-        { tag: "textarea", rows: 2, required: !isCode })}
+      : field("inputs", "Inputs", `${INPUTS[draft.verb] ?? "Files, folders or patterns"}, one per line, ${under}`,
+        { tag: "textarea", rows: 2, required: draft.verb !== "run" })}
     ${usual.length > 0 && html`<div class="fields">${usual.map((one) => html`<${Usual} key=${one.name} option=${one}
       chosen=${draft.options} change=${(chosen) => change({ options: chosen })} />`)}</div>`}
-    ${field("output", "Output", "A folder for part files. Without one, the service keeps what the job prints.")}
+    ${fields.includes("output") && field("output", "Output", `${OUTPUTS[draft.verb] ?? "A folder for part files"}.${
+      isStreaming ? "" : " Without one, the service keeps what the job prints."}`, { required: isStreaming })}
     <div class="fields">
-      ${field("reducers", "Reducers", "", { type: "number", min: 1, max: 4096, placeholder: "automatic" })}
+      ${fields.includes("reducers")
+        && field("reducers", "Reducers", "", { type: "number", min: 1, max: 4096, placeholder: "automatic" })}
       ${field("workers", "Workers", "", { type: "number", min: 0, max: 4096, placeholder: "one per core" })}
       ${field("memory", "Memory", "", { placeholder: "such as 4GiB" })}
       ${field("priority", "Priority", "", { type: "number", min: -1000, max: 1000, placeholder: "0" })}
     </div>
-    ${isCode && html`<label><input type="checkbox" checked=${draft.combiner}
+    ${fields.includes("combiner") && html`<label><input type="checkbox" checked=${draft.combiner}
       onChange=${(event) => change({ combiner: event.target.checked })} />Combine values before the shuffle</label>`}
     <${Options} known=${options.filter((one) => !one.is_usual)} chosen=${draft.options}
       change=${(chosen) => change({ options: chosen })} />
@@ -135,8 +161,8 @@ function Usual({ option: { name, kind, help, choices, is_required: isRequired, u
       />${capital(help)}</label>`;
   }
   const hint = capital(help.replace(/ \(one of .*\)$/, "").replace("; repeatable", "; one per line"));
-  const tag = choices.length ? "select" : kind === "list" ? "textarea" : "input";
-  return html`<${Field} id=${id} label=${label} hint=${hint} tag=${tag} rows=${kind === "list" ? 2 : undefined}
+  const tag = choices.length ? "select" : isList(kind) ? "textarea" : "input";
+  return html`<${Field} id=${id} label=${label} hint=${hint} tag=${tag} rows=${isList(kind) ? 2 : undefined}
     required=${isRequired && !(unless in chosen)} value=${chosen[name] ?? ""}
     onInput=${(event) => set(event.target.value)}
     children=${choices.length ? ["", ...choices].map((one) => html`<option value=${one}>${one || "default"}</option>`)
@@ -153,9 +179,9 @@ function Options({ known, chosen, change }) {
       <div class="row"><code id="option-${name}">--${name}</code>
         <button type="button" class="quiet end" aria-label="Remove --${name}"
           onClick=${() => change(without(chosen, name))}>Remove</button></div>
-      ${kind !== "switch" && html`<${kind === "list" ? "textarea" : "input"} aria-labelledby="option-${name}" required
+      ${kind !== "switch" && html`<${isList(kind) ? "textarea" : "input"} aria-labelledby="option-${name}" required
         value=${chosen[name]} onInput=${(event) => change({ ...chosen, [name]: event.target.value })} />`}
-      <span class="soft small">${capital(help)}${kind === "list" && " (one per line)"}</span></div>`)}
+      <span class="soft small">${capital(help)}${isList(kind) && " (one per line)"}</span></div>`)}
     <div class="field"><label for="option">Add an option</label>
       <div class="row"><${Choice} id="option" value=${next?.name} choose=${setWanted}
           options=${[["", "Choose one"], ...free.map(({ name }) => [name, `--${name}`])]} />

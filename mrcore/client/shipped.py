@@ -1,0 +1,46 @@
+"""Packs the working directory of a Hadoop Streaming job for the service."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+
+from mrcore.client.bundle import bundle_of_files
+from mrcore.hadoop.shipped_files import ShippedFiles
+from mrcore.hadoop.syntax import words_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+_PROGRAMS = ("mapper", "combiner", "reducer")
+_BUILT_IN = ("aggregate", "NONE")  # reducers that name no file, even if there is one of that name
+
+
+def shipped_bundle(files: Iterable[str], options: Mapping[str, object]) -> tuple[bytes | None, dict[str, object]]:
+    """Returns the zip of local files and of those that the commands name, and the options with which the job runs it.
+
+    Args:
+        files: files and directories, each as ``PATH`` or ``PATH#NAME``.
+
+    Raises:
+        InputError: a file cannot be read.
+        UsageError: two have the same name, or they are too large.
+    """
+    changed = dict(options)
+    with contextlib.ExitStack() as copies:
+        shipped = ShippedFiles(copies)
+        for path in files:
+            shipped.add(path, may_rename=True)
+        for name in _PROGRAMS:
+            if isinstance(command := options.get(name), str) and command not in _BUILT_IN:
+                words = shipped.for_command(words_of(command))
+                if words != words_of(command):
+                    changed[name] = " ".join([_quoted(os.fsdecode(word)) for word in words])
+        sources = {os.fsdecode(path): source for path, (_, source) in shipped.data_files(is_local=True).items()}
+        return bundle_of_files(sources) if sources else None, changed
+
+
+def _quoted(word: str) -> str:
+    """Returns a word as Hadoop reads it back. That knows no escapes, so no word has both kinds of quotes."""
+    return f'"{word}"' if "'" in word else f"'{word}'"
