@@ -164,8 +164,8 @@ def check_job_reducers(reducers: int | None) -> None:
         check_reducers(reducers)
 
 
-def object_of(job: MapReduce | type[MapReduce]) -> MapReduce:
-    """Returns the job itself, or a new object if a class is given."""
+def object_of(job: object) -> MapReduce:
+    """Returns the job itself, or a new object if a class is given. Anything else is refused."""
     if isinstance(job, MapReduce):
         return job
     if isinstance(job, type) and issubclass(job, MapReduce):

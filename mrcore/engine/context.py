@@ -70,6 +70,7 @@ def context() -> Context:
             "mr.context() outside a task of a batch job: call it in a function of map(), filter() or their like, and "
             "pass it on to that function's own threads; the functions of streams, process() and corpus steps have none"
         )
+    current._is_handed_out = True
     return current
 
 
@@ -93,6 +94,17 @@ class Counter:
         if not -COUNT_MAX <= self.value + n <= COUNT_MAX:
             raise OverflowError("a counter overflowed int64")
         self.value += n
+
+
+class _EndedCounter(Counter):
+    """A counter that a function has kept beyond its task. What it added would be lost."""
+
+    __slots__ = ()
+
+    def add(self, n: int = 1) -> None:
+        raise UsageError(
+            "a counter of a task that has ended: call mr.context() anew, and keep it in no global or cache"
+        )
 
 
 class RecordInput:
@@ -173,6 +185,8 @@ class Context:
         self._counters: dict[str, Counter] = {}
         self.other_key = ""
         self._partition = self.input
+        self._is_handed_out = False  # by context()
+        self._counter_class = Counter
         self.spec: TaskSpec | None = None
         self.env: TaskEnv | None = None
 
@@ -199,7 +213,7 @@ class Context:
                 raise UsageError(f"a task may have {COUNTERS_MAX} counters, with names of up to {NAME_MAX} characters")
             if name in RESERVED:
                 raise UsageError(f"counter name is reserved by mrcore: {name}: choose another one")
-            found = self._counters[name] = Counter()
+            found = self._counters[name] = self._counter_class()
         return found
 
     def count(self, name: str, n: int) -> None:
@@ -244,12 +258,16 @@ class Context:
 
     @contextlib.contextmanager
     def as_current(self) -> Iterator[Context]:
-        """Makes :func:`context` return it in the body (for the engine)."""
+        """Makes :func:`context` return it in the body, after which functions can count no more (for the engine)."""
         token = _CURRENT.set(self)
         try:
             yield self
         finally:
             _CURRENT.reset(token)
+            if self._is_handed_out:  # changing the class keeps a test out of each call of add()
+                self._counter_class = _EndedCounter
+                for counter in self._counters.values():
+                    counter.__class__ = _EndedCounter
 
     def on_trial(self) -> Context:
         """Returns a context for trial calls: same record, own counters, no reports (for the engine)."""

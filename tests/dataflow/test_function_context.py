@@ -60,7 +60,7 @@ def test_a_failed_attempt_counts_nothing(lines, counted, tmp_path):
             (tmp_path / "failed").touch()
             raise ConnectionError
 
-    result = lines.map(counted).map(fails_once).run(executor=mr.Local(workers=0))
+    result = lines.map(counted).map(fails_once).run(executor=mr.Local(workers=1))
     assert result.counters["calls"] == 3
     assert (tmp_path / "failed").exists()
 
@@ -77,7 +77,8 @@ def test_the_place_of_lines_rows_and_items(lines, tmp_path, is_pulled):
         return mr.context().input.file, mr.context().input.offset
 
     def places(given):
-        return (given.map_partitions(lambda all: map(place, all)) if is_pulled else given.map(place)).collect(INLINE)
+        placed = given.map_partitions(lambda elements: map(place, elements)) if is_pulled else given.map(place)
+        return placed.collect(INLINE)
 
     (tmp_path / "in.csv").write_text("n\n1\n22\n3\n")
     assert places(lines) == [("a.txt", 0), ("a.txt", 4), ("b.txt", 0)]
@@ -136,6 +137,20 @@ def test_there_is_no_context_outside_a_task(lines, counted):
     lines.map(counted).collect(INLINE)
     with pytest.raises(mr.UsageError, match=r"mr\.context\(\) outside a task"):
         counted(1)
+
+
+def test_a_context_that_is_kept_for_a_later_task_refuses_to_count():
+    def keeping(line):
+        kept.append(mr.context())
+        kept[0].counter("lines").add()
+
+    kept = []
+    task = mr.Context(0, "map", print)
+    with task.as_current():
+        keeping(b"")
+    assert task.counts() == (("lines", 1),)
+    with mr.Context(1, "map", print).as_current(), pytest.raises(mr.UsageError, match="a task that has ended"):
+        keeping(b"")
 
 
 def test_a_function_that_asks_for_its_task_gets_fixed_splits(lines):

@@ -1,6 +1,7 @@
 """``map_partitions``: what its function sees, when it is closed, and that no result depends on the workers."""
 
 import collections
+import contextlib
 import gzip
 import itertools
 import os
@@ -124,10 +125,8 @@ def test_finally_runs_however_the_task_ends(text, tmp_path, ending, behind_shuff
 
 def test_a_function_cannot_hide_an_error_of_the_steps_before_it(text, tmp_path):
     def careless(elements):
-        try:
+        with contextlib.suppress(Exception):
             yield from elements
-        except Exception:
-            pass
 
     once = mr.Local(workers=0, max_attempts=1)
     with pytest.raises(mr.UserCodeError, match=r"ValueError: .*in\.txt, byte 0"):
@@ -161,8 +160,7 @@ def test_a_function_may_change_the_directory_and_read_in_another_thread(tmp_path
     def elsewhere(elements):
         os.chdir("/")
         with ThreadPool(2) as pool:
-            for element in pool.imap(str, elements):
-                yield element
+            yield from pool.imap(str, elements)
 
     files = mr.read_text(["a", "b"]).map(lambda line: mr.context().input.file)
     assert files.map_partitions(elsewhere).collect(INLINE) == ["a", "b"]

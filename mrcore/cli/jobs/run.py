@@ -346,6 +346,7 @@ def _refuse_foreign(source: bytes, path: str) -> None:
 
 def _check_base(module: ModuleType, name: str, path: str, is_default: Callable[[object], bool]) -> None:
     """Refuses a class with another base than ``MapReduce``: the named one, or any if the file has no job of ours."""
+    classes: list[Any]
     if name:
         found = getattr(module, name, None)
         classes = [found] if isinstance(found, type) and not is_default(found) else []

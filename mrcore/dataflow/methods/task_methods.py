@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 def with_partition_function(plan: Node, function: Any) -> Node:
     """Implements :meth:`mrcore.Dataset.map_partitions`."""
     function = function_of(MAP_PARTITIONS, function)
-    if not plan.is_bounded:
+    if _is_stream(plan):
         raise UsageError(
             "map_partitions() needs partitions that end, and those of a stream never do: use map() or map_batches(), "
             "and open the model or connection in a function with @functools.cache"
@@ -39,7 +39,7 @@ def with_job(plan: Node, given: MapReduce | type[MapReduce], reducers: int | Non
     job = object_of(given)
     name = type(job).__name__
     check_job_reducers(reducers)
-    if not plan.is_bounded:
+    if _is_stream(plan):
         raise UsageError(
             f"map_reduce() needs all elements, which a stream never has: {name}: remove follow=True, or use flat_map() "
             "and reduce_by_key()"
@@ -47,6 +47,12 @@ def with_job(plan: Node, given: MapReduce | type[MapReduce], reducers: int | Non
     if job.resources:
         warn(f"{name}.resources does not apply to a step: pass executor=mr.Local(resources=...) to the action")
     return steps_of(job, _decoded(plan, job.encoding), is_map_only=reducers == 0, partitions=reducers or None)
+
+
+def _is_stream(plan: Node) -> bool:
+    """Whether it follows its input, or has the rows of a ``StreamDriver``."""
+    source = nodes.first_source(plan)
+    return not plan.is_bounded or (isinstance(source, nodes.Table) and source.paths[:1] == (nodes.PLAYED,))
 
 
 def _decoded(records: Node, encoding: str | None) -> Node:

@@ -1,1 +1,1 @@
-cpdef object group_of(object key, Py_ssize_t fields)
+cpdef group_of(object key, Py_ssize_t fields)

@@ -11,7 +11,7 @@ from mrcore.kernels.python.chain import YieldError
 from mrcore.kernels.python.key_types import KeyTypeError
 
 
-cpdef object group_of(object key, Py_ssize_t fields):
+cpdef group_of(object key, Py_ssize_t fields):
     """Returns the first field of a key, or a tuple of several first ones.
 
     Raises:
