@@ -53,7 +53,8 @@ def commands(case: Case, path: Path) -> dict[str, list[str]]:
     """Returns the command of each program. All write to standard output."""
     python = [sys.executable, "-P"]
     chain = f"mr.{READERS[path.suffix[1:]]}({str(path)!r}).{case.chain}.write_csv('/dev/stdout', single=True)"
-    sql = f"create view t as from '{path}'; copy ({case.sql}) to '/dev/stdout' (format csv, use_tmp_file false)"
+    sql = "set enable_progress_bar = false; "  # which would be written into the result
+    sql += f"create view t as from '{path}'; copy ({case.sql}) to '/dev/stdout' (format csv, use_tmp_file false)"
     return {
         "command": [*python, "-m", "mrcore", *case.words, str(path)],
         "dataset": [*python, "-c", f"import mrcore as mr; {chain}"],
@@ -82,7 +83,7 @@ def main() -> int:
     status = 0
     with tempfile.TemporaryDirectory(dir=arguments.work) as folder:
         path = Path(folder, f"sales.{arguments.format}")
-        duckdb.sql(f"""copy (
+        duckdb.sql(f"""set enable_progress_bar = false; copy (
             select i as id, 'c' || hash(i, 1) % 200 as country, (2000 + hash(i, 2) % 25)::int as year,
                 hash(i, 3) % 100000 / 100 as amount, 'note ' || hash(i, 4) % 100000 as note
             from range({arguments.rows}) t(i)
