@@ -28,6 +28,7 @@ MR_TARGET_AVX2 static size_t find_avx2(const mr_vector *vector, mr_string text, 
     size_t base = 0;
     for (; base + last + 32 <= text.size; base += 32) {
         const uint8_t *at = text.at + base;
+        __builtin_prefetch(at + 2048); /* the processor's own prefetching stops at the end of a page */
         __m256i equal = _mm256_and_si256(equal_bytes(at, first_byte), equal_bytes(at + last, last_byte));
         equal = _mm256_and_si256(equal, equal_bytes(at + middle, middle_byte));
         for (unsigned candidates = (unsigned)_mm256_movemask_epi8(equal); candidates; candidates &= candidates - 1)

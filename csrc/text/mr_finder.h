@@ -1,4 +1,4 @@
-/* The interface of the literal searches of `mrcore grep`, which mr_grep.h applies to lines.
+/* The interface of the searches of `mrcore grep`, which mr_grep.h applies to lines.
  *
  * A text is one or more lines without the last LF. No match contains an LF. A finder may have conditions on the bytes
  * before and behind a match, for which an LF stands on both sides of the text.

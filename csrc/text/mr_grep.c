@@ -70,7 +70,20 @@ void mr_grep_find(mr_grep_lines *found, const mr_finder *finder, size_t count_ma
         found->text.size = from;
 }
 
-/* ---- for a regular expression ---- */
+void mr_grep_narrow(mr_grep_lines *found, const mr_finder *finder)
+{
+    size_t kept = 0;
+    for (size_t index = 0; index < found->count; index++) {
+        const mr_match span = found->lines[index];
+        const mr_string line = {found->text.at + span.start, span.end - span.start};
+        mr_match match;
+        found->lines[kept] = span;
+        kept += (size_t)finder->find(finder->tables, line, 0, 0, &match);
+    }
+    found->count = kept;
+}
+
+/* ---- for RE2 ---- */
 
 static inline int is_word(uint8_t byte)
 {
@@ -212,6 +225,26 @@ size_t mr_grep_write_matches(const mr_grep_lines *found, const mr_grep_layout *l
             if (match.end > match.start)
                 put_line(&records, line.at + match.start, match.end - match.start);
             from = match.end + (match.end == match.start);
+        }
+        end_record(&records, 1);
+    }
+    return (size_t)(records.to - out);
+}
+
+size_t mr_grep_write_dfa_matches(const mr_grep_lines *found, const mr_grep_layout *layout, const mr_dfa *reversed,
+                                 const mr_dfa *anchored, uint8_t *scratch, uint8_t *out)
+{
+    writer records = writer_of(found, layout, out);
+    for (size_t index = 0; index < found->count; index++) {
+        const mr_match span = found->lines[index];
+        const mr_string line = {found->text.at + span.start, span.end - span.start};
+        mr_dfa_mark_starts(reversed, line, scratch);
+        begin_record(&records, span.start);
+        for (size_t at = 0; at < line.size;) {
+            const size_t end = scratch[at] ? mr_dfa_longest(anchored, line, at) : at;
+            if (end > at)
+                put_line(&records, line.at + at, end - at);
+            at = end + (end == at);
         }
         end_record(&records, 1);
     }

@@ -11,6 +11,7 @@
 #define MR_GREP_H
 
 #include "expr/mr_vector.h"
+#include "text/mr_dfa.h"
 #include "text/mr_finder.h"
 
 typedef struct {
@@ -42,7 +43,10 @@ size_t mr_grep_count_lines(mr_string text);
  * cut behind the last of them. */
 void mr_grep_find(mr_grep_lines *found, const mr_finder *finder, size_t count_max);
 
-/* ---- for a regular expression, which another library matches ---- */
+/* Keeps the listed lines in which another finder has a match too. */
+void mr_grep_narrow(mr_grep_lines *found, const mr_finder *finder);
+
+/* ---- for RE2 ---- */
 
 typedef enum {
     MR_GREP_PLAIN,      /* the bytes of each line                                                */
@@ -75,6 +79,10 @@ size_t mr_grep_write_lines(const mr_grep_lines *found, const mr_grep_layout *lay
 /* Writes the matches that are not empty. `out` has room for twice the text, and the headers. */
 size_t mr_grep_write_matches(const mr_grep_lines *found, const mr_grep_layout *layout, const mr_finder *finder,
                              uint8_t *out);
+
+/* Does the same with the automata of mr_dfa.h. `scratch` has room for the longest listed line. */
+size_t mr_grep_write_dfa_matches(const mr_grep_lines *found, const mr_grep_layout *layout, const mr_dfa *reversed,
+                                 const mr_dfa *anchored, uint8_t *scratch, uint8_t *out);
 
 /* Does the same, from gathered lines with a mark on both sides of each match. The mark is LF in plain lines, and a word
  * character between two LFs in wrapped ones. `out` has room for the marked lines and the headers. */

@@ -135,6 +135,7 @@ MR_TARGET_AVX2 int mr_sequences_probe_avx2(const mr_sequences *sequences, mr_str
     size_t base = *from;
     for (; base + reach <= text.size; base += 32) {
         const uint8_t *before = text.at + base - 1;
+        __builtin_prefetch(before + 2048); /* the processor's own prefetching stops at the end of a page */
         __m256i groups = _mm256_set1_epi8(-1);
         for (size_t i = 0; i < MR_SEQUENCE_PROBES; i++) {
             const __m256i bytes = _mm256_loadu_si256((const __m256i *)(before + positions[i]));

@@ -28,9 +28,9 @@ mrcore grep -F -w -f ids.txt --output found.txt s3://bucket/logs/
 """
 _NOTES = """\
 PATTERN is a basic regular expression, unless -E or -F is given. Each of its lines is a pattern of its own. Text is
-matched byte by byte, so -i, -w and classes such as [[:alpha:]] know only ASCII. Back-references are not supported, nor
-is -o with some alternatives of which a later one can be longer. Plain text and short patterns of a fixed form need no
-extra; other patterns need RE2, from the extra arrow.
+matched byte by byte, so -i, -w and classes such as [[:alpha:]] know only ASCII. Back-references are not supported. A
+pattern with a large automaton, such as 'a.{30}b.*c', needs RE2 from the extra arrow; -o is then refused if RE2 could
+miss the longest match. Plain text needs no extra, however much of it there is.
 
 PATH is a file, a directory, a quoted glob, a URL, or - for standard input. Compressed files are decompressed. A
 directory stands for all files below it, in the order of their paths. Files are searched in parallel, and so are the

@@ -9,7 +9,7 @@ import contextlib
 import threading
 
 from mrcore.config import MIB
-from mrcore.engine.search.blocks import OVERRUN_BYTES, BlockReader, Part, parts_of
+from mrcore.engine.search.blocks import OVERRUN_BYTES, BlockReader, Part, parts_of, small_text
 from mrcore.engine.search.budget import Allowance, plan_memory
 from mrcore.engine.search.line_searcher import UNLIMITED, LineSearcher, copies_of
 from mrcore.engine.search.ordered_tasks import OrderedTasks
@@ -70,6 +70,8 @@ class FileSearch:
     def __init__(self, matcher: Matcher, selection: Selection, *, threads: int, budget: int) -> None:
         self._matcher = matcher
         self._selection = selection
+        # Context behind the last selected line may be needed, and only the report knows which line that is.
+        self._count_max = UNLIMITED if selection.after else selection.count_max
         self._copies = copies_of(matcher, selection)
         self._plan = plan_memory(
             budget, threads, copies=self._copies + _LIST_COPIES, table_bytes=matcher.memory_bytes,
@@ -80,7 +82,8 @@ class FileSearch:
     def pieces(self, sources: Iterable[Source]) -> Generator[list[Piece]]:
         """Yields the pieces of all sources, each time all that are ready. Closing it stops the search.
 
-        Once a source is marked as done, its further pieces may be incomplete or missing.
+        Once a source is marked as done, its further pieces may be incomplete or missing. So may all those of a source
+        without a selected line, unless the selection ``reports_all``.
         """
         return OrderedTasks[Piece](self._plan.threads, self._plan.waiting_bytes).results(self._tasks(sources))
 
@@ -88,27 +91,36 @@ class FileSearch:
         parts: list[Part] = []
         size = 0
         for source in sources:
-            for part in parts_of(source):
-                is_large = source.size is None or source.size >= TASK_BYTES
-                if parts and is_large:
-                    yield _Task(self, parts)
-                    parts = []
-                size = (size if parts else 0) + (source.size or 0)
-                parts.append(part)
-                if is_large or size >= TASK_BYTES or len(parts) == TASK_FILES_MAX:
-                    yield _Task(self, parts)
-                    parts = []
+            is_large = source.size is None or source.size >= TASK_BYTES
+            if parts and (is_large or size >= TASK_BYTES or len(parts) == TASK_FILES_MAX):
+                yield _Task(self, parts)
+                parts = []
+                size = 0
+            if is_large:
+                yield from (_Task(self, [part]) for part in parts_of(source))
+            else:
+                parts.append(Part(source))
+                size += source.size or 0
         if parts:
             yield _Task(self, parts)
 
     def search_parts(self, parts: list[Part], turn: Turn) -> Generator[Piece]:
         """Yields the pieces of a task."""
+        searcher = self._tools()[1]
         with self._fetching(parts):
             for part in parts:
                 turn.check()
-                if part.source.error is not None:
-                    yield Piece(part.source, 0, 0, b"", True, part.source.error)
-                elif not part.source.is_done:
+                source = part.source
+                if source.error is not None:
+                    yield Piece(source, 0, 0, b"", True, source.error)
+                    continue
+                if part.stop is None and (text := small_text(source, self._plan.block_bytes)) is not None:
+                    stop, lines, selected, records = searcher.search(text, 0, len(text), self._count_max)
+                    if stop == len(text) or selected >= self._count_max:  # else it has too many lines for one call
+                        if selected or self._selection.reports_all:
+                            yield Piece(source, lines, selected, records, True)
+                        continue
+                if not source.is_done:
                     yield from self._search_part(part, turn)
 
     def _search_part(self, part: Part, turn: Turn) -> Iterator[Piece]:
@@ -116,8 +128,7 @@ class FileSearch:
         block_bytes = self._plan.block_bytes
         reader, searcher = self._tools()
         allowance = Allowance(self._plan, turn.wait, source.name)
-        # Context behind the last selected line may be needed, and only the report knows which line that is.
-        count_left = UNLIMITED if self._selection.after else self._selection.count_max
+        count_left = self._count_max
         lines = 0  # since the last piece, and the same for `selected`
         selected = 0
         has_long_line = False
@@ -169,7 +180,7 @@ class FileSearch:
         ranges = [
             [(stored, part.start - 1, stored.size if part.stop is None else part.stop + OVERRUN_BYTES)]
             for part in parts
-            if (stored := find_object(part.source.path)) is not None and not part.source.is_done
+            if part.source.state is None and not part.source.is_done and (stored := find_object(part.source.path))
         ]
         if not ranges:
             return contextlib.nullcontext()

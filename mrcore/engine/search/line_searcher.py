@@ -23,7 +23,7 @@ BYTES_FOR_LINE = 64  # of a block, for each line that may be listed at a time
 SAMPLE_BYTES = 64 << 10
 HISTOGRAM_BYTES = 8 << 10
 TUNING_INTERVAL_MIN, TUNING_INTERVAL_MAX = 256 << 10, 128 * MIB  # bytes of text; it doubles from one to the other
-RE2_BYTE_NS, RE2_LINE_NS = 2, 80  # about, on one core of an AMD EPYC
+RE2_BYTE_NS, RE2_LINE_NS = 2, 100  # about, on one core of an AMD EPYC
 RARE_SHARE = 1 / 32  # of the lines; then most groups of 16 have no match
 
 
@@ -36,6 +36,7 @@ class Selection(NamedTuple):
         is_bare: the lines are printed as they are, so the records need no headers.
         before, after: lines of context.
         count_max: of each file; no further ones are needed.
+        reports_all: the files without a selected line are needed too.
     """
 
     is_inverted: bool = False
@@ -45,6 +46,7 @@ class Selection(NamedTuple):
     before: int = 0
     after: int = 0
     count_max: int = UNLIMITED
+    reports_all: bool = False
 
 
 class Searched(NamedTuple):
@@ -59,7 +61,7 @@ class Searched(NamedTuple):
 def copies_of(matcher: Matcher, selection: Selection) -> int:
     """Returns the most bytes of memory that a search takes for each byte of a line, besides the line itself."""
     # Records exist in the kernel, as a result, and as a result that the report holds; then twice as output.
-    for_records = {"nothing": 0, "lines": 5, "matches": 6}[selection.keeps]
+    for_records = {"nothing": 0, "lines": 5, "matches": 7}[selection.keeps]
     return for_records + (matcher.regex.copies if matcher.regex else 0)
 
 
@@ -67,12 +69,13 @@ class LineSearcher:
     """The state of one thread."""
 
     def __init__(self, matcher: Matcher, selection: Selection, block_bytes: int) -> None:
+        self._dfa = matcher.dfa
         self._regex = matcher.regex
         self._selection = selection
         self._lines_max = max(1, block_bytes // BYTES_FOR_LINE)
         self._finders: list[Finder | None] = [make() for make in matcher.finders]
-        if matcher.regex:
-            self._finders.append(None)  # RE2 gets all lines
+        if matcher.dfa is not None or matcher.regex is not None:
+            self._finders.append(matcher.dfa)  # no prefilter; None lists all lines, for RE2
         self._finder = self._finders[0]
         self._searched_bytes = 0
         self._tuned_until = TUNING_INTERVAL_MIN
@@ -91,12 +94,11 @@ class LineSearcher:
             self._tune(copy_of(data, start, min(stop, start + SAMPLE_BYTES)))
             searched_bytes = self._searched_bytes + stop - start
             self._tuned_until = searched_bytes + min(searched_bytes, TUNING_INTERVAL_MAX)
-        is_final = self._regex is None and not selection.is_inverted  # each listed line is selected
+        is_final = not (self._is_prefilter(self._finder) or selection.is_inverted)  # each listed line is selected
         stop = search.find(self._finder, data, start, stop, count_max if is_final else UNLIMITED)
         self._searched_bytes += stop - start
-        if self._regex is not None and (candidates := search.count):
-            self._regex.keep_matching(search, data, are_rare=self._are_matches_rare)
-            self._are_matches_rare = search.count < candidates * RARE_SHARE
+        if search.count and self._is_prefilter(self._finder):
+            self._confirm(data)
         lines = search.count_lines(data) if selection.is_numbered or selection.is_inverted else 0
         selected = lines - search.count if selection.is_inverted else search.count
         if selection.keeps == "nothing" or not (selected or selection.before or selection.after):
@@ -106,9 +108,22 @@ class LineSearcher:
         elif self._regex is not None:
             records = self._regex.write_matches(search, data)
         else:
-            assert self._finder is not None
-            records = search.write_matches(self._finder, data)
+            finder = self._dfa or self._finder
+            assert finder is not None
+            records = search.write_matches(finder, data)
         return Searched(stop, lines, selected, records)
+
+    def _is_prefilter(self, finder: Finder | None) -> bool:
+        return self._regex is not None or (self._dfa is not None and finder is not self._dfa)
+
+    def _confirm(self, data: Buffer) -> None:
+        """Removes the lines without a match from those that a prefilter has listed."""
+        candidates = self._search.count
+        if self._dfa is not None:
+            self._search.narrow(self._dfa, data)
+        elif self._regex is not None:
+            self._regex.keep_matching(self._search, data, are_rare=self._are_matches_rare)
+        self._are_matches_rare = self._search.count < candidates * RARE_SHARE
 
     def _new_search(self) -> LineSearch:
         selection = self._selection
@@ -123,15 +138,18 @@ class LineSearcher:
             if finder is not None:
                 finder.tune(sample[:HISTOGRAM_BYTES])
         if len(self._finders) > 1:
-            line_bytes = len(sample) / (sample.count(b"\n") + 1)
-            line_ns = RE2_LINE_NS + RE2_BYTE_NS * line_bytes if self._regex else 0
-            self._finder = min(self._finders, key=lambda finder: self._cost_ns(finder, sample, line_ns))
+            self._finder = min(self._finders, key=lambda finder: self._cost_ns(finder, sample))
 
-    def _cost_ns(self, finder: Finder | None, sample: bytes, line_ns: float) -> float:
-        """Returns the time for each byte of the sample, if each line that is found takes ``line_ns`` more."""
+    def _cost_ns(self, finder: Finder | None, sample: bytes) -> float:
+        """Returns the time to decide on the lines of a sample, for each byte."""
         times_ns = []
         for _ in range(2):  # the first time, the tables are not in the cache
             began_ns = time.perf_counter_ns()
             stop = self._search.find(finder, sample, 0, len(sample), UNLIMITED)
+            if self._dfa is not None and finder is not self._dfa:
+                self._search.narrow(self._dfa, sample)
             times_ns.append(time.perf_counter_ns() - began_ns)
-        return (min(times_ns) + self._search.count * line_ns) / stop
+        if self._regex is None:
+            return min(times_ns) / stop
+        line_bytes = len(sample) / (sample.count(b"\n") + 1)
+        return (min(times_ns) + self._search.count * (RE2_LINE_NS + RE2_BYTE_NS * line_bytes)) / stop

@@ -10,7 +10,8 @@ from __future__ import annotations
 import math
 
 from mrcore.engine.search import tree
-from mrcore.engine.search.tree import ALL, EMPTY, LINE_FEED, WORD, Anchor, Choice, Concat, Repeat, shortest
+from mrcore.engine.search.automaton import MATCH, Automaton, States, TooComplex
+from mrcore.engine.search.tree import EMPTY, LINE_FEED, Anchor, Choice, Concat, Repeat, shortest
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -20,12 +21,6 @@ if TYPE_CHECKING:
 
 STEPS_MAX = 3_000_000  # of the check, about a second; the subset construction can be exponential
 NODES_MAX = 100_000  # of the automaton
-
-_MATCH = 0  # the state of the automaton in which it accepts
-
-
-class TooComplex(Exception):
-    """It would take too long to find out whether the two rules agree."""
 
 
 def first_is_longest(node: Node, fit: Callable[[Node], Node]) -> Node | None:
@@ -37,7 +32,7 @@ def first_is_longest(node: Node, fit: Callable[[Node], Node]) -> Node | None:
         fit: makes other changes that keep the matches, but perhaps not their order.
 
     Raises:
-        TooComplex: see there.
+        TooComplex: it would take too long to find out.
     """
     if tree.unrolled_size(node) > NODES_MAX:
         raise TooComplex
@@ -45,7 +40,7 @@ def first_is_longest(node: Node, fit: Callable[[Node], Node]) -> Node | None:
     if shortest(solid) == _longest(solid):
         return fit(solid)
     for order in _longest_first, tuple, reversed:
-        if not _Automaton(candidate := fit(_reordered(solid, order))).has_longer_match():
+        if not _has_longer_match(Automaton(candidate := fit(_reordered(solid, order)), STEPS_MAX)):
             return candidate
     return None
 
@@ -140,95 +135,26 @@ def _unrolled(repeat: Repeat) -> Node:
     return Concat((*[repeat.body] * repeat.least, optional))
 
 
-class _Automaton:
-    """Thompson's automaton of a pattern. Each state has a test, or None, and its successors in order of preference."""
-
-    def __init__(self, node: Node) -> None:
-        self._states: list[tuple[int | Anchor | None, list[int]]] = [(0, [])]
-        self._steps_left = STEPS_MAX
-        self._start = self._add(node, _MATCH)
-
-    def has_longer_match(self) -> bool:
-        """Whether in some text, a match that RE2 has dropped for an earlier one ends where none that it keeps does."""
-        has_anchors = any(isinstance(test, Anchor) for test, _ in self._states)
-        classes = self._byte_classes()
-        kinds = (LINE_FEED, WORD, ALL & ~WORD & ~LINE_FEED) if has_anchors else (ALL,)
-        # A configuration has the states that RE2 follows, those that it has dropped, and the kind of the last byte.
-        waiting: list[tuple[tuple[int, ...], tuple[int, ...], int]] = [((self._start,), (), kind) for kind in kinds]
-        seen = set(waiting)
-        while waiting:
-            kept_before, dropped_before, last_kind = waiting.pop()
-            for kind in kinds:
-                visited: set[int] = set()
-                kept = self._closure(kept_before, last_kind, kind, visited)
-                dropped = self._closure(dropped_before, last_kind, kind, visited)
-                if _MATCH in dropped:
-                    return True
-                if _MATCH in kept:
-                    dropped += kept[kept.index(_MATCH) :]
-                    del kept[kept.index(_MATCH) :]
-                for members in [members for members in classes if members & kind]:
-                    following = self._advanced(kept, members), tuple(sorted(self._advanced(dropped, members))), kind
-                    if following not in seen:
+def _has_longer_match(automaton: Automaton) -> bool:
+    """Whether in some text, a match that RE2 has dropped for an earlier one ends where none that it keeps does."""
+    # A configuration has the states that RE2 follows, those that it has dropped, and the kind of the last byte.
+    waiting: list[tuple[States, States, int]] = [((automaton.start,), (), kind) for kind in automaton.kinds]
+    seen = set(waiting)
+    while waiting:
+        kept_before, dropped_before, last_kind = waiting.pop()
+        for kind in automaton.kinds:
+            visited: set[int] = set()
+            kept = automaton.closure(kept_before, last_kind, kind, visited)
+            dropped = automaton.closure(dropped_before, last_kind, kind, visited)
+            if MATCH in dropped:
+                return True
+            if MATCH in kept:
+                dropped += kept[kept.index(MATCH) :]
+                del kept[kept.index(MATCH) :]
+            for members in automaton.classes:
+                if members & kind and members != LINE_FEED:
+                    still_dropped = tuple(sorted(automaton.advanced(dropped, members)))
+                    if (following := (automaton.advanced(kept, members), still_dropped, kind)) not in seen:
                         seen.add(following)
                         waiting.append(following)
-        return False
-
-    def _add(self, node: Node, successor: int) -> int:
-        """Adds the states of a node, and returns the first."""
-        self._count_steps(1)
-        if isinstance(node, Concat):
-            for item in reversed(node.items):
-                successor = self._add(item, successor)
-            return successor
-        if isinstance(node, Choice):
-            return self._new_state(None, [self._add(branch, successor) for branch in node.branches])
-        if not isinstance(node, Repeat):
-            return self._new_state(node, [successor])
-        first = successor
-        if node.most is None:
-            first = self._new_state(None, [])
-            self._states[first][1].extend([self._add(node.body, first), successor])
-        else:
-            for _ in range(node.most - node.least):
-                first = self._new_state(None, [self._add(node.body, first), successor])
-        for _ in range(node.least):
-            first = self._add(node.body, first)
-        return first
-
-    def _new_state(self, test: int | Anchor | None, successors: list[int]) -> int:
-        self._states.append((test, successors))
-        return len(self._states) - 1
-
-    def _byte_classes(self) -> list[int]:
-        """Returns the sets of bytes that no test tells apart."""
-        classes = [WORD, ALL & ~WORD & ~LINE_FEED]
-        for test in dict.fromkeys([test for test, _ in self._states if isinstance(test, int)]):
-            classes = [part for members in classes for part in (members & test, members & ~test) if part]
-        return classes
-
-    def _closure(self, states: tuple[int, ...], before: int, behind: int, visited: set[int]) -> list[int]:
-        """Returns, in order of preference, the new states that take a byte or accept, between bytes of two kinds."""
-        reached = []
-        waiting = list(reversed(states))
-        while waiting:
-            if (state := waiting.pop()) in visited:
-                continue
-            visited.add(state)
-            test, successors = self._states[state]
-            if isinstance(test, int):
-                reached.append(state)
-            elif test is None or any(first & before and second & behind for first, second in test.contexts):
-                waiting += reversed(successors)
-        self._count_steps(len(visited))
-        return reached
-
-    def _advanced(self, states: list[int], members: int) -> tuple[int, ...]:
-        self._count_steps(1 + len(states))
-        tested = map(self._states.__getitem__, states)
-        return tuple([successors[0] for test, successors in tested if isinstance(test, int) and test & members])
-
-    def _count_steps(self, count: int) -> None:
-        self._steps_left -= count
-        if self._steps_left < 0:
-            raise TooComplex
+    return False

@@ -1,4 +1,8 @@
-"""Decides how patterns are matched: by a literal search alone, or by RE2 in the lines that one lets through."""
+"""Decides how patterns are matched.
+
+Literals, and patterns that stand for a few sequences of byte sets, need only a literal search. For other patterns, such
+a search finds the lines with a part that every match has. These go to a DFA if that is small, and else to RE2.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +10,14 @@ import functools
 
 from mrcore.engine.search import tree
 from mrcore.engine.search.posix import literal_of, parse, show_pattern
-from mrcore.engine.search.sequences import ByteSets, Expander, Spelling, trimmed
+from mrcore.engine.search.sequences import ByteSets, Expander, Spelling, merged, trimmed
 from mrcore.engine.search.tree import ALL, EMPTY, LINE_FEED, NOT_WORD, Choice, Concat
 from mrcore.errors import BudgetError
 from mrcore.kernels.text.finders import (
     POSITIONS_MAX,
     SEQUENCES_MAX,
     TRIE_BYTES_MAX,
+    DfaFinder,
     Finder,
     LiteralFinder,
     SequenceFinder,
@@ -53,13 +58,14 @@ class Matcher(NamedTuple):
 
     Attributes:
         finders: each returns a finder for the calling thread. Any one of them will do; the text decides which is best.
-        regex: must confirm the lines that they find. If it is None, they find exactly the matches.
+        dfa, regex: one must confirm the lines that they find. If both are None, they find exactly the matches.
         memory_bytes: of the tables that all threads share.
     """
 
     finders: list[Callable[[], Finder]]
-    regex: LineRegex | None
     memory_bytes: int
+    dfa: DfaFinder | None = None
+    regex: LineRegex | None = None
 
 
 def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], None]) -> Matcher:
@@ -76,7 +82,7 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
     if None not in literals:
         around = {"part": ALL, "words": NOT_WORD, "line": LINE_FEED}[query.extent]
         finders.add_literals([literal for literal in literals if literal is not None], around, around)
-        return Matcher(finders.makers, None, finders.memory_bytes)
+        return Matcher(finders.makers, finders.memory_bytes)
 
     before, behind = {
         "part": (EMPTY, EMPTY),
@@ -93,15 +99,25 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
     bars = sum([pattern.count(b"|") + 1 for pattern in patterns])
     expander = Expander(max(SEQUENCES_MAX, bars), max(POSITIONS_MAX, max(map(len, patterns)) + 2))
     if (sequences := expander.exact(whole)) is not None and finders.add_exact(sequences):
-        return Matcher(finders.makers, None, finders.memory_bytes)
+        return Matcher(finders.makers, finders.memory_bytes)
+
+    prefilters = [sequences] if sequences else Expander(SEQUENCES_MAX, POSITIONS_MAX).required(whole)
+    for required in prefilters[:PREFILTERS_MAX]:
+        finders.add_prefilter(required)
+    matcher = Matcher(finders.makers, finders.memory_bytes)
+
+    from mrcore.engine.search.dfa import dfa_finder
+
+    if (dfa := dfa_finder(whole, wants_matches=query.wants_matches)) is not None:
+        return matcher._replace(dfa=dfa)
 
     from mrcore.engine.search.line_regex import LineRegex
 
+    without_dots = (literal_of(pattern.replace(b".", b"x"), is_extended=is_extended) for pattern in patterns)
+    if len(patterns) > SEQUENCES_MAX and None not in without_dots:
+        warn("each dot in the patterns matches any character, which is slow for so many: add -F if they are plain text")
     shown = show_pattern(patterns[literals.index(None)]) + (" and others" if len(patterns) > 1 else "")
-    regex = LineRegex(trees, wants_matches=query.wants_matches, shown=shown)
-    for required in Expander(SEQUENCES_MAX, POSITIONS_MAX).required(whole)[:PREFILTERS_MAX]:
-        finders.add_prefilter(required)
-    return Matcher(finders.makers, regex, finders.memory_bytes)
+    return matcher._replace(regex=LineRegex(trees, wants_matches=query.wants_matches, shown=shown))
 
 
 class _Finders:
@@ -139,7 +155,10 @@ class _Finders:
 
     def add_prefilter(self, sequences: list[ByteSets]) -> None:
         """Adds finders that find at least the lines with one of some sequences."""
-        if not self.add_exact(sequences) and all(literals := list(map(self._spelling.longest_literal, sequences))):
+        if self.add_exact(sequences):
+            return
+        self._add_sequences(merged(sequences, POSITIONS_MAX))
+        if all(literals := list(dict.fromkeys(map(self._spelling.longest_literal, sequences)))):
             self.add_literals(literals, ALL, ALL)
 
     def _add_sequences(self, sequences: list[ByteSets]) -> None:

@@ -1,4 +1,4 @@
-"""Writes a tree in the syntax of RE2, or of Python's ``re``.
+"""Writes a tree in the syntax of RE2.
 
 RE2 has no look-around, so it lacks ``\\<``, ``\\>`` and the conditions of ``-w``. For these it gets *wrapped* lines, in
 which each byte that is no word character stands between two LFs. There ``(?m:^)`` holds where no word character comes
@@ -39,13 +39,6 @@ WRAPPED = Dialect(
         tree.NO_WORD_BEHIND: "(?m:$)",
     },
     is_wrapped=True,
-)  # fmt: skip
-PYTHON = Dialect(
-    _SHARED | {
-        tree.LINE_END: r"\Z", tree.WORD_START: r"\b(?=\w)", tree.WORD_END: r"\b(?!\w)",
-        tree.NO_WORD_BEFORE: r"(?<!\w)", tree.NO_WORD_BEHIND: r"(?!\w)",
-        tree.NO_BOUNDARY: r"(?!\b)",  # \B does not match an empty text before Python 3.14
-    },
 )  # fmt: skip
 
 

@@ -43,11 +43,12 @@ def selection_for(layout: Layout, *, is_inverted: bool, has_listed: bool, needs_
         has_listed: some files may come from a folder or a pattern.
         needs_last_line: :attr:`FileResult.last_line` is needed.
     """
+    reports_all = layout.prints in ("count", "other names")
     if layout.prints in ("names", "other names", "nothing"):
-        return Selection(is_inverted, "nothing", count_max=min(1, layout.count_max))
+        return Selection(is_inverted, "nothing", count_max=min(1, layout.count_max), reports_all=reports_all)
     if layout.prints == "count" or (layout.prints == "matches" and is_inverted):  # such lines have no match
         keeps: Literal["lines", "nothing"] = "lines" if needs_last_line else "nothing"
-        return Selection(is_inverted, keeps, is_numbered=needs_last_line, count_max=layout.count_max)
+        return Selection(is_inverted, keeps, needs_last_line, count_max=layout.count_max, reports_all=reports_all)
     is_numbered = layout.shows_numbers or layout.context is not None or needs_last_line
     may_show_names = has_listed if layout.shows_names is None else layout.shows_names
     is_bare = not (is_numbered or may_show_names or layout.count_max < UNLIMITED)

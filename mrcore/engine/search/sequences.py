@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import itertools
 import math
+import operator
 
 from mrcore.engine.search.tree import ALL, EMPTY, Anchor, Choice, Concat, Repeat, in_any_case
 
@@ -22,6 +23,7 @@ ByteSets = tuple[int, ...]
 
 _ANYWHERE: ByteSets = (ALL, ALL)
 _EDGE_COPIES = 16  # of a repetition, that count toward the sequences next to it; more would hardly be rarer
+_MERGED_LENGTHS = 8  # the groups of a SequenceFinder
 _ALPHABET = 40  # ordinary text is about as varied as random text of so many characters
 
 
@@ -134,6 +136,19 @@ class Expander:
         distinct = list(dict.fromkeys(sequences))
         fits = len(distinct) <= self._count_max and max(map(len, distinct), default=0) <= self._length_max
         return distinct if fits else None
+
+
+def merged(sequences: list[ByteSets], length_max: int) -> list[ByteSets]:
+    """Returns a few sequences that match wherever one of many begins: for each length, the unions of their sets.
+
+    That is a good filter if they have one form, as a list of addresses does.
+    """
+    longest = min(length_max, min(map(len, sequences)) + _MERGED_LENGTHS - 1)
+    unions: dict[int, ByteSets] = {}
+    for sequence in sequences:
+        start = sequence[:longest]
+        unions[len(start)] = tuple(map(operator.or_, unions.get(len(start), start), start))
+    return list(unions.values())
 
 
 def _flattened(node: Node) -> Iterator[Node]:

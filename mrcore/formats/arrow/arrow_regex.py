@@ -10,7 +10,6 @@ import sys
 from typing import Any
 
 from mrcore.formats.arrow.arrow_library import import_pyarrow
-from mrcore.formats.row_form import show_extract
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -32,6 +31,8 @@ def is_installed() -> bool:
 
 def show_scan(pattern: str) -> str:
     """Returns what ``explain()`` says of a native scan with a pattern."""
+    from mrcore.formats.row_form import show_extract  # which loads msgspec, and `mrcore grep` does without
+
     return f"{show_extract(pattern)} by {'RE2' if is_installed() else 're, because RE2 needs pyarrow'}"
 
 
@@ -81,30 +82,25 @@ def mark_bytes(pattern: str, data: memoryview, offsets: memoryview, mark: str) -
     return _buffer(found, 2) or memoryview(b""), marked_offsets[: offsets.nbytes].cast("q")
 
 
-def load() -> Any:
-    """Returns pyarrow, with its compute functions.
-
-    Raises:
-        UsageError: it is missing.
-    """
+def _library() -> Any:
     return import_pyarrow("RE2", with_compute=True)
 
 
 def _binary_array(data: memoryview, offsets: memoryview) -> Any:
-    arrow = load()
+    arrow = _library()
     buffers = [None, arrow.py_buffer(offsets), arrow.py_buffer(data)]
     return arrow.Array.from_buffers(arrow.large_binary(), offsets.nbytes // 8 - 1, buffers)
 
 
 def _call(function: str, data: bytes, bounds: bytes, *options: str) -> Any:
-    arrow, count = load(), len(bounds) // 8 - 1
+    arrow, count = _library(), len(bounds) // 8 - 1
     valid = b"\x55" * (count // 8 + 1)  # the gaps between the texts are nulls
     texts = arrow.Array.from_buffers(arrow.large_string(), count, [*map(arrow.py_buffer, (valid, bounds, data))])
     return _apply(function, texts, *options)
 
 
 def _apply(function: str, texts: Any, *options: str) -> Any:
-    arrow = load()
+    arrow = _library()
     try:
         return getattr(arrow.compute, function)(texts, *options)
     except arrow.ArrowInvalid:

@@ -127,6 +127,11 @@ def compression_of(path: bytes, head: bytes) -> str:
     return "" if packing in UNICODE or (packing == "gzip" and head[2:3] != b"\x08") else packing
 
 
+def is_unmarked(head: bytes) -> bool:
+    """A quick test that most plain files pass: whether no format's mark and no byte order mark begins so."""
+    return not head.startswith(_FIRST_BYTES) and head[1:4] != _SKIPPABLE
+
+
 def lacks_mark(path: bytes, head: bytes) -> bool:
     """Whether a file has the name of a format that mrcore reads, but begins neither as that does nor as text."""
     if head.startswith((_GZIP, _ZSTD)):
@@ -209,7 +214,7 @@ def check_head(path: bytes, head: bytes) -> None:
         CompressedError: it is compressed in a format that mrcore reads.
         InputError: it is compressed in another format.
     """
-    if head.startswith(_FIRST_BYTES) or head[1:4] == _SKIPPABLE:  # rarely; there may be a hundred thousand files
+    if not is_unmarked(head):  # rarely; there may be a hundred thousand files
         packing = packing_of(path, head)
         if packing:
             raise CompressedError(
@@ -220,7 +225,7 @@ def check_head(path: bytes, head: bytes) -> None:
 
 
 def _marked(head: bytes) -> str:
-    if not head.startswith(_FIRST_BYTES) and head[1:4] != _SKIPPABLE:
+    if is_unmarked(head):
         return ""
     for kind, first, *behind in _MAGIC:
         if head.startswith(first) and (not behind or head[len(first) + 1 : _MARK_BYTES] == behind[0]):

@@ -39,6 +39,14 @@ cdef extern from "text/mr_trie.h" nogil:
     void mr_trie_build(mr_trie *trie, const uint8_t *literals, size_t count, mr_trie_cursor *cursors)
     int mr_trie_find(const void *trie, mr_string text, size_t start, int is_longest, mr_match *match) noexcept
 
+cdef extern from "text/mr_dfa.h" nogil:
+    const uint32_t MR_DFA_ACCEPTS
+    ctypedef struct mr_dfa:
+        const uint32_t *transitions
+        uint8_t *classes
+        uint32_t *starts
+    int mr_dfa_find(const void *dfa, mr_string text, size_t start, int is_longest, mr_match *match) noexcept
+
 cdef extern from "text/mr_grep.h" nogil:
     ctypedef struct mr_grep_lines:
         mr_string text
@@ -61,12 +69,15 @@ cdef extern from "text/mr_grep.h" nogil:
                              mr_match *match) noexcept
     size_t mr_grep_count_lines(mr_string text)
     void mr_grep_find(mr_grep_lines *found, const mr_finder *finder, size_t count_max)
+    void mr_grep_narrow(mr_grep_lines *found, const mr_finder *finder)
     void mr_grep_gather(const mr_grep_lines *found, mr_grep_form form, uint8_t *out, int64_t *offsets)
     void mr_grep_keep(mr_grep_lines *found, const uint8_t *bits, size_t group)
     size_t mr_grep_header_bytes(size_t count)
     size_t mr_grep_write_lines(const mr_grep_lines *found, const mr_grep_layout *layout, uint8_t *out)
     size_t mr_grep_write_matches(const mr_grep_lines *found, const mr_grep_layout *layout, const mr_finder *finder,
                                  uint8_t *out)
+    size_t mr_grep_write_dfa_matches(const mr_grep_lines *found, const mr_grep_layout *layout, const mr_dfa *reversed,
+                                     const mr_dfa *anchored, uint8_t *scratch, uint8_t *out)
     size_t mr_grep_write_marked(const mr_grep_lines *found, const mr_grep_layout *layout, mr_grep_form form,
                                 const uint8_t *marked, const int64_t *offsets, uint8_t *out)
 

@@ -1,4 +1,4 @@
-"""The literal searches of ``mrcore grep`` (``csrc/text/mr_finder.h``).
+"""The searches of ``mrcore grep`` (``csrc/text/mr_finder.h``).
 
 A set of bytes is an int whose bit b stands for the byte b. :class:`mrcore.kernels.text.line_search.LineSearch` applies
 a finder to text.
@@ -111,6 +111,58 @@ cdef class TrieFinder(Finder):
         _c.mr_trie_build(&self.trie, literals, count, <_c.mr_trie_cursor *>cursors.address)
         self.finder.find = _c.mr_trie_find
         self.finder.tables = &self.trie
+
+
+cdef class Dfa:
+    """The table of a deterministic automaton (``csrc/text/mr_dfa.h``).
+
+    Args:
+        classes: disjoint sets that have all bytes. The first is LF.
+        starts: the first state, by the class of the byte before.
+        rows: for each state and class, the next state and whether a match ends before the byte. State 0 is dead.
+
+    Raises:
+        ValueError: they do not fit together, or LF leads to another state than 0.
+    """
+
+    def __cinit__(self, classes, starts, rows):
+        cdef size_t at = 0
+        width = len(classes)
+        transitions = [transition for row in rows for transition in row]
+        states = [*starts, *[target for target, _ in transitions]]
+        if sum(classes) != (1 << 256) - 1 or classes[0] != 1 << 10 or len(starts) != width or width > 256:
+            raise ValueError("the classes do not divide the bytes, or differ from the starts")
+        if any([len(row) != width or row[0][0] for row in rows]) or not 0 <= min(states) <= max(states) < len(rows):
+            raise ValueError("a row has another width, or leads to a wrong state")
+        self.transitions = Pages(len(transitions) * sizeof(uint32_t))
+        cdef uint32_t *entries = <uint32_t *>self.transitions.address
+        for target, accepts in transitions:
+            entries[at] = <uint32_t>(target * width) | (_c.MR_DFA_ACCEPTS if accepts else 0)
+            at += 1
+        self.table.transitions = entries
+        for number, members in enumerate(classes):
+            while members:
+                at = members.bit_length() - 1
+                members ^= 1 << <object>at
+                self.table.classes[at] = number
+                self.table.starts[at] = starts[number] * width
+
+
+cdef class DfaFinder(Finder):
+    """Finds the matches of a regular expression.
+
+    Args:
+        lines: for matches that begin anywhere.
+        reversed, anchored: the same for the reversed pattern, and for matches that begin at the start. Only with both
+            can it tell where in a line the matches are.
+    """
+
+    def __cinit__(self, Dfa lines not None, Dfa reversed=None, Dfa anchored=None):
+        self.lines = lines
+        self.reversed = reversed
+        self.anchored = anchored
+        self.finder.find = _c.mr_dfa_find
+        self.finder.tables = &lines.table
 
 
 def trie_bytes(bytes literals not None):

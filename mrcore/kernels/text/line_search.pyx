@@ -10,7 +10,7 @@ from libc.string cimport memchr, memcpy
 from mrcore.kernels.base.fault cimport guard_call, guard_install
 from mrcore.kernels.base.memory cimport Pages
 from mrcore.kernels.text cimport _grep as _c
-from mrcore.kernels.text.finders cimport Finder
+from mrcore.kernels.text.finders cimport DfaFinder, Finder
 
 from mrcore.kernels.base.fault import TruncatedError
 
@@ -22,9 +22,11 @@ cdef enum step:
     NEXT_LINE
     COUNT
     FIND
+    NARROW
     GATHER
     WRITE_LINES
     WRITE_MATCHES
+    WRITE_DFA_MATCHES
     WRITE_MARKED
 
 cdef struct guarded_call:  # the arguments of all steps, each of which takes some
@@ -33,6 +35,9 @@ cdef struct guarded_call:  # the arguments of all steps, each of which takes som
     _c.mr_grep_layout layout
     _c.mr_grep_form form
     const _c.mr_finder *finder
+    const _c.mr_dfa *reversed
+    const _c.mr_dfa *anchored
+    uint8_t *scratch
     size_t count_max
     const uint8_t *marked
     int64_t *offsets
@@ -53,12 +58,17 @@ cdef _c.mr_status run_step(void *context) noexcept nogil:
         call.result = _c.mr_grep_count_lines(text)
     elif call.step == FIND:
         _c.mr_grep_find(&call.found, call.finder, call.count_max)
+    elif call.step == NARROW:
+        _c.mr_grep_narrow(&call.found, call.finder)
     elif call.step == GATHER:
         _c.mr_grep_gather(&call.found, call.form, call.out, call.offsets)
     elif call.step == WRITE_LINES:
         call.result = _c.mr_grep_write_lines(&call.found, &call.layout, call.out)
     elif call.step == WRITE_MATCHES:
         call.result = _c.mr_grep_write_matches(&call.found, &call.layout, call.finder, call.out)
+    elif call.step == WRITE_DFA_MATCHES:
+        call.result = _c.mr_grep_write_dfa_matches(&call.found, &call.layout, call.reversed, call.anchored,
+                                                   call.scratch, call.out)
     else:
         call.result = _c.mr_grep_write_marked(&call.found, &call.layout, call.form, call.marked, call.offsets, call.out)
     return _c.MR_OK
@@ -106,7 +116,7 @@ cdef class LineSearch:
     """
     cdef guarded_call call
     cdef size_t count_max, start, stop
-    cdef Pages lines, records
+    cdef Pages lines, records, scratch
     cdef bytearray gathered, offsets
 
     def __cinit__(self, size_t count_max, *, bint is_inverted=False, bint is_numbered=False, bint is_bare=False,
@@ -117,6 +127,7 @@ cdef class LineSearch:
         self.count_max = count_max
         self.lines = Pages(count_max * sizeof(_c.mr_match))
         self.records = Pages()
+        self.scratch = Pages()
         self.gathered = bytearray()
         self.offsets = bytearray()
         self.call.found.lines = <_c.mr_match *>self.lines.address
@@ -146,6 +157,11 @@ cdef class LineSearch:
         self.start = start
         self.stop = start + self.call.found.text.size
         return self.stop
+
+    def narrow(self, Finder finder not None, const uint8_t[::1] data not None):
+        """Keeps the listed lines in which another finder has a match too."""
+        self.call.finder = finder_of(finder)
+        run(&self.call, NARROW, data, self.start, self.stop)
 
     def count_lines(self, const uint8_t[::1] data not None):
         """Returns the number of all lines of the searched text."""
@@ -178,8 +194,19 @@ cdef class LineSearch:
 
     def write_matches(self, Finder finder not None, const uint8_t[::1] data not None):
         """Returns the records of the matches in the listed lines."""
-        self.call.finder = finder_of(finder)
-        return self.write(WRITE_MATCHES, data, 2 * (self.stop - self.start))
+        cdef size_t size = self.stop - self.start
+        if not isinstance(finder, DfaFinder):
+            self.call.finder = finder_of(finder)
+            return self.write(WRITE_MATCHES, data, 2 * size)
+        cdef DfaFinder automata = finder
+        if automata.reversed is None or automata.anchored is None:
+            raise ValueError("this finder tells only the lines")
+        if size > self.scratch.size:
+            self.scratch.reserve(size + size // 4)
+        self.call.reversed = &automata.reversed.table
+        self.call.anchored = &automata.anchored.table
+        self.call.scratch = <uint8_t *>self.scratch.address
+        return self.write(WRITE_DFA_MATCHES, data, 2 * size)
 
     def write_marked(self, const uint8_t[::1] data not None, _c.mr_grep_form form, const uint8_t[::1] marked not None,
                      const int64_t[::1] offsets not None):
