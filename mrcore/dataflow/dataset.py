@@ -352,7 +352,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Partitions depend on the input and the plan, never on the workers. They are the splits of the input, which
         ``split=`` sets, or the partitions of the last shuffle, which :meth:`partition_by` sets. For a result in order,
         such as that of :meth:`collect`, the elements of any other shuffle are merged by key first, and cut into
-        partitions of about 32 MiB. The results of the partitions follow each other.
+        partitions of about 32 MiB. The results of the partitions follow each other. An empty input has none.
 
         Raises:
             UsageError: the dataset is a stream.
