@@ -236,7 +236,7 @@ def looker(path):
 
     def look(record, ctx):
         with open(path, "rb") as file:
-            yield RecordPage(bytearray(file.read())).read()[1], ctx.input.offset
+            yield RecordPage(bytearray(file.read())).read()[1], ctx.input.position
 
     return ("map_record", look)
 
