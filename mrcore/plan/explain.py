@@ -197,6 +197,12 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
 
 
 def _show_function(node: nodes.Apply) -> str:
+    is_ours = str(getattr(node.code, "__module__", "")).startswith("mrcore.")  # other jobs need not load our functions
+    return (is_ours and _show_own_function(node)) or f"{node.kind.replace('map_record', 'map')}({show_code(node.code)})"
+
+
+def _show_own_function(node: nodes.Apply) -> str:
+    """Returns the call of a method that has put a function of mrcore's into the plan; empty if it is not known."""
     from mrcore.engine.functions.decoded import FileContent, Record
     from mrcore.engine.functions.pair_functions import MapValues, checked_key, checked_value
     from mrcore.engine.functions.row_functions import ColumnOf
@@ -209,7 +215,7 @@ def _show_function(node: nodes.Apply) -> str:
         return repr(node.code)
     if node.code is checked_key or node.code is checked_value:
         return "keys()" if node.code is checked_key else "values()"
-    return f"{node.kind.replace('map_record', 'map')}({show_code(node.code)})"
+    return ""
 
 
 def _show_sort(node: nodes.SortBy) -> str:
