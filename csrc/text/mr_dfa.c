@@ -36,24 +36,29 @@ int mr_dfa_find(const void *tables, mr_string text, size_t from, int is_longest,
     return 0;
 }
 
-void mr_dfa_mark_starts(const mr_dfa *reversed, mr_string line, uint8_t *is_start)
+void mr_dfa_mark_starts(const mr_dfa *reversed, mr_string line, uint32_t *marks)
 {
     if (!line.size)
         return;
     uint32_t state = step(reversed, reversed->starts['\n'], line.at[line.size - 1]);
     for (size_t at = line.size; at--;) {
         state = step(reversed, state & ~MR_DFA_ACCEPTS, mr_finder_byte(line, at - 1));
-        is_start[at] = state >= MR_DFA_ACCEPTS;
+        marks[at] = state & MR_DFA_ACCEPTS;
     }
 }
 
-size_t mr_dfa_longest(const mr_dfa *anchored, mr_string line, size_t start)
+size_t mr_dfa_longest(const mr_dfa *anchored, mr_string line, size_t start, uint32_t *marks)
 {
     size_t end = start;
-    for (size_t at = start, state = anchored->starts[mr_finder_byte(line, start - 1)]; state != MR_DFA_DEAD; at++) {
-        const uint32_t transition = step(anchored, (uint32_t)state, mr_finder_byte(line, at));
-        end = transition & MR_DFA_ACCEPTS ? at : end;
-        state = transition & ~MR_DFA_ACCEPTS;
+    uint32_t state = step(anchored, anchored->starts[mr_finder_byte(line, start - 1)], line.at[start]);
+    for (size_t at = start + 1; (state &= ~MR_DFA_ACCEPTS) != MR_DFA_DEAD; at++) {
+        if (at < line.size) {
+            if ((marks[at] & ~MR_DFA_ACCEPTS) == state)
+                break;
+            marks[at] = (marks[at] & MR_DFA_ACCEPTS) | state;
+        }
+        state = step(anchored, state, mr_finder_byte(line, at));
+        end = state & MR_DFA_ACCEPTS ? at : end;
     }
     return end;
 }

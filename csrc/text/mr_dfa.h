@@ -22,11 +22,15 @@ typedef struct {
  * line: the range goes from its start to the end of some match. */
 int mr_dfa_find(const void *dfa, mr_string text, size_t from, int is_longest, mr_match *match);
 
-/* Sets is_start[offset] to whether a match begins there, for each offset of a line before its end. The automaton is
- * that of the reversed pattern. So one pass finds the starts, where trying each offset could take quadratic time. */
-void mr_dfa_mark_starts(const mr_dfa *reversed, mr_string line, uint8_t *is_start);
+/* Sets marks[offset] to MR_DFA_ACCEPTS if a match begins there, and else to 0, for each byte of a line. The automaton
+ * is that of the reversed pattern. So one pass finds the starts, where trying each offset could take quadratic time. */
+void mr_dfa_mark_starts(const mr_dfa *reversed, mr_string line, uint32_t *marks);
 
-/* Returns the end of the longest match that begins at an offset of a line; the offset itself if there is none. */
-size_t mr_dfa_longest(const mr_dfa *anchored, mr_string line, size_t start);
+/* Returns the end of the longest match that begins at a byte of a line; the start itself if there is none.
+ *
+ * Calls for a line must not start before the end of the previous match. Each leaves its states in the low bits of the
+ * marks, and stops where it meets that of an earlier call, which has found no match from there on. Otherwise a|a.*b
+ * would read the rest of the line for each a. */
+size_t mr_dfa_longest(const mr_dfa *anchored, mr_string line, size_t start, uint32_t *marks);
 
 #endif

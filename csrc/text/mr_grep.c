@@ -232,16 +232,16 @@ size_t mr_grep_write_matches(const mr_grep_lines *found, const mr_grep_layout *l
 }
 
 size_t mr_grep_write_dfa_matches(const mr_grep_lines *found, const mr_grep_layout *layout, const mr_dfa *reversed,
-                                 const mr_dfa *anchored, uint8_t *scratch, uint8_t *out)
+                                 const mr_dfa *anchored, uint32_t *marks, uint8_t *out)
 {
     writer records = writer_of(found, layout, out);
     for (size_t index = 0; index < found->count; index++) {
         const mr_match span = found->lines[index];
         const mr_string line = {found->text.at + span.start, span.end - span.start};
-        mr_dfa_mark_starts(reversed, line, scratch);
+        mr_dfa_mark_starts(reversed, line, marks);
         begin_record(&records, span.start);
         for (size_t at = 0; at < line.size;) {
-            const size_t end = scratch[at] ? mr_dfa_longest(anchored, line, at) : at;
+            const size_t end = marks[at] & MR_DFA_ACCEPTS ? mr_dfa_longest(anchored, line, at, marks) : at;
             if (end > at)
                 put_line(&records, line.at + at, end - at);
             at = end + (end == at);

@@ -39,8 +39,8 @@ int mr_grep_find_literal(const void *literal, mr_string text, size_t from, int i
 /* Returns the number of lines of a text. */
 size_t mr_grep_count_lines(mr_string text);
 
-/* Lists the lines that have a match; without a finder, all lines. If it reaches `count_max`, which is not 0, the text is
- * cut behind the last of them. */
+/* Lists the lines that have a match; without a finder, all lines. If it reaches `count_max`, which is not 0, the text
+ * is cut behind the last of them. */
 void mr_grep_find(mr_grep_lines *found, const mr_finder *finder, size_t count_max);
 
 /* Keeps the listed lines in which another finder has a match too. */
@@ -54,7 +54,8 @@ typedef enum {
     MR_GREP_WRAPPED     /* each byte that is no letter, digit or underscore between two LFs      */
 } mr_grep_form;
 
-/* Copies the lines, and writes count + 1 offsets. `out` has room for the text and an LF; wrapped, for three times that. */
+/* Copies the lines, and writes count + 1 offsets. `out` has room for the text and an LF; wrapped, for three times
+ * that. */
 void mr_grep_gather(const mr_grep_lines *found, mr_grep_form form, uint8_t *out, int64_t *offsets);
 
 /* Keeps the lines whose bit is set. Each bit, from the lowest of a byte on, stands for `group` lines. */
@@ -80,9 +81,9 @@ size_t mr_grep_write_lines(const mr_grep_lines *found, const mr_grep_layout *lay
 size_t mr_grep_write_matches(const mr_grep_lines *found, const mr_grep_layout *layout, const mr_finder *finder,
                              uint8_t *out);
 
-/* Does the same with the automata of mr_dfa.h. `scratch` has room for the longest listed line. */
+/* Does the same with the automata of mr_dfa.h. `marks` has one for each byte of the longest listed line. */
 size_t mr_grep_write_dfa_matches(const mr_grep_lines *found, const mr_grep_layout *layout, const mr_dfa *reversed,
-                                 const mr_dfa *anchored, uint8_t *scratch, uint8_t *out);
+                                 const mr_dfa *anchored, uint32_t *marks, uint8_t *out);
 
 /* Does the same, from gathered lines with a mark on both sides of each match. The mark is LF in plain lines, and a word
  * character between two LFs in wrapped ones. `out` has room for the marked lines and the headers. */

@@ -41,7 +41,7 @@ typedef struct {
 /* Returns the first selected line of the records from an offset on, or else `next_selected`. */
 uint64_t mr_grep_next_selected(const mr_grep_cursor *cursor, size_t offset);
 
-/* Prints whole lines. Returns MR_OK at the end, MR_CORRUPT, or MR_NEED_FLUSH with the room for the next line in `want`. */
+/* Prints whole lines. Returns MR_OK at the end, MR_CORRUPT, or MR_NEED_FLUSH with the next line's room in `want`. */
 mr_status mr_grep_print(mr_grep_printer *printer, mr_grep_cursor *cursor, uint8_t *out, size_t room, size_t *written,
                         size_t *want);
 

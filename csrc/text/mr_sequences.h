@@ -5,8 +5,8 @@
  *
  * A table has, for each position and byte, a bit for each sequence that accepts it, so one pass verifies all sequences
  * at an offset. Probes choose the offsets: the three positions whose sets are rarest in a sample of the text are tested
- * for 32 offsets at once, by a table lookup for each half of a byte. The eight bits of an entry tell groups of sequences
- * apart (as in Wang and others, "Hyperscan", NSDI 2019). If even these sets are common, the other positions are tested
+ * for 32 offsets at once, by a table lookup for each half of a byte. The eight bits of an entry tell groups of
+ * sequences apart, as in the Teddy matcher of Hyperscan. If even these sets are common, the other positions are tested
  * in vectors too. The time is at most MR_SEQUENCE_POSITIONS steps for each byte.
  */
 #ifndef MR_SEQUENCES_H
@@ -29,7 +29,8 @@ typedef struct mr_sequences mr_sequences;
 
 /* Tests the offsets from *from on, which is not 0, as far as whole vectors fit. Returns as mr_finder does. If there is
  * no match, *from is the first offset that it has not tested. */
-typedef int (*mr_probe_fn)(const mr_sequences *sequences, mr_string text, size_t *from, int is_longest, mr_match *match);
+typedef int (*mr_probe_fn)(const mr_sequences *sequences, mr_string text, size_t *from, int is_longest,
+                           mr_match *match);
 
 /* Zeroed memory is an empty set of sequences. */
 struct mr_sequences {
@@ -55,7 +56,8 @@ int mr_sequences_find(const void *sequences, mr_string text, size_t from, int is
 mr_probe_fn mr_dispatch_probe(const mr_dispatch *path); /* in mr_dispatch.c */
 
 #if defined(__x86_64__)
-int mr_sequences_probe_avx2(const mr_sequences *sequences, mr_string text, size_t *from, int is_longest, mr_match *match);
+int mr_sequences_probe_avx2(const mr_sequences *sequences, mr_string text, size_t *from, int is_longest,
+                            mr_match *match);
 #endif
 
 #endif

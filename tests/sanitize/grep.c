@@ -71,19 +71,21 @@ static void check_wrapped(const mr_grep_lines *found)
     free(wrapped);
 }
 
-static void check_finder(dice *dice, const mr_finder *finder, const mr_dfa *anchored, const literals *all, mr_string text)
+static void check_finder(dice *dice, const mr_finder *finder, const mr_dfa *anchored, const literals *all,
+                         mr_string text)
 {
     const mr_grep_layout bare = {.is_bare = 1};
     mr_grep_lines found = {text, fresh(text.size * sizeof(mr_match)), 0};
-    uint8_t *out = fresh(2 * text.size), *expected = fresh(2 * text.size), *scratch = fresh(text.size);
+    uint8_t *out = fresh(2 * text.size), *expected = fresh(2 * text.size);
+    uint32_t *marks = fresh(text.size * sizeof *marks);
     mr_grep_find(&found, finder, text.size);
     mr_grep_narrow(&found, finder);
-    const size_t size = anchored ? mr_grep_write_dfa_matches(&found, &bare, finder->tables, anchored, scratch, out)
+    const size_t size = anchored ? mr_grep_write_dfa_matches(&found, &bare, finder->tables, anchored, marks, out)
                                  : mr_grep_write_matches(&found, &bare, finder, out);
     CHECK(size == naive_matches(all, text, expected) && !memcmp(out, expected, size));
     check_records(dice, &found);
     check_wrapped(&found);
-    free(scratch);
+    free(marks);
     free(expected);
     free(out);
     free(found.lines);

@@ -56,7 +56,7 @@ def run_grep(arguments: argparse.Namespace, closed: set[int]) -> tuple[bool, boo
     sources: Iterable[Source] = find_sources(operands, _listing_of(arguments, layout))
     if arguments.output is not None:
         sources = list(sources)  # before the unfinished output is in a folder that is searched
-    report = Report(layout, selection, files.handle)
+    report = Report(layout, selection, files.handle, search.plan.context_bytes)
     with contextlib.closing(search.pieces(sources)) as batches:
         _write(report.output(batches), arguments, lambda: not files.has_failed)
     return report.has_selected, files.has_failed and not (arguments.silent and report.has_selected)

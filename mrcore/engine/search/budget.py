@@ -1,6 +1,6 @@
 """Divides the memory budget of a search.
 
-Each thread has a share for its buffers, and results that wait for their turn have a limit. Half of the budget is a
+Each thread has a share for its buffers, and waiting results and held context have limits. Half of the budget is a
 reserve for what exceeds a share: a very long line, or a large window of compressed data. Only the task whose output
 comes next may use it, so tasks never wait for each other in a circle, and what fits does not depend on the threads.
 """
@@ -33,6 +33,7 @@ class MemoryPlan(NamedTuple):
         block_bytes: of text that a thread searches at a time.
         spare_bytes: what is left of a thread's share.
         waiting_bytes: of results that wait for their turn.
+        context_bytes: of earlier lines that are held for ``-B``.
     """
 
     threads: int
@@ -41,6 +42,7 @@ class MemoryPlan(NamedTuple):
     spare_bytes: int
     reserve_bytes: int
     waiting_bytes: int
+    context_bytes: int
 
 
 def plan_memory(budget: int, threads: int, *, copies: int, table_bytes: int, has_regex: bool) -> MemoryPlan:
@@ -66,8 +68,10 @@ def plan_memory(budget: int, threads: int, *, copies: int, table_bytes: int, has
     block_bytes = min(BLOCK_MAX, BLOCK_MIN + surplus // 4 // copies)
     read_ahead_bytes = min(READ_AHEAD_MAX, READ_AHEAD_MIN + surplus // 8)
     spare_bytes = for_threads // threads - fixed_bytes - copies * block_bytes - read_ahead_bytes
-    waiting_bytes = min(WAITING_MAX, available // 8)
-    return MemoryPlan(threads, block_bytes, read_ahead_bytes, spare_bytes, available // 2, waiting_bytes)
+    waiting_bytes = min(WAITING_MAX, available // 16)
+    return MemoryPlan(
+        threads, block_bytes, read_ahead_bytes, spare_bytes, available // 2, waiting_bytes, available // 16
+    )
 
 
 class Allowance:

@@ -63,6 +63,9 @@ class FileSearch:
     Args:
         threads: at most; fewer if the budget requires it.
 
+    Attributes:
+        plan: how it divides the budget.
+
     Raises:
         BudgetError: it is too small even for one.
     """
@@ -73,7 +76,7 @@ class FileSearch:
         # Context behind the last selected line may be needed, and only the report knows which line that is.
         self._count_max = UNLIMITED if selection.after else selection.count_max
         self._copies = copies_of(matcher, selection)
-        self._plan = plan_memory(
+        self.plan = plan_memory(
             budget, threads, copies=self._copies + _LIST_COPIES, table_bytes=matcher.memory_bytes,
             has_regex=matcher.regex is not None,
         )  # fmt: skip
@@ -85,7 +88,7 @@ class FileSearch:
         Once a source is marked as done, its further pieces may be incomplete or missing. So may all those of a source
         without a selected line, unless the selection ``reports_all``.
         """
-        return OrderedTasks[Piece](self._plan.threads, self._plan.waiting_bytes).results(self._tasks(sources))
+        return OrderedTasks[Piece](self.plan.threads, self.plan.waiting_bytes).results(self._tasks(sources))
 
     def _tasks(self, sources: Iterable[Source]) -> Iterator[_Task]:
         parts: list[Part] = []
@@ -114,7 +117,7 @@ class FileSearch:
                 if source.error is not None:
                     yield Piece(source, 0, 0, b"", True, source.error)
                     continue
-                if part.stop is None and (text := small_text(source, self._plan.block_bytes)) is not None:
+                if part.stop is None and (text := small_text(source, self.plan.block_bytes)) is not None:
                     stop, lines, selected, records = searcher.search(text, 0, len(text), self._count_max)
                     if stop == len(text) or selected >= self._count_max:  # else it has too many lines for one call
                         if selected or self._selection.reports_all:
@@ -125,14 +128,14 @@ class FileSearch:
 
     def _search_part(self, part: Part, turn: Turn) -> Iterator[Piece]:
         source = part.source
-        block_bytes = self._plan.block_bytes
+        block_bytes = self.plan.block_bytes
         reader, searcher = self._tools()
-        allowance = Allowance(self._plan, turn.wait, source.name)
+        allowance = Allowance(self.plan, turn.wait, source.name)
         count_left = self._count_max
         lines = 0  # since the last piece, and the same for `selected`
         selected = 0
         has_long_line = False
-        error = None
+        error: MrcoreError | None = None
         try:
             with contextlib.closing(reader.blocks(part, allowance)) as blocks:
                 for data, start, end in blocks:
@@ -168,7 +171,7 @@ class FileSearch:
     def _tools(self) -> tuple[BlockReader, LineSearcher]:
         thread = threading.get_ident()
         if thread not in self._of_thread:
-            block_bytes = self._plan.block_bytes
+            block_bytes = self.plan.block_bytes
             self._of_thread[thread] = (
                 BlockReader(block_bytes),
                 LineSearcher(self._matcher, self._selection, block_bytes),
@@ -186,7 +189,7 @@ class FileSearch:
             return contextlib.nullcontext()
         from mrcore.storage.stores.read_ahead import expecting
 
-        return expecting(ranges, self._plan.read_ahead_bytes)
+        return expecting(ranges, self.plan.read_ahead_bytes)
 
 
 class _Task(NamedTuple):

@@ -61,7 +61,9 @@ class Searched(NamedTuple):
 def copies_of(matcher: Matcher, selection: Selection) -> int:
     """Returns the most bytes of memory that a search takes for each byte of a line, besides the line itself."""
     # Records exist in the kernel, as a result, and as a result that the report holds; then twice as output.
-    for_records = {"nothing": 0, "lines": 5, "matches": 7}[selection.keeps]
+    for_records = {"nothing": 0, "lines": 5, "matches": 6}[selection.keeps]
+    if matcher.dfa is not None and selection.keeps == "matches":
+        return for_records + 4  # its marks
     return for_records + (matcher.regex.copies if matcher.regex else 0)
 
 

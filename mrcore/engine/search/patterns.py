@@ -11,7 +11,7 @@ import functools
 from mrcore.engine.search import tree
 from mrcore.engine.search.posix import literal_of, parse, show_pattern
 from mrcore.engine.search.sequences import ByteSets, Expander, Spelling, merged, trimmed
-from mrcore.engine.search.tree import ALL, EMPTY, LINE_FEED, NOT_WORD, Choice, Concat
+from mrcore.engine.search.tree import ALL, LINE_FEED, NOT_WORD, Choice, Concat
 from mrcore.errors import BudgetError
 from mrcore.kernels.text.finders import (
     POSITIONS_MAX,
@@ -84,14 +84,11 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
         finders.add_literals([literal for literal in literals if literal is not None], around, around)
         return Matcher(finders.makers, finders.memory_bytes)
 
-    before, behind = {
-        "part": (EMPTY, EMPTY),
-        "words": (tree.NO_WORD_BEFORE, tree.NO_WORD_BEHIND),
-        "line": (tree.LINE_START, tree.LINE_END),
-    }[query.extent]
     trees = [parse(one, is_extended=is_extended, ignores_case=query.ignores_case, warn=warn) for one in patterns]
-    if query.extent != "part":
-        trees = [Concat((before, pattern, behind)) for pattern in trees]
+    if query.extent == "words":
+        trees = [Concat((tree.NO_WORD_BEFORE, pattern, tree.NO_WORD_BEHIND)) for pattern in trees]
+    elif query.extent == "line":
+        trees = [Concat((tree.LINE_START, pattern, tree.LINE_END)) for pattern in trees]
     elif not query.wants_matches:
         trees = [trimmed(pattern) for pattern in trees]
     whole = trees[0] if len(trees) == 1 else Choice(tuple(trees))

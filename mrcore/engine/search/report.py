@@ -5,7 +5,7 @@ from __future__ import annotations
 import collections
 
 from mrcore.engine.search.line_searcher import UNLIMITED, Selection
-from mrcore.errors import MrcoreError
+from mrcore.errors import BudgetError, MrcoreError
 from mrcore.kernels.text.line_printer import OUTPUT_BYTES, LinePrinter
 from mrcore.tuples import NamedTuple
 
@@ -73,15 +73,19 @@ class Report:
     Args:
         on_file: is called for each source that has an error or a ``raw_format``, or is standard input, when all of its
             output has been taken.
+        context_bytes_max: of the lines that it holds because they may come before a selected one.
 
     Attributes:
         has_selected: whether any line was selected so far.
     """
 
-    def __init__(self, layout: Layout, selection: Selection, on_file: Callable[[FileResult], None]) -> None:
+    def __init__(
+        self, layout: Layout, selection: Selection, on_file: Callable[[FileResult], None], context_bytes_max: int
+    ) -> None:
         self._layout = layout
         self._selection = selection
         self._on_file = on_file
+        self._context_bytes_max = context_bytes_max
         self._prints_records = layout.prints == selection.keeps
         self._printer = LinePrinter(
             shows_numbers=layout.shows_numbers, has_matches=selection.keeps == "matches",
@@ -93,6 +97,7 @@ class Report:
         self._lines = 0  # of the source so far, and the same for the selected ones
         self._selected = 0
         self._recent = collections.deque[tuple[bytes, int]]()  # records that may be context, each with its first line
+        self._recent_bytes = 0
 
     def output(self, batches: Iterable[list[Piece]]) -> Iterator[bytes]:
         """Yields the output. All that a batch gives has been yielded before the next one is requested."""
@@ -125,7 +130,9 @@ class Report:
         if piece.records and self._selection.is_bare:
             yield piece.records
         elif piece.records:
-            yield from filter(lambda _: self._prints_records, self._printed(piece.records))
+            for text in self._printed(piece.records):
+                if self._prints_records:  # else the printer only finds the last selected line
+                    yield text
         self._lines += piece.lines
         self._selected = min(count_max, self._selected + piece.selected)
         self.has_selected |= self._selected > 0
@@ -141,6 +148,7 @@ class Report:
         self._lines = 0
         self._selected = 0
         self._recent.clear()
+        self._recent_bytes = 0
         self._printer.begin_file(source.name if self._shows_name(source) else None, self._selection.count_max)
 
     def _printed(self, records: bytes) -> Iterator[bytes]:
@@ -148,12 +156,17 @@ class Report:
         if self._selection.before:
             recent = self._recent
             while len(recent) > 1 and recent[1][1] + self._selection.before <= self._lines:
-                recent.popleft()
+                self._recent_bytes -= len(recent.popleft()[0])
+            if recent and self._recent_bytes - len(recent[0][0]) > self._context_bytes_max:  # one counts as a result
+                what = f"not enough memory for {self._selection.before:,} lines of context"
+                raise BudgetError(f"{what}: lower -B or -C, or raise --memory")
             if (first_selected := printer.feed(records, self._lines)) is not None:
                 while recent:
                     printer.feed(*recent.popleft(), first_selected)
                     yield from iter(printer.read, b"")
+                self._recent_bytes = 0
             recent.append((records, self._lines))
+            self._recent_bytes += len(records)
         printer.feed(records, self._lines)
         yield from iter(printer.read, b"")
 

@@ -77,7 +77,7 @@ cdef extern from "text/mr_grep.h" nogil:
     size_t mr_grep_write_matches(const mr_grep_lines *found, const mr_grep_layout *layout, const mr_finder *finder,
                                  uint8_t *out)
     size_t mr_grep_write_dfa_matches(const mr_grep_lines *found, const mr_grep_layout *layout, const mr_dfa *reversed,
-                                     const mr_dfa *anchored, uint8_t *scratch, uint8_t *out)
+                                     const mr_dfa *anchored, uint32_t *marks, uint8_t *out)
     size_t mr_grep_write_marked(const mr_grep_lines *found, const mr_grep_layout *layout, mr_grep_form form,
                                 const uint8_t *marked, const int64_t *offsets, uint8_t *out)
 

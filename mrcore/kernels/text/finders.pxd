@@ -12,4 +12,4 @@ cdef class Dfa:
 
 
 cdef class DfaFinder(Finder):
-    cdef Dfa lines, reversed, anchored
+    cdef Dfa lines, backward, anchored

@@ -14,7 +14,7 @@ SEQUENCES_MAX = _c.MR_SEQUENCES_MAX
 POSITIONS_MAX = _c.MR_SEQUENCE_POSITIONS
 TRIE_BYTES_MAX = (1 << 31) - 1
 
-# The bitmap of a trie has 64 bits or more for each literal, so that it lets few offsets through, and stays in the cache.
+# The bitmap of a trie has 64 bits or more for each literal, so that it lets few offsets through.
 _START_BITS_MIN, _START_BITS_MAX = 16, 24
 
 
@@ -153,13 +153,13 @@ cdef class DfaFinder(Finder):
 
     Args:
         lines: for matches that begin anywhere.
-        reversed, anchored: the same for the reversed pattern, and for matches that begin at the start. Only with both
+        backward, anchored: the same for the reversed pattern, and for matches that begin at the start. Only with both
             can it tell where in a line the matches are.
     """
 
-    def __cinit__(self, Dfa lines not None, Dfa reversed=None, Dfa anchored=None):
+    def __cinit__(self, Dfa lines not None, Dfa backward=None, Dfa anchored=None):
         self.lines = lines
-        self.reversed = reversed
+        self.backward = backward
         self.anchored = anchored
         self.finder.find = _c.mr_dfa_find
         self.finder.tables = &lines.table

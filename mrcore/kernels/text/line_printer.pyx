@@ -68,7 +68,8 @@ cdef class LinePrinter:
             if want > out.size:  # for one long line, whose memory is not kept
                 out = Pages(want)
             with nogil:
-                status = _c.mr_grep_print(&self.printer, &self.cursor, <uint8_t *>out.address, out.size, &written, &want)
+                status = _c.mr_grep_print(&self.printer, &self.cursor, <uint8_t *>out.address, out.size, &written,
+                                          &want)
         if status == _c.MR_CORRUPT:
             raise ValueError("damaged records")
         return (<char *>out.address)[:written]

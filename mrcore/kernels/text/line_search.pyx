@@ -4,7 +4,7 @@ The text may be a mapped file. Whatever reads it raises :class:`mrcore.kernels.b
 become shorter. No view of it is kept between calls, so the caller can always close the mapping.
 """
 from cpython.bytes cimport PyBytes_FromStringAndSize
-from libc.stdint cimport int64_t, uint8_t
+from libc.stdint cimport int64_t, uint8_t, uint32_t
 from libc.string cimport memchr, memcpy
 
 from mrcore.kernels.base.fault cimport guard_call, guard_install
@@ -37,7 +37,7 @@ cdef struct guarded_call:  # the arguments of all steps, each of which takes som
     const _c.mr_finder *finder
     const _c.mr_dfa *reversed
     const _c.mr_dfa *anchored
-    uint8_t *scratch
+    uint32_t *marks
     size_t count_max
     const uint8_t *marked
     int64_t *offsets
@@ -68,7 +68,7 @@ cdef _c.mr_status run_step(void *context) noexcept nogil:
         call.result = _c.mr_grep_write_matches(&call.found, &call.layout, call.finder, call.out)
     elif call.step == WRITE_DFA_MATCHES:
         call.result = _c.mr_grep_write_dfa_matches(&call.found, &call.layout, call.reversed, call.anchored,
-                                                   call.scratch, call.out)
+                                                   call.marks, call.out)
     else:
         call.result = _c.mr_grep_write_marked(&call.found, &call.layout, call.form, call.marked, call.offsets, call.out)
     return _c.MR_OK
@@ -116,7 +116,7 @@ cdef class LineSearch:
     """
     cdef guarded_call call
     cdef size_t count_max, start, stop
-    cdef Pages lines, records, scratch
+    cdef Pages lines, records, marks
     cdef bytearray gathered, offsets
 
     def __cinit__(self, size_t count_max, *, bint is_inverted=False, bint is_numbered=False, bint is_bare=False,
@@ -127,7 +127,7 @@ cdef class LineSearch:
         self.count_max = count_max
         self.lines = Pages(count_max * sizeof(_c.mr_match))
         self.records = Pages()
-        self.scratch = Pages()
+        self.marks = Pages()
         self.gathered = bytearray()
         self.offsets = bytearray()
         self.call.found.lines = <_c.mr_match *>self.lines.address
@@ -182,7 +182,7 @@ cdef class LineSearch:
         return memoryview(self.gathered)[: offsets[count]], offsets
 
     def keep(self, const uint8_t[::1] bits not None, size_t group=1):
-        """Keeps the listed lines whose bit is set. Each bit, from the lowest of a byte on, stands for a group of lines."""
+        """Keeps the listed lines whose bit is set. Each bit, from the lowest of a byte on, stands for a group."""
         if not 0 < group <= 1 << 30 or <size_t>bits.shape[0] * 8 * group < self.call.found.count:
             raise ValueError(f"{bits.shape[0]} bytes of bits for {self.call.found.count} lines in groups of {group}")
         if self.call.found.count:
@@ -199,13 +199,13 @@ cdef class LineSearch:
             self.call.finder = finder_of(finder)
             return self.write(WRITE_MATCHES, data, 2 * size)
         cdef DfaFinder automata = finder
-        if automata.reversed is None or automata.anchored is None:
+        if automata.backward is None or automata.anchored is None:
             raise ValueError("this finder tells only the lines")
-        if size > self.scratch.size:
-            self.scratch.reserve(size + size // 4)
-        self.call.reversed = &automata.reversed.table
+        if size * sizeof(uint32_t) > self.marks.size:
+            self.marks.reserve((size + size // 4) * sizeof(uint32_t))
+        self.call.reversed = &automata.backward.table
         self.call.anchored = &automata.anchored.table
-        self.call.scratch = <uint8_t *>self.scratch.address
+        self.call.marks = <uint32_t *>self.marks.address
         return self.write(WRITE_DFA_MATCHES, data, 2 * size)
 
     def write_marked(self, const uint8_t[::1] data not None, _c.mr_grep_form form, const uint8_t[::1] marked not None,

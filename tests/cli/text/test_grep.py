@@ -188,6 +188,11 @@ def test_patterns_that_make_backtracking_explode_end(grep, monkeypatch, steps, p
     assert grep("-oE", pattern, "in")[1] == (b"!\n" if "!" in pattern else b"")
 
 
+def test_an_alternative_that_fails_at_the_end_of_a_line_is_not_tried_for_each_match(grep):
+    write({"in": b"a" * 2_000_000})
+    assert grep("-oE", "a|a.*b", "in")[1] == b"a\n" * 2_000_000
+
+
 # ---- files and folders ----
 
 
@@ -279,6 +284,14 @@ def test_a_long_line_must_fit_into_the_budget(grep, pack):
     assert grep("-h", "end", "long", "long", "-j2", "--memory", "48M") == (0, (b"end\n" + line) * 2, b"")
     status, out, err = grep("-h", "end\\|post", "long", "in", "--memory", "8M")
     assert status == 2 and out.endswith(b"post /b 404\n") and b"not enough memory for a long line: long" in err
+
+
+def test_context_must_fit_into_the_budget(grep):
+    write({"in": NUMBERS})
+    assert grep("-B", "1000000", "150000", "in") == (0, NUMBERS, b"")
+    assert grep("-B", "1000", "150000", "in", "--memory", "8M")[1] == NUMBERS[NUMBERS.index(b"line 149000") :]
+    status, out, err = grep("-B", "1000000", "150000", "in", "--memory", "8M")
+    assert (status, out) == (2, b"") and b"lower -B or -C" in err
 
 
 # ---- compression ----

@@ -1,6 +1,7 @@
 """Listing, gathering and writing lines, against plain Python."""
 
 import array
+import itertools
 import mmap
 import random
 import re
@@ -66,7 +67,7 @@ def test_a_full_list_ends_the_text():
 ])  # fmt: skip
 def test_gathered_lines(form, expected):
     data, offsets = listed(b"a b\n\n\xe9_").gather(b"a b\n\n\xe9_", form)
-    assert [bytes(data[start:stop]) for start, stop in zip(offsets, offsets[1:], strict=False)] == expected
+    assert [bytes(data[start:stop]) for start, stop in itertools.pairwise(offsets)] == expected
 
 
 def test_every_byte_is_wrapped_unless_it_is_a_word_character():
