@@ -7,10 +7,13 @@ The check runs both rules on the pattern's automaton for all texts at once, by t
 
 from __future__ import annotations
 
+import itertools
 import math
+import operator
 
 from mrcore.engine.search import tree
 from mrcore.engine.search.automaton import MATCH, Automaton, States, TooComplex
+from mrcore.engine.search.sequences import Expander
 from mrcore.engine.search.tree import EMPTY, LINE_FEED, Anchor, Choice, Concat, Repeat, shortest
 
 TYPE_CHECKING = False
@@ -21,6 +24,7 @@ if TYPE_CHECKING:
 
 STEPS_MAX = 3_000_000  # of the check, about a second; the subset construction can be exponential
 NODES_MAX = 100_000  # of the automaton
+_ALTERNATIVES_MAX, _ALTERNATIVE_BYTES_MAX = 64, 64  # of an item, which are compared in pairs
 
 
 def first_is_longest(node: Node, fit: Callable[[Node], Node]) -> Node | None:
@@ -37,12 +41,34 @@ def first_is_longest(node: Node, fit: Callable[[Node], Node]) -> Node | None:
     if tree.unrolled_size(node) > NODES_MAX:
         raise TooComplex
     solid = _EmptyRemover().nonempty(node)
-    if shortest(solid) == _longest(solid):
+    if _cannot_overtake(solid):
         return fit(solid)
     for order in _longest_first, tuple, reversed:
         if not _has_longer_match(Automaton(candidate := fit(_reordered(solid, order)), STEPS_MAX)):
             return candidate
     return None
+
+
+def _cannot_overtake(node: Node) -> bool:
+    """A quick proof that the rules agree, for patterns such as ``.{0,40}error.{0,40}``, whose automaton is huge.
+
+    A longer match than the first must overtake it in some item: enter no later, and leave later. In a repetition of one
+    byte set, the first match could then have gone as far, and would have preferred to. In another item, it takes an
+    alternative that can match inside another one and end before it.
+    """
+    if isinstance(node, Concat):
+        return all(map(_cannot_overtake, node.items))
+    if isinstance(node, Choice) and len(node.branches) == 1:
+        return _cannot_overtake(node.branches[0])
+    if (isinstance(node, Repeat) and isinstance(node.body, int)) or shortest(node) == _longest(node):
+        return True
+    if (sequences := Expander(_ALTERNATIVES_MAX, _ALTERNATIVE_BYTES_MAX).exact(node)) is None:
+        return False
+    return not any(
+        all(map(operator.and_, inner[1:-1], outer[1 + offset :]))
+        for inner, outer in itertools.product(sequences, repeat=2)
+        for offset in range(len(outer) - len(inner))
+    )
 
 
 def _longest(node: Node) -> float:

@@ -149,6 +149,8 @@ def test_only_large_patterns_need_the_extra(grep, monkeypatch):
     ("G|GE+|/[a-z]|/[a-z.]+", b"GE /a /b GE /c.d"),
     ("[0-9]*|x", b"200 404 500"),
     (r"\<.[^ ]*\>", b"GET a 200 post b 404 GET c.d 500"),
+    (".{0,200}(/a|/c.d).{0,2}", b"GET /a 2 GET /c.d 5"),
+    (".{0,200}0.{0,200}", TEXT),
     ("[0-9]{2,1003}", b"200 404 500"),
 ])  # fmt: skip
 def test_re2_finds_the_longest_matches(grep, by_re2, pattern, expected):
