@@ -40,11 +40,11 @@ a terminal, with examples and notes. The [command-line guide](../guides/cli.md) 
 The page is generated. To change it, edit the parser in `mrcore/cli/` and run `python docs/make_reference.py`.
 """
 SECTIONS = {
-    "Data sources": ("dataflow.readers.sources", "dataflow.readers.(frames|listening|messages)"),
+    "Data sources": ("dataflow.readers.sources", "dataflow.readers.(frames|listening|messages|records)"),
     "Datasets and sinks": ("dataflow.dataset", "dataflow.methods.grouped", "dataflow.sink"),
     "Expressions": ("dataflow.(expr.(expressions|horizontal|series|time_)|namespaces)",),
     "Aggregations": ("engine.aggregates",),
-    "Batch jobs": ("dataflow.mapreduce", "dataflow.running", "engine.context", "runtime.handle", "runtime.results"),
+    "Batch jobs": ("dataflow.(mapreduce|running)", "engine.context", "runtime.(handle|results)", "dataflow.counting"),
     "Executors": ("dataflow.executors",),
     "Windows and streams": (
         "windowing",

@@ -46,6 +46,11 @@ def test_the_left_file_may_be_named_in_any_way(examples, tables, name):
     assert sorted(result.read(), key=lambda pair: pair[0]) == expected(*tables)
 
 
+def test_the_built_in_join_has_the_same_pairs(examples, tables):
+    pairs = examples.load("join").joined("left.tsv", ["right-1.tsv", "right-2.tsv"])
+    assert pairs.collect(mr.Inline()) == expected(*tables)
+
+
 def test_a_left_file_that_is_not_there_is_said(examples, tables):
     with pytest.raises(mr.UserCodeError, match=r"FileNotFoundError: the left file of the join: lfet\.tsv"):
         mr.run(examples.load("join").Join("lfet.tsv"), INPUTS, executor=mr.Inline())
