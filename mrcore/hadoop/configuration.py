@@ -10,6 +10,8 @@ import os
 import re
 from dataclasses import dataclass
 
+import msgspec
+
 from mrcore.config import PARTITIONS_LIMIT
 from mrcore.errors import UsageError, shown
 from mrcore.hadoop.job import KeyField, KeySplit, StreamingJob, Words
@@ -30,9 +32,11 @@ _CODEC = "mapreduce.output.fileoutputformat.compress.codec"
 _CODECS = {"GzipCodec": "gzip", "BZip2Codec": "bzip2", "ZStandardCodec": "zstd"}
 _JAVA_CLASS = re.compile(r"(?:[a-z][a-z0-9_]*\.){2,}[A-Z][\w$]*[a-z][\w$]*|Identity(?:Mapper|Reducer)")
 _FIELDS_MAX = 1 << 30
+_KEY_ONLY = "keyonlytext"
 _AS_LINES = "programs read and write lines of text: remove it"
 _UNSUPPORTED = {  # with the values that change nothing
-    **{f"stream.{phase}.{way}": (("text",), _AS_LINES) for phase in ("map", "reduce") for way in ("input", "output")},
+    **{f"stream.{phase}.input": (("text",), _AS_LINES) for phase in ("map", "reduce")},
+    **{f"stream.{phase}.output": (("text", _KEY_ONLY), _AS_LINES) for phase in ("map", "reduce")},
     "stream.map.input.ignoreKey": (("true",), "mappers get no offsets of lines: remove it"),
     "stream.recordreader.class": ((), _AS_LINES),
     "mapred.mapper.class": ((), "name a program with -mapper"),
@@ -75,7 +79,7 @@ def job_of(programs: Programs, properties: Properties) -> StreamingJob:
     mapper = _program_of("-mapper", programs.mapper)
     if not mapper:
         raise UsageError("a streaming job needs a mapper: add -mapper COMMAND, such as -mapper cat")
-    return StreamingJob(
+    job = StreamingJob(
         mapper=mapper,
         combiner=_program_of("-combiner", programs.combiner) if has_reducer else (),
         reducer=_program_of("-reducer", programs.reducer) if has_reducer else (),
@@ -94,6 +98,7 @@ def job_of(programs: Programs, properties: Properties) -> StreamingJob:
         limits_log=not properties.number("mapreduce.task.userlog.limit.kb", 0),
         reporter_prefix=_separator_of(properties, "stream.stderr.reporter.prefix", "reporter:"),
     )
+    return _with_whole_lines(job, properties)
 
 
 def compression_of(properties: Properties) -> str:
@@ -104,6 +109,8 @@ def compression_of(properties: Properties) -> str:
     if codec not in _CODECS:
         remedy = f"choose one of {', '.join(_CODECS)} in org.apache.hadoop.io.compress"
         raise properties.error(_CODEC, remedy, "unsupported codec")
+    if _CODEC not in properties.values:
+        note(f"the parts are written as .gz, not as Hadoop's .deflate: name the codec with -D {_CODEC}=CLASS")
     return _CODECS[codec]
 
 
@@ -126,6 +133,22 @@ def _check_supported(properties: Properties) -> None:
     properties.switch("mapreduce.input.fileinputformat.input.dir.recursive", default=True)  # directories always are
 
 
+def _with_whole_lines(job: StreamingJob, properties: Properties) -> StreamingJob:
+    """Applies ``keyonlytext``, by which the lines of the last program are written as they are, with no TAB added."""
+    whole_line = KeySplit(fields=_FIELDS_MAX)
+    name = "stream.map.output"
+    if properties.text(name).strip().lower() == _KEY_ONLY:
+        if job.reducers:
+            raise properties.error(name, "it needs a job without reducers: set stream.reduce.output instead")
+        return msgspec.structs.replace(job, map_output=whole_line, output_separator=b"")
+    name = "stream.reduce.output"
+    if job.reducers and properties.text(name).strip().lower() == _KEY_ONLY:
+        if job.combiner or not job.reducer:
+            raise properties.error(name, "it needs a program as -reducer, and no -combiner")
+        return msgspec.structs.replace(job, reduce_output=whole_line, output_separator=b"")
+    return job
+
+
 def _class_name(text: str) -> str:
     """Returns the last part of the name of one of Hadoop's classes, and the whole name of any other."""
     return text.strip().rpartition(".")[2] if text.strip().startswith("org.apache.hadoop.") else text.strip()
@@ -144,8 +167,6 @@ def _program_of(option: str, command: str | None) -> Words:
 
 def _separator_of(properties: Properties, name: str, default: str = "\t") -> bytes:
     separator = properties.text(name, default)
-    if not separator:
-        raise properties.error(name, "write at least one character, or remove it")
     if separator == "\\t":
         note(f"{properties.spelling(name)} is a backslash and a t, as in Hadoop: for a TAB, write $'\\t' in the shell")
     return os.fsencode(separator)

@@ -25,6 +25,8 @@ class MapperInput:
 
     unit = "line"
     can_cut = True
+    can_map = False  # only native code survives a mapped file that is truncated
+    lookback = 1
     skipped = 0
     key_share = 1
 

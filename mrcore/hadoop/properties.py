@@ -53,7 +53,10 @@ class Properties:
     """The properties that the user has given. It remembers which were asked for.
 
     Args:
-        assignments: ``NAME=VALUE``; the last one of a name counts.
+        assignments: ``NAME=VALUE``; the last one of a name counts. An empty value is none, as in Hadoop.
+
+    Attributes:
+        empty: the names that were given such a value, as the user has written them.
 
     Raises:
         UsageError: an assignment has no ``=``. So do the methods, if a value is not of their type.
@@ -70,6 +73,8 @@ class Properties:
             name = _PRESENT_NAMES.get(spelling, spelling)
             self._values[name] = value
             self._spellings[name] = spelling
+        self.empty = [self.spelling(name) for name, value in self._values.items() if not value]
+        self._values = {name: value for name, value in self._values.items() if value}
         self.values = {name: self._substituted(name) for name in self._values}
 
     def text(self, name: str, default: str = "") -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 
 from mrcore.engine.programs.program import find_program
 from mrcore.errors import InputError, UsageError, shown
@@ -71,7 +72,7 @@ class ShippedFiles:
             what = f"more than {FILES_BYTES_MAX >> 20} MiB of shipped files: {shown(largest)} is the largest"
             raise UsageError(f"{what}: put it where all workers can read it, and name it by its absolute path")
         ordered = sorted(self._sources.items())
-        return {path: (f"shipped-{number}", os.fsdecode(source)) for number, (path, source) in enumerate(ordered)}
+        return {path: (_data_name(path, number), os.fsdecode(source)) for number, (path, source) in enumerate(ordered)}
 
     def _named(self, word: bytes) -> bytes:
         path = os.path.normpath(word)
@@ -98,6 +99,11 @@ class ShippedFiles:
         self._sources[path] = source
         if len(self._sources) > FILES_MAX:
             raise UsageError(f"more than {FILES_MAX} shipped files: {shown(source)}: ship a zip file, or install them")
+
+
+def _data_name(path: bytes, number: int) -> str:
+    """Messages show this name, so it is the path itself if that is a valid name."""
+    return path.decode() if re.fullmatch(rb"\w[\w.-]{0,99}", path) else f"shipped#{number}"
 
 
 def _raise(error: OSError) -> None:

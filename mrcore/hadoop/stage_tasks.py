@@ -40,7 +40,7 @@ class StreamingTasks(StageTasks):
         merge = Merge("reduce", len(specs), lambda maps: specs, is_known=True) if specs else None
         maps, parts = steps.run(self.index, Step("map", self.map_specs(), merge, reads_input=True), self.joiner.take)
         steps.counters.add_maps(maps, native=False, reads_input=True)
-        steps.counters.add_reduces(parts, native=True)
+        steps.counters.add_reduces(parts, native=False)  # so that the programs' counters of both phases add up
         return parts if specs else maps
 
     def map_specs(self) -> list[TaskSpec]:

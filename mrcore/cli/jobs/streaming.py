@@ -74,7 +74,7 @@ def add_parser(verbs: Commands) -> None:
     add("-mapper", metavar="CMD", help="the program that makes pairs of the input's lines")
     add("-reducer", metavar="CMD", help="a program, aggregate, or NONE for no sort (default: write the sorted pairs)")
     add("-combiner", metavar="CMD", help="a reducer for the output of each map task")
-    add("-files", action="append", default=[], metavar="FILE", help="ship files and directories: a.py,b.txt#name")
+    add("-files", action="append", default=[], metavar="PATH", help="ship files, directories or URLs: a.py,b#name")
     add(
         "-D",
         action="append",
@@ -90,8 +90,8 @@ def add_parser(verbs: Commands) -> None:
     add = parser.group("Hadoop").add_argument
     for flag, (metavar, text) in _PROPERTIES.items():
         add(flag, metavar=metavar, help=text)
-    add("-file", action="append", default=[], metavar="FILE", help="ship a file or directory; may be repeated")
-    add("-cacheFile", action="append", dest="files", metavar="FILE", help="the same as -files")
+    add("-file", action="append", default=[], metavar="PATH", help="ship a file or directory; may be repeated")
+    add("-cacheFile", action="append", dest="files", metavar="PATH", help="the same as -files")
     add("-cmdenv", action="append", default=[], metavar="NAME=VALUE", help="set a variable for the programs")
     add("--env", action="append", metavar="NAME", help="pass on a variable of this process, such as a secret")
     add("-jobconf", action="append", default=[], metavar="NAME=VALUE", help="the same as -D")
@@ -153,7 +153,7 @@ def without_values(command: Sequence[str]) -> tuple[str, ...]:
     """Returns a command line for the job's history, without the values of ``-cmdenv`` and of secret properties."""
     words = []
     for before, word in zip(["", *command], command, strict=False):
-        found = re.fullmatch(r"(--?(?:cmdenv|jobconf)=|-D=?)?([^=]*)=.*", word, re.DOTALL)
+        found = re.fullmatch(r"(--?(?:cmdenv|jobconf)=|--?D=?)?([^=]*)=.*", word, re.DOTALL)
         option = before if found is None or found[1] is None else found[1]
         is_secret = found is not None and ("cmdenv" in option or _SECRET.search(found[2]) is not None)
         words.append(f"{word[: found.end(2)]}=..." if found is not None and is_secret else word)

@@ -48,6 +48,8 @@ def run_streaming(arguments: argparse.Namespace) -> None:
     name = properties.text("mapreduce.job.name")
     if ignored := properties.ignored():
         note(f"properties that have no effect here, beside being variables of the programs: {', '.join(ignored)}")
+    if properties.empty:
+        note(f"properties without a value are ignored, as in Hadoop: {', '.join(properties.empty)}")
     with contextlib.ExitStack() as copies:
         job, files = _with_files(job, arguments, ShippedFiles(copies))
         if variables or files:

@@ -269,7 +269,8 @@ def _workers(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: 
     if options.workers is not None:
         return options.workers
     is_one_stream = sum(len(source_splits.tasks) for source_splits in splits.values()) == 1 and not _all_of(splits).size
-    if _is_small(graph, splits, options) or (is_one_stream and all(stage.is_fused for stage in graph.stages)):
+    is_native = all(stage.is_fused for stage in graph.stages) and not _runs_programs(graph)
+    if _is_small(graph, splits, options) or (is_one_stream and is_native):
         return 0  # a stream that turns out to be long gets workers later; see size_reduce()
     return min(resources.cores(), WORKERS_MAX)
 
@@ -286,6 +287,11 @@ def _memory(options: Options) -> int:
     return resources.available_memory() // 2 if options.memory is None else options.memory
 
 
+def _runs_programs(graph: StageGraph) -> bool:
+    """Only a worker can end all that the programs of a streaming job leave behind."""
+    return any(isinstance(stage.reducer, HadoopStreaming) for stage in graph.stages)
+
+
 def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: Options) -> bool:
     """Whether the calling process is done with a job in about the time that workers take to start.
 
@@ -293,7 +299,7 @@ def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options:
     """
     if graph.calls_user or not all(source_splits.is_known for source_splits in splits.values()):
         return False
-    if any(isinstance(stage.reducer, HadoopStreaming) for stage in graph.stages):
+    if _runs_programs(graph):
         return False
     work_bytes = 0
     slowdowns = [stage.reducer.slowdown for stage in graph.stages if isinstance(stage.reducer, MultiPass)]
