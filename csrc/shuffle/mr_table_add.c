@@ -1,5 +1,6 @@
 /* Adds values to keys whose borders are known already (mr_table.h): hashes and prefetches all of them, then probes. */
 #include "base/mr_hash.h"
+#include "shuffle/mr_table_batch.h"
 #include "shuffle/mr_table_probe.h"
 
 typedef struct {
@@ -40,7 +41,7 @@ static int add_value(int64_t *count, int64_t value)
     return 1;
 }
 
-static int add_short(mr_slots *part, const probe *p, int64_t value)
+ALWAYS_INLINE int add_short(mr_slots *part, const probe *p, int64_t value)
 {
     mr_slot_short *slots = part->slots;
     uint64_t mask = ((uint64_t)1 << part->bits) - 1, i = home(p->hash, part->bits);
@@ -53,7 +54,7 @@ static int add_short(mr_slots *part, const probe *p, int64_t value)
     return 1;
 }
 
-static int add_middle(mr_slots *part, const probe *p, int64_t value)
+ALWAYS_INLINE int add_middle(mr_slots *part, const probe *p, int64_t value)
 {
     mr_slot_middle *slots = part->slots;
     uint64_t mask = ((uint64_t)1 << part->bits) - 1, i = home(p->hash, part->bits);
@@ -112,4 +113,43 @@ mr_status mr_table_add(mr_table *table, const uint8_t *text, const uint32_t *off
     }
     *next = n;
     return MR_OK;
+}
+
+/* Adds the pairs of one part from the last one on, until a sum would leave int64. Returns how many are left. */
+ALWAYS_INLINE size_t add_pairs(mr_table *table, mr_table_part part, const mr_table_pair *pairs, size_t count)
+{
+    probe probes[MR_TABLE_BATCH];
+    mr_slots slots = table->part[part]; /* a copy, which the stores to its slots cannot alias */
+    size_t rest = count, slot_size = mr_table_slot_size(part);
+    for (size_t i = count; i--;) {
+        probe p = {pairs[i].first, pairs[i].second, 0};
+        if (part == MR_PART_SHORT)
+            p.first = to_big_endian(p.first) | (mr_table_pair_len(&pairs[i]) + 1);
+        p.hash = part == MR_PART_SHORT ? hash_short(p.first) : hash_middle(p.first, p.second);
+        const uint8_t *slot = (const uint8_t *)slots.slots + home(p.hash, slots.bits) * slot_size;
+        PREFETCH(slot);
+        if (part == MR_PART_MIDDLE) /* such a slot may cross a cache line */
+            PREFETCH(slot + slot_size - 1);
+        probes[i] = p;
+    }
+    while (rest && (part == MR_PART_SHORT ? add_short(&slots, &probes[rest - 1], pairs[rest - 1].value)
+                                          : add_middle(&slots, &probes[rest - 1], pairs[rest - 1].value)))
+        rest--;
+    table->part[part].used = slots.used;
+    table->tokens += count - rest;
+    return rest;
+}
+
+mr_status mr_table_add_batch(mr_table *table, mr_table_batch *batch, mr_table_pair *left)
+{
+    size_t *count = batch->count;
+    if (!has_room(table, count[0] > count[1] ? count[0] : count[1], 0))
+        return MR_NEED_ROOM;
+    count[MR_PART_SHORT] = add_pairs(table, MR_PART_SHORT, batch->pairs[MR_PART_SHORT], count[MR_PART_SHORT]);
+    count[MR_PART_MIDDLE] = add_pairs(table, MR_PART_MIDDLE, batch->pairs[MR_PART_MIDDLE], count[MR_PART_MIDDLE]);
+    if (!count[MR_PART_SHORT] && !count[MR_PART_MIDDLE])
+        return MR_OK;
+    mr_table_part part = count[MR_PART_SHORT] ? MR_PART_SHORT : MR_PART_MIDDLE;
+    *left = batch->pairs[part][--count[part]];
+    return MR_OVERFLOW;
 }

@@ -18,10 +18,10 @@ from mrcore.kernels.aggregates._c cimport (
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
-from mrcore.kernels.python.chain cimport Sink
+from mrcore.kernels.python.chain cimport END, Sink
 from mrcore.kernels.python.codec cimport may_imitate_none
 from mrcore.kernels.python.fold cimport put_floats, put_mean_state
-from mrcore.kernels.python.pairs cimport PairWriter
+from mrcore.kernels.python.pairs cimport PairWriter, take_word
 from mrcore.kernels.shuffle._c cimport MR_RADIX_ADD_SLACK
 
 cdef enum:
@@ -123,6 +123,18 @@ cdef class FloatAdder(Sink):
         self.text = <uint8_t *>self.pages.address
 
     cdef int take(self, object element) except -1:
+        return 0 if take_word(self.writer, <PyObject *>element) else self.take_other(element)
+
+    cdef int take_all(self, object items) except -1:
+        cdef PairWriter writer = self.writer
+        while True:
+            element = next(items, END)
+            if element is END:
+                return 0
+            if not take_word(writer, <PyObject *>element):
+                self.take_other(element)
+
+    cdef int take_other(self, object element) except -1:
         cdef PyObject *value
         cdef const uint8_t *text
         cdef uint8_t[8] number
@@ -131,10 +143,10 @@ cdef class FloatAdder(Sink):
         cdef int shift, overflow = 0
         if self.bypass or type(element) is not tuple or PyTuple_GET_SIZE(element) != 2:
             self.bypass -= self.bypass > 0
-            return self.writer.take(element)
+            return self.writer.take_encoded(element)
         value = PyTuple_GET_ITEM(element, 1)
         if type(<object>value) is not float:
-            return self.writer.take(element)
+            return self.writer.take_encoded(element)
         if self.waiting == BATCH or TEXT - self.used < KEY_MAX:
             self.pass_on()  # done first, because it overwrites self.writer.key, which may soon hold the key's bytes
         key = <object>PyTuple_GET_ITEM(element, 0)

@@ -8,10 +8,12 @@ cdef enum:
 
 cdef class Sink:
     cdef int take(self, object element) except -1
+    cdef int take_all(self, object items) except -1
 
 
 cdef class Chain:
-    cdef list kinds, functions
+    cdef bytes kinds
+    cdef tuple functions
     cdef object ctx, array, expand
     cdef Sink sink
     cdef size_t steps
@@ -19,6 +21,8 @@ cdef class Chain:
     cdef int drain(self, object made, size_t step, str name) except -1
     cdef int loop(self, object items, size_t step) except -1
 
+
+cdef object END  # what next() returns after the last element
 
 cdef int check_flattened_pair(object function, object element, tuple made, object ctx) except -1
 cdef object iterator(object made, str name, object ctx)

@@ -4,12 +4,13 @@
 Nothing is collected between the functions: an element goes through all of them before the next one is read. A native
 loop drains generators directly into the sink.
 """
-from cpython.object cimport PyObject
-from cpython.ref cimport Py_DECREF
+from cpython.bytes cimport PyBytes_AS_STRING
+from cpython.tuple cimport PyTuple_GET_ITEM
 
 from mrcore.kernels.base cimport _c
 
 STEPS = ("map", "filter", "flat_map", "key_by", "map_record")
+END = object()
 
 
 class YieldError(TypeError):
@@ -41,6 +42,12 @@ cdef class Sink:
         """
         raise NotImplementedError
 
+    cdef int take_all(self, object items) except -1:
+        """Takes the elements of an iterator. A sink overrides this to save a call for each."""
+        while (element := next(items, END)) is not END:  # `for` would call the __iter__ of a user's iterator again
+            self.take(element)
+        return 0
+
 
 cdef class Chain:
     """Functions and the sink after them.
@@ -52,8 +59,8 @@ cdef class Chain:
     """
 
     def __init__(self, steps, Sink sink not None, ctx=None):
-        self.kinds = [STEPS.index(kind) for kind, _ in steps]
-        self.functions = [function for _, function in steps]
+        self.kinds = bytes([STEPS.index(kind) for kind, _ in steps])
+        self.functions = tuple([function for _, function in steps])
         self.steps = len(self.kinds)
         self.sink = sink
         self.ctx = ctx
@@ -80,8 +87,8 @@ cdef class Chain:
     cdef int run(self, object element, size_t step) except -1:
         cdef int kind
         while step < self.steps:
-            kind = self.kinds[step]
-            function = self.functions[step]
+            kind = PyBytes_AS_STRING(self.kinds)[step]
+            function = <object>PyTuple_GET_ITEM(self.functions, step)
             if kind == MAP:
                 element = _c.PyObject_CallOneArg(function, element)
             elif kind == FILTER:
@@ -112,19 +119,13 @@ cdef class Chain:
         return 0
 
     cdef int loop(self, object items, size_t step) except -1:
-        cdef _c.iternextfunc next = _c.Py_TYPE(items).tp_iternext
-        cdef PyObject *item
         cdef bint last = step == self.steps
+        if last and self.array is None:
+            return self.sink.take_all(items)
         while True:
-            item = next(<PyObject *>items)
-            if item == NULL:
-                if _c.PyErr_Occurred() != NULL:
-                    if not _c.PyErr_ExceptionMatches(_c.PyExc_StopIteration):
-                        return -1
-                    _c.PyErr_Clear()
+            element = next(items, END)
+            if element is END:
                 return 0
-            element = <object>item
-            Py_DECREF(element)  # drops the reference that the iterator returned, because `element` holds its own
             if self.array is not None and step == 0 and is_pair_of(element, self.array):
                 self.loop(self.expand((<tuple>element)[0], (<tuple>element)[1]), step)
             elif last:
@@ -189,6 +190,8 @@ cdef int report_flattened(object ctx, str name, str what, str remedy, object mad
 
 cdef object iterator(object made, str name, object ctx):
     """Returns the iterator of what a function returned, or raises the error that says what is wrong with it."""
+    if type(made) is list:
+        return iter(made)
     if made is None:
         raise YieldError(f"{name}() returned None: yield, or return an iterable, which may be empty")
     if isinstance(made, (str, bytes, bytearray)):

@@ -1,7 +1,19 @@
 cimport cython
+from cpython.exc cimport PyErr_Clear, PyErr_ExceptionMatches
 
 from mrcore.kernels.base._c cimport uint8_t
 from mrcore.kernels.base.memory cimport Scratch
+
+cdef extern from "Python.h":
+    const char *unchecked_utf8 "PyUnicode_AsUTF8AndSize"(object text, Py_ssize_t *size)
+
+
+cdef inline const char *utf8_of(object text, Py_ssize_t *size) except? NULL:
+    """Returns the UTF-8 of a str; NULL if it has a lone surrogate. A ``try`` would cost more than the conversion."""
+    cdef const char *encoded = unchecked_utf8(text, size)
+    if encoded == NULL and PyErr_ExceptionMatches(UnicodeEncodeError):
+        PyErr_Clear()
+    return encoded
 
 
 cdef inline bint may_imitate_none(const char *text) noexcept:

@@ -167,10 +167,9 @@ cdef class KeyCodec:
             self.may_imitate |= may_imitate_none(text)
             self.put_text(<const uint8_t *>text, size, out)
         elif kind == c"s" and type(key) is str:
-            try:
-                text = _c.PyUnicode_AsUTF8AndSize(key, &size)
-            except UnicodeEncodeError:
-                raise ValueError(f"a key with a lone surrogate, which UTF-8 has no form for: {key[:100]!r}") from None
+            text = utf8_of(key, &size)
+            if text == NULL:
+                raise surrogate_error(key)
             self.put_text(<const uint8_t *>text, size, out)
         elif kind == c"i" and type(key) is int:
             self.put_int(key, out)
@@ -185,14 +184,18 @@ cdef class KeyCodec:
 
     @cython.final
     cdef inline int put_text(self, const uint8_t *text, size_t size, Scratch out) except -1:
-        return put_ended_text(text, size, out) if self.begun > 1 else out.put(text, size)
+        if self.begun > 1:
+            return put_ended_text(text, size, out)
+        memcpy(room_for(out, size), text, size)
+        out.used += size
+        return 0
 
     @cython.final
     cdef inline int put_int(self, object key, Scratch out) except -1:
         cdef int overflow = 0
         cdef uint64_t word = <uint64_t>_c.PyLong_AsLongLongAndOverflow(key, &overflow) ^ <uint64_t>1 << 63
         if overflow:
-            raise ValueError(f"a key outside of int64: an int of {key.bit_length()} bits; write str(key)")
+            raise large_int_error(key)
         if word == ~<uint64_t>0:
             self.high_bytes = 8 + (self.high_bytes if self.high_end == out.used else 0)
             self.high_end = out.used + 8
@@ -366,6 +369,14 @@ cdef class KeyCodec:
         return element
 
 
+cdef object surrogate_error(str key):
+    return ValueError(f"a key with a lone surrogate, which UTF-8 has no form for: {key[:100]!r}")
+
+
+cdef object large_int_error(object key):
+    return ValueError(f"a key outside of int64: an int of {key.bit_length()} bits; write str(key)")
+
+
 cdef inline const char *tuple_end(const char *letter) noexcept:
     """Returns the letter behind the tuple that this letter is inside of."""
     cdef int depth = 1
@@ -404,8 +415,7 @@ cdef class ValueCodec:
         cdef int64_t number = 0
         cdef double real
         cdef type kind = type(value)
-        out.reserve(16)
-        cdef uint8_t *at = out.bytes + out.used
+        cdef uint8_t *at = room_for(out, 16)
         if kind is int:
             number = _c.PyLong_AsLongLongAndOverflow(value, &overflow)
             if overflow:
@@ -418,9 +428,8 @@ cdef class ValueCodec:
             memcpy(at + 1, &real, 8)
             out.used += 9
         elif kind is str:
-            try:
-                text = _c.PyUnicode_AsUTF8AndSize(value, &size)
-            except UnicodeEncodeError:
+            text = utf8_of(value, &size)
+            if text == NULL:
                 return put_tagged(out, STR, value.encode("utf-8", "surrogatepass"))
             at[0] = STR
             out.used = mr_varint_put(at + 1, size) - out.bytes

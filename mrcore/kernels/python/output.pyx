@@ -28,13 +28,14 @@ from libc.string cimport memchr
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
-from mrcore.kernels.base._c cimport uint8_t
-from mrcore.kernels.base.memory cimport Scratch
+from mrcore.kernels.base._c cimport int64_t, uint8_t
+from mrcore.kernels.base.memory cimport Scratch, room_for
 from mrcore.kernels.python.chain cimport Sink
 from mrcore.kernels.python.chain import YieldError
-from mrcore.kernels.python.codec cimport ValueCodec, is_none_key, value_end
+from mrcore.kernels.python.codec cimport ValueCodec, is_none_key, utf8_of, value_end
 from mrcore.kernels.python.groups cimport Values
 from mrcore.kernels.shuffle._c cimport MR_RECORD_OVERHEAD, mr_record_decode_bytes, mr_varint_put
+from mrcore.kernels.values._c cimport MR_INT64_CHARS, mr_int64_format
 
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
@@ -50,7 +51,7 @@ cdef enum:  # how a value can be written, where that of a tuple is the last one 
 
 INT_PLAIN = 1 << 63  # a larger int may be too long for a literal
 
-_SCALARS = {str: "str", bytes: "bytes", int: "int", float: "float"}
+cdef dict _SCALARS = {str: "str", bytes: "bytes", int: "int", float: "float"}
 _KEY_SCALARS = {date: "date", datetime: "datetime", time: "time", Decimal: "decimal"}
 _LITERALS = ("literal", "repr")
 ONLY_NONE = "none"  # the type of keyed lines that have only the key None so far, and are written as literals
@@ -147,7 +148,9 @@ cdef class Output(Sink):
         return self.payload.put(<const uint8_t *>text, size)
 
     cdef int put_column(self, object value, int column) except -1:
-        kind = _SCALARS.get(type(value), "literal")
+        cdef str kind = _SCALARS.get(type(value), "literal")
+        if kind is self.kinds[column] and kind != "literal":
+            return self.put_plain(value)
         if column == 0 and (kind == "literal" or self.kinds[0] is ONLY_NONE):
             if self.keyed and self.kinds[0] is None and value is None and (
                     is_none_key(self.key.bytes, self.key.used)):
@@ -166,7 +169,7 @@ cdef class Output(Sink):
             self.kinds[column] = "number"
         if kind == "literal":
             return self.put_literal(value, False)
-        return self.put_plain(value, kind)
+        return self.put_plain(value)
 
     cdef int put_call(self, object value) except -1:
         """Writes a value of the first column that is or has a date, a time or a Decimal."""
@@ -185,18 +188,24 @@ cdef class Output(Sink):
         text = repr(value).encode("utf-8", "backslashreplace")
         return put_escaped(self.payload, <const uint8_t *>PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text))
 
-    cdef int put_plain(self, object value, str kind) except -1:
+    cdef int put_plain(self, object value) except -1:
         cdef const char *text
         cdef Py_ssize_t size
-        if kind == "bytes":
+        cdef int overflow = 0
+        cdef int64_t number
+        if type(value) is bytes:
             return put_escaped(self.payload, <const uint8_t *>PyBytes_AS_STRING(value), PyBytes_GET_SIZE(value))
-        if kind == "str":
-            try:
-                text = _c.PyUnicode_AsUTF8AndSize(value, &size)
-            except UnicodeEncodeError:  # lone surrogates, for which a literal has escapes
+        if type(value) is str:
+            text = utf8_of(value, &size)
+            if text == NULL:  # lone surrogates, for which a literal has escapes
                 return self.put_literal(value, True)
             return put_escaped(self.payload, <const uint8_t *>text, size)
-        if kind == "int":
+        if type(value) is int:
+            number = _c.PyLong_AsLongLongAndOverflow(value, &overflow)
+            if not overflow:
+                size = mr_int64_format(number, room_for(self.payload, MR_INT64_CHARS))
+                self.payload.used += size
+                return 0
             try:
                 shown = str(value)
             except ValueError:  # it has more digits than Python converts

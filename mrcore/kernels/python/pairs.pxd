@@ -1,9 +1,36 @@
-from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t
+from cpython.object cimport PyObject
+
+from mrcore.kernels.base._c cimport int64_t, mr_status, uint8_t, uint32_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
 from mrcore.kernels.python.chain cimport Chain, Sink
 from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec
+from mrcore.kernels.shuffle._c cimport mr_table
 from mrcore.kernels.shuffle.radix cimport SortBuffer
 from mrcore.kernels.shuffle.table cimport CountTable
+
+cdef extern from "shuffle/mr_table_batch.h" nogil:
+    enum:
+        MR_TABLE_BATCH_KEY_MAX
+    ctypedef struct mr_table_pair:
+        int64_t value
+    ctypedef struct mr_table_batch:
+        pass
+    size_t mr_table_pair_len(const mr_table_pair *pair)
+    bint mr_table_batch_put(mr_table_batch *batch, const uint8_t *key, size_t size, int64_t value)
+    bint mr_table_batch_put_last(mr_table_batch *batch, const uint8_t *key, size_t size, int64_t value)
+    mr_status mr_table_add_batch(mr_table *table, mr_table_batch *batch, mr_table_pair *left)
+
+cdef extern from "Python.h":
+    # With borrowed references, which Cython does not count.
+    PyObject *type_of "(PyObject *)Py_TYPE"(PyObject *item)
+    bint is_tuple "PyTuple_CheckExact"(PyObject *item)
+    bint is_bytes "PyBytes_CheckExact"(PyObject *item)
+    Py_ssize_t size_of "Py_SIZE"(PyObject *item)
+    PyObject *item_of "PyTuple_GET_ITEM"(PyObject *item, Py_ssize_t index)
+    const char *bytes_of "PyBytes_AS_STRING"(PyObject *item)
+    bint PyUnicode_IS_COMPACT_ASCII(PyObject *text)
+    const char *ascii_of "(const char *)PyUnicode_DATA"(PyObject *text)
+    Py_ssize_t length_of "PyUnicode_GET_LENGTH"(PyObject *text)
 
 
 cdef class PairWriter(Sink):
@@ -24,10 +51,16 @@ cdef class PairWriter(Sink):
     cdef uint32_t partitions
     cdef public int64_t bypass
     cdef readonly int64_t pairs, added
-    cdef bint plain     # keys are bytes, which wait without being encoded
+    cdef mr_table_batch batch  # short keys wait here, and others in `text`
+    cdef bint is_full   # of the batch
+    cdef PyObject *plain  # bytes or str, if keys of this class go into the batch without being encoded; else NULL
     cdef object last    # the int that was added last, and
     cdef int64_t last_number  # its value in C
     cdef int wait(self, const uint8_t *key, size_t size, int64_t number) except -1
+    cdef int take_encoded(self, object element) except -1
+    cdef bint keep_number(self, object value) except -1
+    cdef int wait_copied(self, const uint8_t *key, size_t size) except -1
+    cdef int add_batch(self) except -1
     cdef int pass_on(self) except -1
     cdef int add_sample(self, const uint8_t *key, size_t size) except -1
     cdef int add(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1
@@ -35,6 +68,34 @@ cdef class PairWriter(Sink):
     cdef int put_partition(self, object key) except -1
     cdef int add_value(self, object value) except -1
     cdef int add_number(self, const uint8_t *key, size_t size, int64_t number) except -1
+
+
+cdef inline bint take_word(PairWriter writer, PyObject *element) noexcept:
+    """Takes a pair like those of ``yield word, 1``: short text, and the same int as before.
+
+    Returns False for any other pair, and if the batch is full. So it never fails, and is small enough to be inlined.
+    """
+    cdef PyObject *key
+    cdef const char *text
+    cdef Py_ssize_t size
+    if not is_tuple(element) or size_of(element) != 2:
+        return False
+    key = item_of(element, 0)
+    if type_of(key) != writer.plain or writer.is_full or writer.bypass:
+        return False
+    if item_of(element, 1) != <PyObject *>writer.last and not writer.ones:
+        return False
+    if is_bytes(key):
+        text, size = bytes_of(key), size_of(key)
+    elif PyUnicode_IS_COMPACT_ASCII(key):  # whose text follows its header, as that of bytes does
+        text, size = ascii_of(key), length_of(key)
+    else:
+        return False
+    if size > MR_TABLE_BATCH_KEY_MAX:
+        return False
+    writer.pairs += 1
+    writer.is_full = mr_table_batch_put_last(&writer.batch, <const uint8_t *>text, size, writer.last_number)
+    return True
 
 
 cdef class RecordFeed:

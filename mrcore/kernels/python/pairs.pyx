@@ -4,12 +4,12 @@
 A :class:`RecordFeed` cuts text into records and runs a chain on each; an :class:`ElementFeed` does the same with
 elements. A :class:`PairWriter` is at the end of the chain. Both feeds skip the records that they are told to skip.
 They store where the current record begins in a cell, which another process may read after this one has died. If
-integers are added up, keys wait in a batch of 256, so that the cache lines of the table are prefetched before they
+integers are added up, keys wait in batches, so that the cache lines of the table are prefetched before they
 are needed. All other values go directly into the sort buffer, in the encoding of ``mrcore/kernels/python/codec.pyx``.
 So do integers that the table cannot add without leaving int64.
 """
 cimport cython
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from cpython.bytes cimport PyBytes_FromStringAndSize
 from cpython.object cimport PyObject
 from cpython.tuple cimport PyTuple_GET_ITEM, PyTuple_GET_SIZE
 from libc.string cimport memcpy
@@ -18,8 +18,8 @@ from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.memory cimport Pages, Scratch, room_for
-from mrcore.kernels.python.chain cimport Chain, Sink
-from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec, may_imitate_none
+from mrcore.kernels.python.chain cimport END, Chain, Sink
+from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec, may_imitate_none, utf8_of
 from mrcore.kernels.shuffle._c cimport MR_RADIX_ADD_SLACK, MR_TABLE_ADD_SLACK
 from mrcore.kernels.shuffle.radix cimport SortBuffer
 from mrcore.kernels.shuffle.table cimport CountTable
@@ -77,6 +77,7 @@ cdef class PairWriter(Sink):
         self.wanted = ANYTHING if ones else NUMBERS if fold in ("sum", "mean") else ORDERED if fold in ("min", "max") \
             else ANYTHING
         self.last = object()  # an object that cannot be a user's value, as None could be
+        self.last_number = 1
         self.key, self.value, self.past = Scratch(), Scratch(), Scratch()
         self.pages = Pages(TEXT + MR_TABLE_ADD_SLACK + (BATCH + 2) * (sizeof(uint32_t) + sizeof(int64_t)))
         self.text = <uint8_t *>self.pages.address
@@ -86,43 +87,56 @@ cdef class PairWriter(Sink):
     def replace(self, CountTable table, SortBuffer buffer not None):
         """Continues with another table and buffer. No key may be waiting."""
         self.table, self.buffer = table, buffer
+        self.plain = NULL
 
     cdef int take(self, object element) except -1:
+        return 0 if take_word(self, <PyObject *>element) else self.take_encoded(element)
+
+    cdef int take_all(self, object items) except -1:
+        while True:
+            element = next(items, END)
+            if element is END:
+                return 0
+            if not take_word(self, <PyObject *>element):
+                self.take_encoded(element)
+
+    cdef int take_encoded(self, object element) except -1:
+        """Takes any pair."""
         cdef const char *text
-        cdef Py_ssize_t size
-        cdef int64_t number = 1
-        cdef int overflow = 0
+        cdef Py_ssize_t size = 0
         if type(element) is not tuple or PyTuple_GET_SIZE(element) != 2:
             raise YieldError(f"not a (key, value) pair: {describe(element)}")
-        if self.plain and PyTuple_GET_ITEM(element, 1) == <PyObject *>self.last and (
-                PyBytes_CheckExact(<object>PyTuple_GET_ITEM(element, 0)) and
-                not may_imitate_none(PyBytes_AS_STRING(<object>PyTuple_GET_ITEM(element, 0)))):  # `yield word, 1`
-            self.pairs += 1
-            return self.wait(<const uint8_t *>PyBytes_AS_STRING(<object>PyTuple_GET_ITEM(element, 0)),
-                             PyBytes_GET_SIZE(<object>PyTuple_GET_ITEM(element, 0)), self.last_number)
         key = <object>PyTuple_GET_ITEM(element, 0)
         value = <object>PyTuple_GET_ITEM(element, 1)
         self.pairs += 1
-        if self.table is None:
+        if self.table is None or not (value is self.last or self.ones or self.keep_number(value)):
             self.encode_key(key)
             return self.add_value(value)
-        if not self.ones:
-            if type(value) is int:
-                number = _c.PyLong_AsLongLongAndOverflow(value, &overflow)
-            if overflow or type(value) is not int:
-                self.encode_key(key)
-                return self.add_value(value)
-            self.last, self.last_number = value, number
-        if self.place is None and type(key) is bytes and self.keys.kinds == "b" and not may_imitate_none(key):
-            return self.wait(<const uint8_t *>PyBytes_AS_STRING(key), PyBytes_GET_SIZE(key), number)
-        if self.place is None and type(key) is str and self.keys.kinds == "s":
-            try:
-                text = _c.PyUnicode_AsUTF8AndSize(key, &size)
-            except UnicodeEncodeError:
-                return self.encode_key(key)  # which raises an error that says what is wrong
-            return self.wait(<const uint8_t *>text, size, number)
+        if type_of(<PyObject *>key) == self.plain:
+            text = text_of(key, &size)
+            if text != NULL:
+                return self.wait_copied(<const uint8_t *>text, size)
         self.encode_key(key)
-        return self.wait(self.key.bytes, self.key.used, number)
+        return self.wait(self.key.bytes, self.key.used, self.last_number)
+
+    cdef bint keep_number(self, object value) except -1:
+        """Makes a value the last number. Returns False if it is no int64."""
+        cdef int overflow = 0
+        if type(value) is not int:
+            return False
+        cdef int64_t number = _c.PyLong_AsLongLongAndOverflow(value, &overflow)
+        if not overflow:
+            self.last = value
+            self.last_number = number
+        return not overflow
+
+    cdef int wait_copied(self, const uint8_t *key, size_t size) except -1:
+        """Does :meth:`wait` for the last number and a key after which nothing may be read."""
+        cdef uint8_t[MR_TABLE_BATCH_KEY_MAX + 1] padded
+        if size > MR_TABLE_BATCH_KEY_MAX:
+            return self.wait(key, size, self.last_number)
+        memcpy(padded, key, size)
+        return self.wait(padded, size, self.last_number)
 
     cdef int encode_key(self, object key) except -1:
         """Encodes a key into ``self.key``, with readable bytes after it."""
@@ -137,7 +151,8 @@ cdef class PairWriter(Sink):
         room_for(self.key, MR_RADIX_ADD_SLACK)
         if self.place is not None:
             self.put_partition(key)
-        self.plain = self.table is not None and self.place is None and not self.ones and self.keys.kinds == "b"
+        elif self.table is not None and (type(key) is bytes or type(key) is str):
+            self.plain = type_of(<PyObject *>key)
         return 0
 
     cdef int put_partition(self, object key) except -1:
@@ -157,10 +172,15 @@ cdef class PairWriter(Sink):
         return self.add(self.key.bytes, self.key.used, self.value.bytes, self.value.used)
 
     cdef int wait(self, const uint8_t *key, size_t size, int64_t number) except -1:
-        """Adds a key to the batch of those that wait."""
+        """Adds a key to those that wait. Of a short one, 16 bytes are read."""
         cdef size_t used = self.offset[self.waiting]
         if size > KEY_MAX or self.bypass > 0:
             return self.add_number(key, size, number)
+        if size <= MR_TABLE_BATCH_KEY_MAX:
+            if self.is_full:
+                self.add_batch()
+            self.is_full = mr_table_batch_put(&self.batch, key, size, number)
+            return 0
         if self.waiting == BATCH or TEXT - used < size:
             self.pass_on()
             used = 0
@@ -182,8 +202,22 @@ cdef class PairWriter(Sink):
         self.values.encode(number, self.value)
         return self.add(key, size, self.value.bytes, self.value.used)
 
+    cdef int add_batch(self) except -1:
+        """Adds the short waiting keys to the table."""
+        cdef mr_table_pair left
+        cdef _c.mr_status status
+        while True:
+            status = mr_table_add_batch(&self.table.table, &self.batch, &left)
+            if status == _c.MR_OK:
+                self.is_full = False
+                return 0
+            if status == _c.MR_OVERFLOW:
+                self.add_number(<const uint8_t *>&left, mr_table_pair_len(&left), left.value)
+            elif not self.table.grow():
+                self.owner.flush_table()
+
     cdef int pass_on(self) except -1:
-        """Adds the waiting keys to the table."""
+        """Adds the long waiting keys to the table."""
         cdef size_t next = 0, n = self.waiting
         cdef _c.mr_status status
         self.waiting = 0
@@ -228,7 +262,17 @@ cdef class PairWriter(Sink):
 
     def finish(self):
         """Adds the waiting keys to the table, after the last pair was taken."""
+        if self.table is not None:
+            self.add_batch()
         self.pass_on()
+
+
+cdef inline const char *text_of(object key, Py_ssize_t *size) except? NULL:
+    """Returns the text of bytes or a str, if that is how the key is encoded; else NULL."""
+    if type(key) is str:
+        return utf8_of(key, size)
+    size[0] = size_of(<PyObject *>key)
+    return NULL if may_imitate_none(bytes_of(<PyObject *>key)) else bytes_of(<PyObject *>key)
 
 
 cdef int check_value(str fold, object value) except -1:

@@ -1,13 +1,15 @@
 """The writer and the feed of records: pairs of users' functions through table and sort buffer, against a dict."""
 import pickle
+import random
 from collections.abc import Iterable
 from typing import Any
 
 import pytest
 from each import each
 
-from mrcore.kernels.python.chain import Chain
-from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec, decode_key
+from mrcore.kernels.python.adder import AccumulatorTable, FloatAdder
+from mrcore.kernels.python.chain import Chain, YieldError
+from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec, decode_key, encode_key
 from mrcore.kernels.python.groups import read_groups
 from mrcore.kernels.python.pairs import ElementFeed, PairWriter, RecordFeed
 from mrcore.kernels.shuffle.radix import SortBuffer
@@ -176,3 +178,38 @@ def test_what_is_no_cell_is_refused(cell: Any) -> None:
     for kind in (RecordFeed, ElementFeed):
         with pytest.raises((BufferError, ValueError, IndexError)):
             kind(Chain([], Owner().writer), cell=cell)
+
+
+# ---- the batch of short keys ---------------------------------------------------------------------------------
+
+
+@each("form", ["bytes", "str", "accents", "tuple"])
+def test_keys_of_each_length_are_added_up_whichever_way_they_come(form: str) -> None:
+    """Equal keys reach the table from the text of their object, from a copy and from their encoding."""
+    draw = random.Random(0)
+    letters = {"bytes": "\0a\xff", "accents": "a\xe9"}.get(form, "\0a")
+    texts = ["".join(draw.choices(letters, k=size)) for size in range(19) for _ in range(8)]
+    keys = [text.encode("latin-1") if form == "bytes" else (text,) if form == "tuple" else text for text in texts]
+    for count in 0, 1, 191, 192, 193, 385, 5000:
+        chosen = draw.choices([*keys, None], k=count) if count > 1000 else draw.choices(keys[16:24], k=count)
+        pairs = [(key, draw.choice([1, 1, 1, 1, -3, 1000])) for key in chosen]
+        owner = Owner(4 << 20)
+        owner.chain.push_all(pairs, "map")
+        assert owner.sums() == Owner(4 << 20).take(pairs).sums() == expected_sums(pairs)
+        assert (owner.writer.pairs, owner.writer.added) == (count, 0)
+
+
+def test_sums_of_short_keys_leave_int64_and_fill_the_table() -> None:
+    draw = random.Random(0)
+    pairs = [(draw.choice([b"", b"7 bytes", b"8 bytes!", b"fifteen bytes.."]), I64) for _ in range(1000)]
+    pairs += [(b"%d" % number * (1 + number % 2), 1) for number in range(60_000)]
+    owner = Owner()
+    owner.chain.push_all(pairs, "map")
+    assert owner.relieved and owner.sums() == expected_sums(pairs)
+
+
+@each("value", [1, 0.5])
+def test_no_shortcut_takes_bytes_that_imitate_none(value: float) -> None:
+    sink = FloatAdder(Owner(fold="sum").writer, AccumulatorTable(), 1 << 20)
+    with pytest.raises(YieldError, match="encodes None"):
+        Chain([], sink).push_all([(b"a", value), (b"a", value), (encode_key(None)[0], value)], "map")
