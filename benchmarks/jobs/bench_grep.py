@@ -31,11 +31,12 @@ CASES = {  # the options and the pattern, which mean the same to all programs
     "pattern, rare literal": ("-cE", "Copyright .*[0-9]{4} Nokia"),
     "pattern, frequent literal": ("-cE", r"mutex_[a-z]+\(&[a-z]+->"),
     "pattern, no literal": ("-cE", "[0-9]{4}[-/][0-9]{2}[-/][0-9]{2}"),
-    "pattern, only RE2": ("-cE", "([a-z]+[0-9]+){4}[A-Z]"),
+    "pattern, common bytes": ("-cE", "([a-z]+[0-9]+){4}[A-Z]"),
+    "pattern, by RE2": ("-cE", "[a-z].{30}[;,].*[A-Z]"),
     "lines, -n": ("-nF", "return"),
     "matches, -o": ("-oE", "CONFIG_[A-Z0-9_]+"),
 }
-COMPRESSED_CASES = ("rare literal", "pattern, frequent literal", "pattern, only RE2")
+COMPRESSED_CASES = ("rare literal", "pattern, frequent literal", "pattern, common bytes")
 
 
 def main() -> None:
