@@ -234,7 +234,7 @@ _WAYS: tuple[tuple[str, Callable[[Any], Any]], ...] = (
     ("key.tobytes()", lambda key: key.tobytes() if type(key).__name__ == "ndarray" else None),
     ("key.to_pydatetime()", lambda key: None if key.nanosecond else key.to_pydatetime()),
     ("key.to_pytimedelta()", lambda key: key.to_pytimedelta()),
-    ("key.value", lambda key: key.value if is_of_pandas(key) and isinstance(key, _TIMES) else None),
+    ("key.value", lambda key: key.value if is_of_pandas(key) and hasattr(key, "asm8") else None),  # nanoseconds
     ("Decimal(key)", lambda key: Decimal(key) if isinstance(key, Decimal) else None),
     ("key.isoformat()", lambda key: key.isoformat() if isinstance(key, datetime.date | datetime.time) else None),
     ("str(key)", lambda key: str(key) if type(key).__module__.partition(".")[0] in _HAVE_TEXTS else None),
