@@ -36,7 +36,7 @@ RESERVED = frozenset(
 """Names of mrcore's own counters, which a result has together with those of the functions."""
 _OTHER_KEY = Kind(
     "keys_left_out", "a JSON key was dropped: it is not a column, because the first rows lack it",
-    "state its type when the files are read, as in types={'name': 'string'}",
+    "state its type when the files are read, as in --type KEY=string (types={'KEY': 'string'})",
 )  # fmt: skip
 
 _NO_FILE = Kind(

@@ -26,6 +26,8 @@ GUESSES = {
     "cut -f k a.csv": "convert --select k a.csv",
     "cut -d, -f1,2 a.csv": "convert --select country,amount sales.csv",
     "cut -x -f k a.csv": "convert --select country,amount sales.csv",
+    "cut --ojson -f k a.csv": "convert --to jsonl --select k a.csv",
+    "drop k a.csv": "convert --select country,amount sales.csv",
     "csvcut -c k,n a.csv": "convert --select k,n a.csv",
     "select k a.csv": "convert --select k a.csv",
     "xsv select k a.csv": "convert --select k a.csv",
@@ -42,6 +44,15 @@ GUESSES = {
     "uniq a.csv": "convert --unique a.csv",
     "wc -l t.txt": "grep -c '' t.txt",
     "count a.csv": "aggregate --agg count a.csv",
+    "count -g k a.csv": "aggregate --by k --agg count --sort count:desc a.csv",
+    "count --by=k a.csv": "aggregate --by k --agg count --sort count:desc a.csv",
+    "sum -g k -f n a.csv": "aggregate --by k --agg sum:n a.csv",
+    "max --by k a.csv": "aggregate --by country --agg max:amount sales.csv",
+    "uniq -g k a.csv": "convert --select k --unique a.csv",
+    "dedup --key k a.jsonl": "aggregate --by country --agg first:amount sales.csv",
+    "--icsv --ojson cat a.csv": "convert --to jsonl a.csv",
+    "sample -n 2 --seed 7 a.csv": "convert --seed 7 --sample 2 a.csv",
+    "sample -n 2 --seed 7 t.txt": "shuffle --seed 7 --format text t.txt | head -n 2",
     "sql 'select * from a.csv'": "aggregate --where",
     "'SELECT k FROM a.csv'": "aggregate --where",
     "cat a.csv": "convert a.csv",
@@ -98,7 +109,7 @@ MISLEADING = {"sort a.csv": "convert --sort", "distinct a.csv": "convert --uniqu
 RECIPES = list(dict.fromkeys([
     recipe
     for table in (known.COMMANDS, known.SUBCOMMANDS, known.OPTIONS, known.WITH_COLUMN, known.WITH_TABLE,
-                  *known.OPTIONS_OF.values())
+                  known.GROUPED, *known.OPTIONS_OF.values())
     for recipes in table.values()
     for recipe in recipes
 ]))  # fmt: skip
@@ -171,6 +182,20 @@ def test_other_spellings_of_values(shell, line, said):
 def test_head_takes_a_bare_number_unless_a_file_has_that_name(shell):
     assert shell.run("head", "-1", "a.csv").out == b"k,n\na,1\n"
     assert shell.run("head", shell.write("-1", b"x,y\n1,2\n")).out == b"x,y\n1,2\n"
+
+
+def test_a_text_file_whose_first_line_becomes_a_header_gets_a_note(shell):
+    shell.write("w.txt", b"b\na\nb\n")
+    assert b"first line is taken for the header" in shell.run("convert", "--unique", "w.txt").err
+    shell.write("table.txt", FILES["a.csv"])
+    for line in ("--no-header w.txt", "--has-header w.txt", "--format csv w.txt", "table.txt"):
+        assert shell.run("convert", "--unique", *line.split()).err == b""
+
+
+def test_a_value_that_cannot_be_sorted_is_one_line(shell):
+    shell.write("mixed.jsonl", b'{"a":1}\n{"a":"x"}\n{"a":null}\n{}\n{"a":2.5}\n')
+    done = shell.run("convert", "--sort", "a", "mixed.jsonl")
+    assert done.status and b"--type a=string" in done.err and b"OverflowError" not in done.err
 
 
 def test_distinct_says_that_it_splits_values(shell):

@@ -31,7 +31,7 @@ def test_the_first_late_key_is_named_once(late, capfd, step, is_placed):
     table = step(mr.read_jsonl(late)).to_arrow(mr.Inline())
     assert table.num_rows == 2 * COUNT + 2 and "late" not in table.column_names
     place = f"'late' in {late}, byte {len(ROW) * COUNT}" if is_placed else "'late'"
-    remedy = ": state its type when the files are read, as in types={'name': 'string'}\n"
+    remedy = ": state its type when the files are read, as in --type KEY=string (types={'KEY': 'string'})\n"
     assert capfd.readouterr().err == SAID + place + remedy
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import functools
 import os
+import re
 
 from mrcore.cli.arguments.input_options import columnar_form_of, delimiter_of, input_paths, types_of
 from mrcore.cli.arguments.options import add_form
@@ -29,6 +30,7 @@ _FOR_CSV: dict[str, tuple[object, ...]] = {
     "quote": (None, '"'), "null": ([],), "encoding": ("utf-8",), "skip_lines": (None, 0), "errors": ("strict",),
 }  # fmt: skip
 """Options that other files do not have, and their values that say nothing."""
+_TEXT_NAME = r"\.(txt|log)(\.(gz|bz2|xz|zst|lz4))?$"
 
 
 def add_rows(parser: Parser) -> argparse._ArgumentGroup:
@@ -112,7 +114,22 @@ def _table_of(arguments: argparse.Namespace, types: Mapping[str, str], paths: Pa
         arguments.skip_spaces, arguments.skip_lines, nulls, arguments.encoding, arguments.fill,
         arguments.drop_empty_rows, not arguments.no_detect, arguments.errors,
     )  # fmt: skip
-    return csv_table(paths, options, types, raw, arguments.schema)
+    table = csv_table(paths, options, types, raw, arguments.schema)
+    if options.header is None and not (arguments.format or arguments.schema) and len(table.columns) == 1:
+        _note_header_of_text(table)
+    return table
+
+
+def _note_header_of_text(table: Table) -> None:
+    """Says so if a file that is named like plain text loses its first line to a header that nobody has stated."""
+    path = os.fsdecode(table.paths[0])
+    if getattr(table.form, "names", None) is None and re.search(_TEXT_NAME, path):
+        from mrcore.notes import note
+
+        note(
+            f"{path} is read as CSV of one column, and its first line is taken for the header: add --no-header if it "
+            "is data, or --has-header; sort, grep and shuffle take plain lines"
+        )
 
 
 def _refuse_warc(path: bytes, start: bytes) -> None:

@@ -11,7 +11,7 @@ import re
 import shlex
 
 from mrcore.cli.guesses import equivalents as known
-from mrcore.cli.guesses.recipes import COMMAND_LENGTH_MAX, is_file, is_names, is_table, written
+from mrcore.cli.guesses.recipes import COMMAND_LENGTH_MAX, is_file, is_inverted, is_names, is_table, written
 from mrcore.cli.overview import COMMANDS
 from mrcore.errors import UsageError
 
@@ -33,7 +33,7 @@ def for_unknown_command(words: Sequence[str]) -> str | None:
         return None
     given = words[at]
     name = given.lower().replace("_", "-")
-    rest = [*words[at + 1 :]]
+    rest = [*words[:at], *words[at + 1 :]]  # Miller has its formats before the command
     commands = known.COMMANDS
     if name in known.TOOLS:
         commands = commands | known.SUBCOMMANDS
@@ -45,6 +45,10 @@ def for_unknown_command(words: Sequence[str]) -> str | None:
     recipes = _looked_up(commands, name)
     if name == "uniq" and ("-c" in rest or "--count" in rest):
         recipes = (known.FREQUENCIES, known.LINE_FREQUENCIES)
+    elif any(word.partition("=")[0] in known.GROUPING for word in rest):
+        recipes = _looked_up(known.GROUPED, name) or recipes
+    elif recipes == (known.SELECT,) and is_inverted(rest):
+        recipes = (known.DROP,)
     elif re.match(r"(select|from|with)\s", name):
         recipes = (known.QUERY,)
     elif not recipes and "." in name and is_file(given):

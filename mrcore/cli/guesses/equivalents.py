@@ -20,8 +20,11 @@ EXAMPLES = {
     "text": "book.txt",
     "two_tables": "sales.csv countries.csv",
     "columns": "country,amount",
+    "kept": "country,amount",  # the user has named the others
     "key": "country",
     "value": "amount",
+    "group": "country",
+    "aggregated": "amount",
     "order": "amount:desc",
     "condition": "'amount > 9'",
     "pattern": "'whales*'",
@@ -32,12 +35,17 @@ EXAMPLES = {
 """What a placeholder stands for, unless the user's own words fill all placeholders of a command."""
 
 SELECT = Recipe("keep some columns", "mrcore convert --select {columns} {table}")
+DROP = Recipe("drop some columns, by naming the others", "mrcore convert --select {kept} {table}")
 FILTER = Recipe("filter rows", "mrcore convert --where {condition} {table}")
 SEARCH = Recipe("search lines", "mrcore grep {pattern} {text}")
 SORT = Recipe("sort rows by columns", "mrcore convert --sort {order} {table}")
 UNIQUE_ROWS = Recipe("remove duplicate rows", "mrcore convert --unique {table}")
 UNIQUE_LINES = Recipe("sort lines and remove duplicates", "mrcore sort -u {text}")
 VALUES = Recipe("list the distinct values of a column", "mrcore convert --select {key} --unique {table}")
+FIRST_OF_KEY = Recipe(
+    "keep one row for each key, with first:COLUMN for each other column",
+    "mrcore aggregate --by {group} --agg first:{aggregated} {table}",
+)
 COUNT_ROWS = Recipe("count rows", "mrcore aggregate --agg count {table}")
 COUNT_LINES = Recipe("count lines", "mrcore grep -c '' {text}")
 COUNT_WORDS = Recipe("count each word", "mrcore wordcount {text}")
@@ -59,6 +67,7 @@ TAIL_LINES = Recipe("print the last lines", "mrcore grep -h '' {text} | tail -n 
 TOP_ROWS = Recipe("print the rows with the largest values", "mrcore head -n {count} --sort {value}:desc {table}")
 TOP_WORDS = Recipe("print the most frequent words", "mrcore top {count} {text}")
 SAMPLE = Recipe("draw random rows", "mrcore convert --sample {count} {table}")
+SAMPLE_LINES = Recipe("draw random lines", "mrcore shuffle --format text {text} | head -n {count}")
 SHUFFLE = Recipe("put lines in random order", "mrcore shuffle --format text {text}")
 DESCRIBE = Recipe("print statistics of each column", "mrcore describe {table}")
 DESCRIBE_SOME = Recipe("print statistics of some columns", "mrcore describe --select {columns} {table}")
@@ -85,7 +94,8 @@ _BY_AGGREGATE = {
 }
 
 COMMANDS: dict[str, tuple[Recipe, ...]] = {
-    "cut select project pick keep drop reorder csvcut": (SELECT,),
+    "cut select project pick keep reorder csvcut": (SELECT,),
+    "drop": (DROP,),
     "filter where csvgrep": (FILTER, SEARCH),
     "search find match rg ag egrep fgrep zgrep": (SEARCH, FILTER),
     "awk gawk jq mlr miller xsv qsv csvtk csvkit": (SELECT, FILTER, GROUP),
@@ -100,7 +110,7 @@ COMMANDS: dict[str, tuple[Recipe, ...]] = {
     "zcat gunzip decompress": (PRINT_LINES,),
     "show look preview peek less more table column csvlook limit first take slice": (HEAD, HEAD_LINES),
     "tail last": (TAIL, TAIL_LINES),
-    "sample random": (SAMPLE,),
+    "sample random": (SAMPLE, SAMPLE_LINES),
     "shuf": (SHUFFLE, SAMPLE),
     "summary summarize summarise profile stat csvstat": (DESCRIBE,),
     "headers columns cols fields types dtypes info sniff": (SCHEMA,),
@@ -123,8 +133,25 @@ COMMANDS: dict[str, tuple[Recipe, ...]] = {
     **_BY_AGGREGATE,
 }
 """The recipes for commands that mrcore lacks. A key lists names."""
+GROUPED: dict[str, tuple[Recipe, ...]] = {
+    "count len nrows size": (FREQUENCIES,),
+    "uniq unique": (VALUES, FIRST_OF_KEY),
+    "dedupe deduplicate drop-duplicates": (FIRST_OF_KEY,),
+    **{
+        names: (
+            Recipe(
+                f"compute the {function} of a column for each group",
+                f"mrcore aggregate --by {{group}} --agg {function}:{{aggregated}} {{table}}",
+            ),
+        )
+        for function, names in _AGGREGATES.items()
+    },
+}
+"""The recipes that come first if such a command has one of :data:`GROUPING`."""
+GROUPING = ("-g", "--by", "--group-by", "--groupby", "--group", "--key", "--keys", "--subset")
+"""The options whose value names the columns of a group."""
 TOOLS = ("mlr", "miller", "xsv", "qsv", "csvtk", "hadoop")
-"""Those among them that have subcommands, which are in :data:`COMMANDS` or :data:`SUBCOMMANDS`."""
+"""The commands that have subcommands, which are in :data:`COMMANDS` or :data:`SUBCOMMANDS`."""
 SUBCOMMANDS: dict[str, tuple[Recipe, ...]] = {
     "stats": (DESCRIBE,), "sort": (SORT,), "join": (JOIN,), "dedup": (UNIQUE_ROWS,), "head": (HEAD,),
     "top": (TOP_ROWS,), "grep": (SEARCH,), "schema": (SCHEMA,),
@@ -193,8 +220,8 @@ OPTIONS: dict[str, tuple[Recipe, ...]] = {
     "--count": (COUNT_ROWS, COUNT_LINES),
     f"{_LIMITS} --rows -n": (HEAD, HEAD_LINES),
     "--tail --last": (TAIL, TAIL_LINES),
-    "--sample --fraction --frac": (SAMPLE,),
-    "--exclude --drop": (SELECT,),
+    "--sample --fraction --frac": (SAMPLE, SAMPLE_LINES),
+    "--exclude --drop": (DROP,),
     "--rename": (TRANSFORM,),
     "--stats --summary --describe": (DESCRIBE,),
     "--sql": (QUERY,),
@@ -213,9 +240,9 @@ OPTIONS_OF: dict[str, dict[str, tuple[Recipe, ...]]] = {
     "schema": {f"{_COLUMNS} --names -n": (SCHEMA,)},
     "wordcount": {"--lines -l": (COUNT_LINES,), "--words -w": (COUNT_WORDS,)},
     "distinct": {f"{_COLUMNS} --by --on": (VALUES,), "--count -c": (FREQUENCIES, LINE_FREQUENCIES)},
-    "dedup": {f"{_COLUMNS} --on --select": (VALUES, UNIQUE_ROWS)},
+    "dedup": {f"{_COLUMNS} --on --select": (VALUES, UNIQUE_ROWS), "--key --keys --subset -k -g": (FIRST_OF_KEY,)},
     "stats": {f"{_COLUMNS} --select -s -f -c": (DESCRIBE_SOME,)},
-    "shuffle": {"-n --head-count": (SAMPLE,)},
+    "shuffle": {"-n --head-count": (SAMPLE, SAMPLE_LINES)},
 }
 """The same for one command. These come first."""
 

@@ -6,7 +6,7 @@ import os
 import re
 import shlex
 
-from mrcore.cli.guesses.equivalents import EXAMPLES
+from mrcore.cli.guesses.equivalents import EXAMPLES, GROUPING, RENAMED
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,6 +22,7 @@ _NAMES = r"[^\W\d][\w.]*(,[^\W\d][\w.]*)*"
 _CONDITION = r"\$?[^\W\d]\w* *([<>]=?|[=!]?=) *(-?[\d.]+|'[^']*'|\"[^\"]*\")"  # one that other tools write as SQL does
 _DESCENDING = ("--desc", "--descending", "--reverse", "-r", "-R", "-nr", "-rn")
 _INVERTING = ("-v", "-x", "-C", "--complement", "--invert-match", "--not-columns")
+_BOTH = ("--csv", "--tsv", "--jsonl", "--parquet")  # may state the format of the input as well
 _OUTPUTS = ("-o", "--output", "--out")
 _OF_HADOOP = ("-input", "-output", "-mapper", "-reducer", "-file", "-files", "-D", "-numReduceTasks")
 
@@ -42,6 +43,11 @@ def is_names(word: str) -> bool:
     return re.fullmatch(_NAMES, word) is not None and not is_file(word)
 
 
+def is_inverted(words: Sequence[str]) -> bool:
+    """Whether an option says that the operands name what is not wanted."""
+    return any(word in _INVERTING for word in words)
+
+
 def written(recipes: Sequence[Recipe], words: Sequence[str]) -> str:
     """Returns advice such as ``to count rows, run: mrcore aggregate --agg count a.csv``.
 
@@ -59,18 +65,31 @@ def written(recipes: Sequence[Recipe], words: Sequence[str]) -> str:
 
 def _sentence(recipe: Recipe, values: dict[str, str]) -> str:
     if all(name in values for name in re.findall(r"\{(\w+)\}", recipe.command)):
-        command = recipe.command.format_map(values)
+        command = _with_options(recipe.command, values).format_map(values)
         if len(command) <= COMMAND_LENGTH_MAX:
             return f"to {recipe.purpose}, run: {command}"
     return f"to {recipe.purpose}, follow this example: {recipe.command.format_map(EXAMPLES)}"
 
 
+def _with_options(command: str, values: dict[str, str]) -> str:
+    """Returns a recipe's command with the output format and the seed that the user has asked for, if it takes them."""
+    program, verb, *rest = command.split(" ")
+    options = []
+    if "format" in values and verb in ("convert", "aggregate") and "--to" not in rest and "-o" not in rest:
+        options.append("--to {format}")
+    if "seed" in values and (verb == "shuffle" or "--sample" in rest):
+        options.append("--seed {seed}")
+    return " ".join([program, verb, *options, *rest])
+
+
 def _values_in(words: Sequence[str]) -> dict[str, str]:
     """Returns the values of those placeholders about which the words leave no doubt, quoted for a shell."""
-    inputs = [word for before, word in zip(["", *words], words, strict=False) if before not in _OUTPUTS]
+    parts = [part for word in words for part in (word.split("=", 1) if word.startswith("--") else [word])]
+    pairs = list(zip(["", *parts], parts, strict=False))
+    inputs = [word for before, word in pairs if before not in (*_OUTPUTS, "--seed")]
     files = [word for word in inputs if is_file(word)]
     operands = [word for word in inputs if not word.startswith("-") and word not in files]
-    if any(word in _INVERTING for word in words):  # they name what is not wanted
+    if is_inverted(words):
         operands = []
     values = {"count": EXAMPLES["count"]}
     if files and files[0].endswith(".py"):
@@ -85,6 +104,15 @@ def _values_in(words: Sequence[str]) -> dict[str, str]:
         direction = ":desc" if any(word in _DESCENDING for word in words) else ""
         values["order"] = shlex.quote(",".join([name + direction for name in names[0].split(",")]))
         values |= {} if "," in names[0] else {"value": values["key"]}
+    if len(groups := [word for before, word in pairs if before in GROUPING and word in names]) == 1:
+        values["group"] = shlex.quote(groups[0])
+        if len(others := [name for name in names if name != groups[0]]) == 1 and "," not in others[0]:
+            values["aggregated"] = shlex.quote(others[0])
+    if seeds := [word for before, word in pairs if before == "--seed" and word.isdecimal()]:
+        values["seed"] = seeds[-1]
+    for _, flags, replacement in RENAMED:
+        if re.fullmatch(r"--to \w+", replacement) and any(flag in words for flag in flags.split() if flag not in _BOTH):
+            values["format"] = replacement.removeprefix("--to ")
     if len(counts := [match[1] for word in inputs if (match := re.fullmatch(r"(?:-n?)?([1-9][0-9]{0,8})", word))]) == 1:
         values["count"] = counts[0]
     if len(operands) == 1:

@@ -407,7 +407,7 @@ def _parsed(expression: Call, value: Any) -> int | float | None:
     try:
         return parse_int(data) if expression.operation == "parse_int" else parse_float(data)
     except (ValueError, OverflowError):
-        raise OverflowError(not_a_number(expression, text)) from None
+        raise RefusedValue(not_a_number(expression, text)) from None
 
 
 @functools.lru_cache(4)
