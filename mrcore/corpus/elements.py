@@ -11,8 +11,10 @@ from typing import Any
 import cloudpickle
 
 from mrcore.engine.functions.row_functions import json_line
+from mrcore.kernels.python.chain import YieldError
 
 _STR, _BYTES, _OTHER = range(1, 4)
+FOR_NUMBERS = "for numbers, write map(float).named(value=float).describe()"
 
 
 def line_of(element: Any) -> bytes:
@@ -26,6 +28,13 @@ def line_of(element: Any) -> bytes:
     if row is None:
         kind, row = _OTHER, {type(element).__name__: base64.b64encode(cloudpickle.dumps(element)).decode()}
     return b" " * kind + json.dumps(row).encode()
+
+
+def measured(element: Any) -> Any:
+    """Returns an element of which ``stats()`` can measure the text. Later, an error could show only its pickle."""
+    if not isinstance(element, dict | str | bytes):
+        raise YieldError(f"stats() measures texts, got {type(element).__name__}: {FOR_NUMBERS}")
+    return element
 
 
 def same_row(row: dict[str, Any]) -> dict[str, Any]:

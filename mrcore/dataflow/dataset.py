@@ -48,6 +48,7 @@ from mrcore.plan.properties import (
     columns_of,
     element_type,
     fields_of,
+    has_groups,
     has_numbers,
     maker_of,
     schema_of,
@@ -167,6 +168,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._plan
 
     def __eq__(self, other: object) -> bool:
+        if type(other) is int:
+            from mrcore.dataflow.diagnostics.counts_as_numbers import warn_of_comparison
+
+            warn_of_comparison(self._plan)
         return isinstance(other, Dataset) and self._plan == other._plan
 
     def __hash__(self) -> int:
@@ -189,6 +194,22 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         def __bool__(self):
             return True
+
+        def _as_number(self, other):
+            from mrcore.dataflow.diagnostics.counts_as_numbers import COUNTS_ARE_NO_TOTAL, is_counts
+
+            if is_counts(self._plan):
+                _refuse(COUNTS_ARE_NO_TOTAL)
+            return NotImplemented
+
+        __lt__ = __le__ = __gt__ = __ge__ = __radd__ = __sub__ = __rsub__ = __mul__ = __rmul__ = _as_number
+        __truediv__ = __rtruediv__ = __floordiv__ = __rfloordiv__ = _as_number
+
+        def __add__(self, other):
+            self._as_number(other)
+            if isinstance(other, Dataset):
+                _refuse("datasets cannot be added: for the elements of both, write union(other)")
+            return NotImplemented
 
         def __len__(self):
             _refuse("a dataset is lazy, so it has no len(): size() runs a job that counts its elements")
@@ -864,12 +885,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._apply("map", checked_key)
 
     def values(self: Dataset[tuple[Any, V]]) -> Dataset[V]:
-        """Replaces each pair with its value."""
+        """Replaces each pair with its value. After :meth:`group_by_key` that is a list, which must fit in memory."""
         from mrcore.dataflow.methods.element_methods import check_pairs
         from mrcore.engine.functions.pair_functions import checked_value
 
         check_pairs("values", self._plan)
-        return self._apply("map", checked_value)
+        pairs = cast("Dataset[Any]", self).map_values(list) if has_groups(self._plan) else self
+        return pairs._apply("map", checked_value)
 
     def cogroup(
         self: Dataset[tuple[K, Any]], other: Dataset[tuple[K, Any]], *others: Dataset[tuple[K, Any]]

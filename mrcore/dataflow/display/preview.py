@@ -12,6 +12,7 @@ import html
 import itertools
 from typing import Any
 
+from mrcore.dataflow.diagnostics.counts_as_numbers import COUNTS_ARE_NO_TOTAL, is_counts
 from mrcore.dataflow.display.terminal_table import fit_table, terminal_width
 from mrcore.engine.operators.text import Tokenize
 from mrcore.engine.scan.row_reader import MEMORY, Doubt, reader_of
@@ -54,7 +55,7 @@ def show_text(plan: Node) -> str:
     """Returns the calls that made a dataset and, if it has rows, a table of these."""
     calls, columns = f"<Dataset {show_chain(plan)}>", columns_of(plan)
     if not columns:
-        return calls
+        return f"{calls}\n{COUNTS_ARE_NO_TOTAL}" if is_counts(plan) else calls
     rows = first_rows(plan, ROWS)
     more = _remarks(plan, rows, has_more=len(rows or ()) == ROWS)
     if (width := terminal_width()) is not None:

@@ -11,7 +11,7 @@ from mrcore.dataflow.sink import place_at
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
 from mrcore.plan.options import parse_split
-from mrcore.plan.properties import maker_of
+from mrcore.plan.properties import element_type, maker_of, schema_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -214,13 +214,17 @@ class CorpusMethods:
             tokens: also count tokens, as :meth:`mrcore.Expr.tokens` does.
             special_as_text: count text that spells a special token as text, as :meth:`write_tokens` does.
         """
+        from mrcore.corpus.elements import FOR_NUMBERS, measured
         from mrcore.corpus.planning import ended
         from mrcore.corpus.steps import stats_step
 
-        items = maker_of(self._plan)
+        plan = _bounded(self._plan, "stats")
+        items = maker_of(plan)
         if isinstance(items, nodes.Items) and items.items and isinstance(items.items[0], int | float):
-            raise UsageError("stats() measures texts: for numbers, write map(float).named(value=float).describe()")
-        end = ended(_bounded(self._plan, "stats"), stats_step(field, by, tokens, special_as_text))
+            raise UsageError(f"stats() measures texts: {FOR_NUMBERS}")
+        if isinstance(plan, nodes.Apply | nodes.Items) and schema_of(plan) is None and element_type(plan) is None:
+            plan = nodes.Apply(plan, "map", measured)
+        end = ended(plan, stats_step(field, by, tokens, special_as_text))
         rows, kind = self._execute(end, executor, run=True).elements, cast("type[Dataset[Any]]", type(self))
         return kind(nodes.Items(tuple(rows)))
 

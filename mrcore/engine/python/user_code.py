@@ -201,11 +201,14 @@ _BYTES_FOR_STR = (
     r"|cannot use a string pattern on a bytes-like object|integer or bytes-like object, not 'str'"
     r"|'bytes' object has no attribute '(format|encode|casefold|isdecimal|isnumeric|isidentifier|isprintable)'"
 )
+_GROUP_AS_LIST = r"\.groups\.Values' (has no len|object is not (subscriptable|reversible))"
 
 
 def _remedy(error: BaseException) -> str:
     if isinstance(error, TypeError | AttributeError) and re.search(_BYTES_FOR_STR, _said(error)):
         return "records are bytes without encoding='utf-8', in read_text() or in the job's class: see its traceback"
+    if isinstance(error, TypeError) and re.search(_GROUP_AS_LIST, _said(error)):
+        return "the values of a group are a one-pass iterator: begin with values = list(values): see its traceback"
     return "see its traceback"
 
 

@@ -1,0 +1,47 @@
+"""Calls that mean something else on an RDD get the right answer, or are told what to change."""
+
+import operator
+
+import pytest
+
+import mrcore as mr
+
+PAIRS = mr.from_items([("a", 1), ("b", 2), ("a", 3)])
+
+
+def test_counts_show_that_they_are_not_the_total():
+    assert "size()" in repr(PAIRS.count()) and "size()" not in repr(PAIRS)
+
+
+@pytest.mark.parametrize("name", ["add", "sub", "mul", "truediv", "floordiv", "lt", "ge"])
+def test_counts_are_no_number(name):
+    operation = getattr(operator, name)
+    for operands in ((PAIRS.count(), 3), (3, PAIRS.count()), (PAIRS.count(), PAIRS.count())):
+        with pytest.raises(TypeError, match=r"count\(\) counts each distinct element.*size\(\)"):
+            operation(*operands)
+
+
+def test_counts_that_are_compared_with_a_number_warn():
+    with pytest.warns(UserWarning, match=r"size\(\)"):
+        assert PAIRS.count() != 3
+
+
+def test_a_sum_of_datasets_names_union():
+    with pytest.raises(TypeError, match=r"union\(other\)"):
+        PAIRS + PAIRS
+
+
+def test_the_values_of_groups_are_lists():
+    assert PAIRS.group_by_key().values().collect(mr.Inline()) == [[1, 3], [2]]
+
+
+@pytest.mark.parametrize("function", [lambda values: sum(values) / len(values), lambda values: values[0]])
+def test_a_group_that_is_taken_for_a_list_says_how_to_make_one(function):
+    with pytest.raises(mr.UserCodeError, match=r"one-pass iterator: .*list\(values\)"):
+        PAIRS.group_by_key().map_values(function).collect(mr.Inline())
+
+
+@pytest.mark.parametrize("dataset", [PAIRS, PAIRS.values(), PAIRS.keys().map(len)])
+def test_stats_of_what_is_no_text_names_describe(dataset):
+    with pytest.raises(mr.MrcoreError, match=r"stats\(\) measures texts.*describe\(\)"):
+        dataset.stats(executor=mr.Inline())
