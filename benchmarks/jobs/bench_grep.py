@@ -32,7 +32,7 @@ CASES = {  # the options and the pattern, which mean the same to all programs
     "pattern, frequent literal": ("-cE", r"mutex_[a-z]+\(&[a-z]+->"),
     "pattern, no literal": ("-cE", "[0-9]{4}[-/][0-9]{2}[-/][0-9]{2}"),
     "pattern, common bytes": ("-cE", "([a-z]+[0-9]+){4}[A-Z]"),
-    "pattern, by RE2": ("-cE", "[a-z].{30}[;,].*[A-Z]"),
+    "pattern, by RE2": ("-cE", "lock.{30}[;,].*[A-Z]"),
     "lines, -n": ("-nF", "return"),
     "matches, -o": ("-oE", "CONFIG_[A-Z0-9_]+"),
 }

@@ -65,6 +65,9 @@ def compare(seeds, folder, monkeypatch, capfdbinary):
         except subprocess.TimeoutExpired:  # its matcher for -o can take exponential time
             outcomes["too slow for GNU grep"] += 1
             continue
+        if gnu.returncode < 0:  # it aborts with "program error" on a few patterns
+            outcomes["crash of GNU grep"] += 1
+            continue
         if rng.random() < 0.15:
             (folder / names[0]).write_bytes(gzip.compress(texts[0]))
         shrink_buffers(monkeypatch, rng)

@@ -20,15 +20,18 @@ STEPS_MAX = 250_000  # for each table: about half the time of importing pyarrow,
 _DEAD = 0
 
 
-def dfa_finder(node: Node, *, wants_matches: bool) -> DfaFinder | None:
-    """Returns the finder of a pattern; None if it would take too long to build."""
+def dfa_finder(for_lines: Node, for_matches: Node | None) -> DfaFinder | None:
+    """Returns the finder of a pattern; None if it would take too long to build.
+
+    Args:
+        for_matches: a pattern that matches in the same lines, if its matches are needed.
+    """
     try:
-        forward = Automaton(node, STEPS_MAX)
-        lines = _table(forward, is_anchored=False, stops_at_match=True)
-        if not wants_matches:
+        lines = _table(Automaton(for_lines, STEPS_MAX), is_anchored=False, stops_at_match=True)
+        if for_matches is None:
             return DfaFinder(lines)
-        starts = _table(Automaton(_reversed(node), STEPS_MAX), is_anchored=False)
-        return DfaFinder(lines, starts, _table(Automaton(node, STEPS_MAX), is_anchored=True))
+        starts = _table(Automaton(_reversed(for_matches), STEPS_MAX), is_anchored=False)
+        return DfaFinder(lines, starts, _table(Automaton(for_matches, STEPS_MAX), is_anchored=True))
     except TooComplex:
         return None
 

@@ -31,7 +31,7 @@ class LineRegex:
     """Some patterns, of which a line must match one. Threads may share it.
 
     Args:
-        wants_matches: :meth:`write_matches` will be called.
+        for_matches: a pattern that matches in the same lines, if :meth:`write_matches` will be called.
         shown: what messages call the patterns.
 
     Attributes:
@@ -41,14 +41,15 @@ class LineRegex:
         UsageError: pyarrow is missing, or RE2 cannot match the patterns as GNU grep does.
     """
 
-    def __init__(self, patterns: Sequence[Node], *, wants_matches: bool, shown: str) -> None:
+    def __init__(self, patterns: Sequence[Node], for_matches: Node | None, shown: str) -> None:
+        wants_matches = for_matches is not None
         self._shown = shown
         if not arrow_regex.is_installed():
             remedy = f"{install_advice('arrow')}; or search for plain text with -F"
             raise UsageError(f"a pattern of this size needs RE2, which is in pyarrow: {shown}: {remedy}")
         if max(map(tree.unrolled_size, patterns)) > NODES_MAX:
             raise self._too_large()
-        whole = Choice(tuple(patterns))
+        whole = Choice(tuple(patterns)) if for_matches is None else for_matches
         anchors = {node for node in tree.walk(whole) if isinstance(node, Anchor)}
         needs_wrapping = tree.WORD_START in anchors or tree.WORD_END in anchors
         self._form = WRAPPED if needs_wrapping or (wants_matches and tree.NO_WORD_BEFORE in anchors) else PLAIN

@@ -62,8 +62,8 @@ def copies_of(matcher: Matcher, selection: Selection) -> int:
     """Returns the most bytes of memory that a search takes for each byte of a line, besides the line itself."""
     # Records exist in the kernel, as a result, and as a result that the report holds; then twice as output.
     for_records = {"nothing": 0, "lines": 5, "matches": 6}[selection.keeps]
-    if matcher.dfa is not None and selection.keeps == "matches":
-        return for_records + 4  # its marks
+    if matcher.exact is not None and selection.keeps == "matches":
+        return for_records + 4  # the marks of a DFA
     return for_records + (matcher.regex.copies if matcher.regex else 0)
 
 
@@ -71,13 +71,13 @@ class LineSearcher:
     """The state of one thread."""
 
     def __init__(self, matcher: Matcher, selection: Selection, block_bytes: int) -> None:
-        self._dfa = matcher.dfa
+        self._exact = None if matcher.exact is None else matcher.exact()
         self._regex = matcher.regex
         self._selection = selection
         self._lines_max = max(1, block_bytes // BYTES_FOR_LINE)
         self._finders: list[Finder | None] = [make() for make in matcher.finders]
-        if matcher.dfa is not None or matcher.regex is not None:
-            self._finders.append(matcher.dfa)  # no prefilter; None lists all lines, for RE2
+        if matcher.exact is not None or matcher.regex is not None:
+            self._finders.append(self._exact)  # no prefilter; None lists all lines, for RE2
         self._finder = self._finders[0]
         self._searched_bytes = 0
         self._tuned_until = TUNING_INTERVAL_MIN
@@ -110,19 +110,19 @@ class LineSearcher:
         elif self._regex is not None:
             records = self._regex.write_matches(search, data)
         else:
-            finder = self._dfa or self._finder
+            finder = self._exact or self._finder
             assert finder is not None
             records = search.write_matches(finder, data)
         return Searched(stop, lines, selected, records)
 
     def _is_prefilter(self, finder: Finder | None) -> bool:
-        return self._regex is not None or (self._dfa is not None and finder is not self._dfa)
+        return self._regex is not None or (self._exact is not None and finder is not self._exact)
 
     def _confirm(self, data: Buffer) -> None:
         """Removes the lines without a match from those that a prefilter has listed."""
         candidates = self._search.count
-        if self._dfa is not None:
-            self._search.narrow(self._dfa, data)
+        if self._exact is not None:
+            self._search.narrow(self._exact, data)
         elif self._regex is not None:
             self._regex.keep_matching(self._search, data, are_rare=self._are_matches_rare)
         self._are_matches_rare = self._search.count < candidates * RARE_SHARE
@@ -148,8 +148,8 @@ class LineSearcher:
         for _ in range(2):  # the first time, the tables are not in the cache
             began_ns = time.perf_counter_ns()
             stop = self._search.find(finder, sample, 0, len(sample), UNLIMITED)
-            if self._dfa is not None and finder is not self._dfa:
-                self._search.narrow(self._dfa, sample)
+            if self._exact is not None and finder is not self._exact:
+                self._search.narrow(self._exact, sample)
             times_ns.append(time.perf_counter_ns() - began_ns)
         if self._regex is None:
             return min(times_ns) / stop

@@ -10,14 +10,13 @@ import functools
 
 from mrcore.engine.search import tree
 from mrcore.engine.search.posix import literal_of, parse, show_pattern
-from mrcore.engine.search.sequences import ByteSets, Expander, Spelling, merged, trimmed
+from mrcore.engine.search.sequences import ByteSets, Expander, Spelling, merged, required_parts, trimmed
 from mrcore.engine.search.tree import ALL, LINE_FEED, NOT_WORD, Choice, Concat
 from mrcore.errors import BudgetError
 from mrcore.kernels.text.finders import (
     POSITIONS_MAX,
     SEQUENCES_MAX,
     TRIE_BYTES_MAX,
-    DfaFinder,
     Finder,
     LiteralFinder,
     SequenceFinder,
@@ -32,6 +31,7 @@ if TYPE_CHECKING:
     from typing import Literal
 
     from mrcore.engine.search.line_regex import LineRegex
+    from mrcore.engine.search.tree import Node
 
 PREFILTERS_MAX = 4  # that are tried on the text
 _TRIE_FROM = 9  # literals, from which a trie can be faster than the eight groups of a SequenceFinder
@@ -58,13 +58,14 @@ class Matcher(NamedTuple):
 
     Attributes:
         finders: each returns a finder for the calling thread. Any one of them will do; the text decides which is best.
-        dfa, regex: one must confirm the lines that they find. If both are None, they find exactly the matches.
+        exact: returns a finder that must confirm the lines that they find, or can search alone.
+        regex: must confirm them instead. If both are None, they find exactly the matches.
         memory_bytes: of the tables that all threads share.
     """
 
     finders: list[Callable[[], Finder]]
     memory_bytes: int
-    dfa: DfaFinder | None = None
+    exact: Callable[[], Finder] | None = None
     regex: LineRegex | None = None
 
 
@@ -89,24 +90,30 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
         trees = [Concat((tree.NO_WORD_BEFORE, pattern, tree.NO_WORD_BEHIND)) for pattern in trees]
     elif query.extent == "line":
         trees = [Concat((tree.LINE_START, pattern, tree.LINE_END)) for pattern in trees]
-    elif not query.wants_matches:
-        trees = [trimmed(pattern) for pattern in trees]
-    whole = trees[0] if len(trees) == 1 else Choice(tuple(trees))
+    for_lines = [trimmed(pattern) for pattern in trees]
+    any_line = _any_of(for_lines)
+    matches = _any_of(trees) if query.wants_matches else None
     # These limits admit any list of literals, but no product of several lists.
     bars = sum([pattern.count(b"|") + 1 for pattern in patterns])
     expander = Expander(max(SEQUENCES_MAX, bars), max(POSITIONS_MAX, max(map(len, patterns)) + 2))
-    if (sequences := expander.exact(whole)) is not None and finders.add_exact(sequences):
-        return Matcher(finders.makers, finders.memory_bytes)
+    sequences = expander.exact(any_line if matches is None else matches)
+    if sequences is not None and finders.add_exact(sequences):
+        if len(finders.makers) > 1 or not 1 < len(sequences) <= SEQUENCES_MAX:
+            return Matcher(finders.makers, finders.memory_bytes)
+        exact = finders.makers.pop()  # which is slow if the rare bytes are at another position in each sequence
+        for required in Expander(1, POSITIONS_MAX).required(any_line)[:PREFILTERS_MAX]:
+            finders.add_prefilter(required)
+        return Matcher(finders.makers, finders.memory_bytes, exact)
 
-    prefilters = [sequences] if sequences else Expander(SEQUENCES_MAX, POSITIONS_MAX).required(whole)
+    prefilters = [sequences] if sequences else required_parts(any_line, SEQUENCES_MAX, POSITIONS_MAX)
     for required in prefilters[:PREFILTERS_MAX]:
         finders.add_prefilter(required)
     matcher = Matcher(finders.makers, finders.memory_bytes)
 
     from mrcore.engine.search.dfa import dfa_finder
 
-    if (dfa := dfa_finder(whole, wants_matches=query.wants_matches)) is not None:
-        return matcher._replace(dfa=dfa)
+    if (dfa := dfa_finder(any_line, matches)) is not None:
+        return matcher._replace(exact=lambda: dfa)
 
     from mrcore.engine.search.line_regex import LineRegex
 
@@ -114,7 +121,11 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
     if len(patterns) > SEQUENCES_MAX and None not in without_dots:
         warn("each dot in the patterns matches any character, which is slow for so many: add -F if they are plain text")
     shown = show_pattern(patterns[literals.index(None)]) + (" and others" if len(patterns) > 1 else "")
-    return matcher._replace(regex=LineRegex(trees, wants_matches=query.wants_matches, shown=shown))
+    return matcher._replace(regex=LineRegex(for_lines, matches, shown))
+
+
+def _any_of(patterns: list[Node]) -> Node:
+    return patterns[0] if len(patterns) == 1 else Choice(tuple(patterns))
 
 
 class _Finders:

@@ -138,6 +138,17 @@ class Expander:
         return distinct if fits else None
 
 
+def required_parts(node: Node, count_max: int, length_max: int) -> list[list[ByteSets]]:
+    """Returns lists of sequences, the most promising first. A line with a match has one sequence of each list.
+
+    The rarest list is not always the fastest: of ``a.{0,9}error``, the ten sequences have no position in common. So
+    the lists of single sequences take turns with the others.
+    """
+    by_limit = [Expander(limit, length_max).required(node) for limit in (1, count_max)]
+    in_turns = [tuple(one) for pair in itertools.zip_longest(*by_limit) for one in pair if one is not None]
+    return [list(sequences) for sequences in dict.fromkeys(in_turns)]
+
+
 def merged(sequences: list[ByteSets], length_max: int) -> list[ByteSets]:
     """Returns a few sequences that match wherever one of many begins: for each length, the unions of their sets.
 
