@@ -1,0 +1,20 @@
+<!-- The jars that Jobs.java needs. tests/hadoop/install copies them. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>mrcore</groupId>
+  <artifactId>hadoop-streaming-for-tests</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.hadoop</groupId>
+      <artifactId>hadoop-streaming</artifactId>
+      <version>3.4.2</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.hadoop</groupId>
+      <artifactId>hadoop-client</artifactId>
+      <version>3.4.2</version>
+    </dependency>
+  </dependencies>
+</project>
