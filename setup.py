@@ -22,9 +22,9 @@ SANITIZE = os.environ.get("MRCORE_SANITIZE", "")
 # A kernel in neither set gets -O1.
 INNER_LOOPS = {  # these spend their time in the .pyx itself, a record or a row at a time
     "accumulate", "adder", "arrow_builder", "best", "cells", "chain", "codec", "contamination", "dedup", "documents",
-    "flat_rows", "fold", "groups", "hadoop_lines", "key_index", "key_scalars", "line_merge", "line_rows", "matcher",
-    "memory", "merge", "ordered_rows", "output", "pairs", "reduce", "regex_functions", "rows", "shards", "sort_keys",
-    "token_ids", "value_map",
+    "flat_rows", "fold", "groups", "hadoop_lines", "key_groups", "key_index", "key_scalars", "line_merge", "line_rows",
+    "matcher", "memory", "merge", "ordered_rows", "output", "pairs", "pull", "reduce", "regex_functions", "rows",
+    "shards", "sort_keys", "token_ids", "value_map",
 }  # fmt: skip
 ONLY_GLUE = {  # these hand each batch to csrc, and have no loop over its rows
     "cpu", "dense", "fault", "function", "group_shuffle", "grouping", "hyperloglog", "json", "list_functions",

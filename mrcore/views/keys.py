@@ -100,6 +100,10 @@ class PairKeys:
             if type(value) in (Decimal, datetime.time, datetime.timedelta):
                 raise UsageError(f"a view in a directory cannot have a {type(value).__name__} in its keys: {key!r}: "
                                  "write str(x) for it")  # fmt: skip
+        # Otherwise ((None, None), None) would have the bytes of (None, (None, None)).
+        if None in values and isinstance(key, tuple) and values.count(None) > key.count(None):
+            what = "a view in a directory cannot have None inside an inner tuple of its keys"
+            raise UsageError(f"{what}: {key!r}: make the key one flat tuple")
         return _ended(values, key)
 
     def prefix(self, key: Any) -> bytes:

@@ -12,6 +12,7 @@ from decimal import Decimal
 import pytest
 
 import mrcore as mr
+from mrcore.views.keys import PairKeys
 from tests.sharing.log_source import wait_for
 from tests.sharing.random_keys import NOON, VALUES, ZONES, none_last, random_key, random_type
 
@@ -196,3 +197,17 @@ def test_views_find_keys_by_any_equal_form(tmp_path):
     assert mr.serve(tmp_path / "view")[NOON, 1] == 2
     with pytest.raises(mr.UsageError, match=r"cannot have a Decimal in its keys: .* write str\(x\)"):
         mr.from_items([Decimal("1.5")]).count().write_view(tmp_path / "other", executor=INLINE)
+
+
+def test_a_view_refuses_keys_that_its_flat_tuples_could_not_tell_apart():
+    assert PairKeys().stored((None, (1, 2))) != PairKeys().stored(((1, 2), None))
+    with pytest.raises(mr.UsageError, match=r"None inside an inner tuple .* one flat tuple"):
+        PairKeys().stored(((None, None), None))  # and (None, (None, None))
+
+
+def test_a_date_among_other_keys_is_written_as_the_version_of_its_output_has_it(tmp_path):
+    pairs = [(1, "a"), (NOON.date(), "b")]
+    result = mr.from_items([pairs]).flat_map(list).write_tsv(tmp_path / "out", executor=INLINE)
+    assert json.loads((tmp_path / "out" / "_manifest.json").read_text())["version"] < 7
+    assert b"\n\\!" in (tmp_path / "out" / "part-00000").read_bytes()
+    assert list(result.read()) == pairs

@@ -1,5 +1,6 @@
 /* Sort, and the combiner table: feed, grow, walk and sample, clear and use again. */
 #include "driver.h"
+#include "shuffle/mr_table_batch.h"
 
 /* A key with its length in front, as references to long keys want it; `key` is where it begins. */
 typedef struct {
@@ -232,6 +233,29 @@ static void add_batch(counter *counter, dice *dice, sums *sums, size_t n)
     free(key);
 }
 
+/* Adds short keys in a batch. Nothing is readable but what each way of putting a key may read. */
+static void add_short_keys(counter *counter, dice *dice, sums *sums, size_t n)
+{
+    mr_table_batch *batch = memset(fresh(sizeof *batch), 0, sizeof *batch);
+    mr_table_pair left;
+    int is_full = 0;
+    for (size_t i = 0; i < n && !is_full; i++) {
+        size_t key = roll(dice, ADDED), len = sums->len[key], is_last = roll(dice, 2), size = is_last ? 8 + len : 16;
+        int64_t value = (int64_t)roll(dice, 100) - 50, sum;
+        if (len > MR_TABLE_BATCH_KEY_MAX || sums->sum[key] < INT64_MIN / 4 || sums->sum[key] > INT64_MAX / 4)
+            continue;
+        uint8_t *text = memset(fresh(size), 0xAA, size), *at = memcpy(text + 8 * is_last, sums->bytes[key], len);
+        is_full = is_last ? mr_table_batch_put_last(batch, at, len, value) : mr_table_batch_put(batch, at, len, value);
+        CHECK(mr_int64_add(sums->sum[key], value, &sum));
+        sums->sum[key] = sum;
+        sums->present[key] = 1;
+        free(text);
+    }
+    for (mr_status status; (status = mr_table_add_batch(&counter->table, batch, &left)) != MR_OK; grow(counter))
+        CHECK(status == MR_NEED_ROOM);
+    free(batch);
+}
+
 static void add_round(counter *counter, dice *dice)
 {
     sums *sums = fresh(sizeof *sums);
@@ -241,8 +265,10 @@ static void add_round(counter *counter, dice *dice)
     size_t len, found = 0, present = 0;
     int64_t count;
     sums_start(sums, dice);
-    for (int batch = 0; batch < 12; batch++)
+    for (int batch = 0; batch < 12; batch++) {
+        add_short_keys(counter, dice, sums, roll(dice, 8 * MR_TABLE_BATCH));
         add_batch(counter, dice, sums, batch ? roll(dice, MR_TABLE_ADD_MAX + 1) : MR_TABLE_ADD_MAX);
+    }
     for (; (key = mr_table_next(&counter->table, &cursor, scratch, &len, &count)); found++) {
         size_t i = 0;
         while (i < ADDED && (sums->len[i] != len || memcmp(sums->bytes[i], key, len)))

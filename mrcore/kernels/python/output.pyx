@@ -183,6 +183,8 @@ cdef class Output(Sink):
             return self.payload.put(<const uint8_t *>PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text))
         if self.kinds[0] in _LITERALS:
             self.kinds[0] = "repr"
+        elif self.kinds[0] not in _KEY_SCALARS.values():  # such a file may have a version that knows no calls
+            return self.put_literal(value, True)
         else:
             self.payload.put(<const uint8_t *>b"\\:", 2)
         text = repr(value).encode("utf-8", "backslashreplace")

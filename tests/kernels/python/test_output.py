@@ -119,7 +119,7 @@ def test_dates_and_decimals_in_the_first_column_are_text_that_comes_back() -> No
     for first in "a", None, *[VALUES[letter][0] for letter in "dthlm"]:
         pairs = [(key, 0) for key in (first, *values, *[("\t'Decimal(", (value, None), -1.5) for value in values])]
         text, types = written(pairs)
-        assert rb"\!" not in text
+        assert (rb"\!" in text) == (first == "a")  # a column of str needs no version 7, and so has no calls
         assert repr([parse_line(line, types) for line in text.splitlines()]) == repr(pairs)
     assert written([(1, values[0])])[0].startswith(b"1\t\\!")  # as in earlier releases
 
