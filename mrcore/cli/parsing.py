@@ -71,9 +71,11 @@ def parse(given: Sequence[str]) -> argparse.Namespace:
         from mrcore.cli.guesses.advice import for_bad_usage, for_unknown_command
 
         advice = None
-        if given[0] in _VERBS:
-            flags = below(parser)[given[0]]._option_string_actions
-            advice = for_bad_usage(given, str(error), flags, lambda words: parse_with(parser, words))
+        at = next((at for at, word in enumerate(given) if not word.startswith("-")), 0)
+        if given[at] in _VERBS:
+            flags = below(parser)[given[at]]._option_string_actions
+            verb_first = [given[at], *given[:at], *given[at + 1 :]]  # Miller has its formats before the command
+            advice = for_bad_usage(verb_first, str(error), flags, lambda words: parse_with(parser, words))
         elif str(error).startswith("bad usage: unknown command"):
             advice = for_unknown_command(given)
         if advice is None:

@@ -209,3 +209,19 @@ def test_distinct_says_that_it_splits_values(shell):
 def test_no_note_where_an_option_shows_the_intent(shell, line):
     done = shell.run(*line.split())
     assert (done.status, done.err) == (0, b"")
+
+
+@pytest.mark.parametrize(("guess", "printed"), [
+    ("count a.csv --where \"k like 'a%'\"", b"count\n2\n"),
+    ("sum n --where='n > 1' --where \"k = 'a'\" a.csv", b"sum_n\n3\n"),
+    ("filter --where \"k in ('b')\" a.csv", b"k,n\nb,20\n"),
+    ("convert --select k --unique --sort k:desc --limit 2 a.csv", b"k\nb\na\n"),
+    ("limit --ojson 1 a.csv", b'{"k":"a","n":1}\n'),
+    ("top -n 1 -f n --otsv a.csv", b"k\tn\nb\t20\n"),
+    ("head -n 1 --to jsonl --where 'n > 1' a.csv", b'{"k":"b","n":20}\n'),
+    ("--icsv --ojson head -n 1 a.csv", b'{"k":"a","n":1}\n'),
+])  # fmt: skip
+def test_advice_keeps_the_options_that_change_the_result(shell, guess, printed):
+    command = commands_in(shell.run(*shlex.split(guess)).err.decode())[0]
+    done = shell.sh(f"mrcore {command}") if " | " in command else shell.run(*shlex.split(command))
+    assert done.out == printed

@@ -11,7 +11,15 @@ import re
 import shlex
 
 from mrcore.cli.guesses import equivalents as known
-from mrcore.cli.guesses.recipes import COMMAND_LENGTH_MAX, is_file, is_inverted, is_names, is_table, written
+from mrcore.cli.guesses.recipes import (
+    COMMAND_LENGTH_MAX,
+    is_file,
+    is_inverted,
+    is_names,
+    is_table,
+    output_format,
+    written,
+)
 from mrcore.cli.overview import COMMANDS
 from mrcore.errors import UsageError
 
@@ -75,6 +83,8 @@ def for_bad_usage(
         return f"bad usage: '{verb}' is for jobs written in Python: {written([known.STREAMING], rest)}"
     if verb == "join" and ("-1" in rest or "-2" in rest or "argument -j" in message):  # as in coreutils
         return f"{problem}: {written([known.JOIN], rest)}"
+    if verb == "head" and flag and output_format(rest):
+        return f"{problem}: {written([known.HEAD], rest)}"
     if "argument --sort: expected one" in message:
         return f"{problem}: name a column, such as --sort amount, or --sort amount:desc for descending order"
     if flag and (advice := _renamed(words, flag, flags, parse)):

@@ -24,6 +24,14 @@ _DESCENDING = ("--desc", "--descending", "--reverse", "-r", "-R", "-nr", "-rn")
 _INVERTING = ("-v", "-x", "-C", "--complement", "--invert-match", "--not-columns")
 _BOTH = ("--csv", "--tsv", "--jsonl", "--parquet")  # may state the format of the input as well
 _OUTPUTS = ("-o", "--output", "--out")
+_READ_ROWS = ("convert", "head", "aggregate", "describe")
+_KEPT = {
+    "--where": _READ_ROWS, "--type": _READ_ROWS, "--null": _READ_ROWS, "--delimiter": _READ_ROWS,
+    "--no-header": _READ_ROWS, "--select": ("convert", "head", "describe"), "--unique": ("convert", "head"),
+    "--sort": ("convert", "head"),
+}  # fmt: skip
+"""Our own options without which a command would give another result, and the commands that take them."""
+_WITHOUT_VALUE = ("--no-header", "--unique")
 _OF_HADOOP = ("-input", "-output", "-mapper", "-reducer", "-file", "-files", "-D", "-numReduceTasks")
 
 
@@ -46,6 +54,17 @@ def is_names(word: str) -> bool:
 def is_inverted(words: Sequence[str]) -> bool:
     """Whether an option says that the operands name what is not wanted."""
     return any(word in _INVERTING for word in words)
+
+
+def output_format(words: Sequence[str]) -> str:
+    """Returns the format that an option asks for, as a value of ``--to``; empty if none does."""
+    for before, word in _pairs_in(words):
+        if before == "--to" and word in ("csv", "tsv", "jsonl"):
+            return word
+        for _, flags, replacement in RENAMED:
+            if re.fullmatch(r"--to \w+", replacement) and word in flags.split() and word not in _BOTH:
+                return replacement.removeprefix("--to ")
+    return ""
 
 
 def written(recipes: Sequence[Recipe], words: Sequence[str]) -> str:
@@ -72,9 +91,12 @@ def _sentence(recipe: Recipe, values: dict[str, str]) -> str:
 
 
 def _with_options(command: str, values: dict[str, str]) -> str:
-    """Returns a recipe's command with the output format and the seed that the user has asked for, if it takes them."""
+    """Returns a recipe's command with those of the user's options that it takes and lacks."""
     program, verb, *rest = command.split(" ")
-    options = []
+    if verb == "head" and values.get("format", "csv") != "csv":  # head prints only CSV
+        verb = "convert"
+        rest = [*rest[2:], "|", "head", "-n", str(int(values["count"]) + (values["format"] == "tsv"))]
+    options = [f"{{{flag}}}" for flag, verbs in _KEPT.items() if flag in values and verb in verbs and flag not in rest]
     if "format" in values and verb in ("convert", "aggregate") and "--to" not in rest and "-o" not in rest:
         options.append("--to {format}")
     if "seed" in values and (verb == "shuffle" or "--sample" in rest):
@@ -82,16 +104,36 @@ def _with_options(command: str, values: dict[str, str]) -> str:
     return " ".join([program, verb, *options, *rest])
 
 
+def _quoted(word: str) -> str:
+    """Quotes a word for a shell. Conditions often have single quotes, which are easier to read inside double ones."""
+    return f'"{word}"' if "'" in word and not re.search(r'["$`\\!]', word) else shlex.quote(word)
+
+
+def _pairs_in(words: Sequence[str]) -> list[tuple[str, str]]:
+    """Returns each word behind the one before it. ``--name=value`` counts as two words."""
+    parts = [part for word in words for part in (word.split("=", 1) if word.startswith("--") else [word])]
+    return list(zip(["", *parts], parts, strict=False))
+
+
+def _kept_options(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
+    """Returns each option of :data:`_KEPT` that the user has given, as it is written with all its values."""
+    kept = {word: [word] for _, word in pairs if word in _WITHOUT_VALUE}
+    for flag, value in pairs:
+        if flag in _KEPT and flag not in _WITHOUT_VALUE and not value.startswith("--") and not is_file(value):
+            kept.setdefault(flag, []).extend([f"{flag}={value}"] if value.startswith("-") else [flag, value])
+    return {flag: " ".join(map(_quoted, words)) for flag, words in kept.items()}
+
+
 def _values_in(words: Sequence[str]) -> dict[str, str]:
     """Returns the values of those placeholders about which the words leave no doubt, quoted for a shell."""
-    parts = [part for word in words for part in (word.split("=", 1) if word.startswith("--") else [word])]
-    pairs = list(zip(["", *parts], parts, strict=False))
-    inputs = [word for before, word in pairs if before not in (*_OUTPUTS, "--seed")]
+    pairs = _pairs_in(words)
+    no_inputs = (*_OUTPUTS, "--seed", "--to", "--type", "--null", "--delimiter")
+    inputs = [word for before, word in pairs if before not in no_inputs]
     files = [word for word in inputs if is_file(word)]
     operands = [word for word in inputs if not word.startswith("-") and word not in files]
     if is_inverted(words):
         operands = []
-    values = {"count": EXAMPLES["count"]}
+    values = {"count": EXAMPLES["count"]} | _kept_options(pairs)
     if files and files[0].endswith(".py"):
         values["job"] = shlex.join(files)
     elif files:
@@ -110,9 +152,8 @@ def _values_in(words: Sequence[str]) -> dict[str, str]:
             values["aggregated"] = shlex.quote(others[0])
     if seeds := [word for before, word in pairs if before == "--seed" and word.isdecimal()]:
         values["seed"] = seeds[-1]
-    for _, flags, replacement in RENAMED:
-        if re.fullmatch(r"--to \w+", replacement) and any(flag in words for flag in flags.split() if flag not in _BOTH):
-            values["format"] = replacement.removeprefix("--to ")
+    if form := output_format(words):
+        values["format"] = form
     if len(counts := [match[1] for word in inputs if (match := re.fullmatch(r"(?:-n?)?([1-9][0-9]{0,8})", word))]) == 1:
         values["count"] = counts[0]
     if len(operands) == 1:
@@ -120,6 +161,8 @@ def _values_in(words: Sequence[str]) -> dict[str, str]:
             values["condition"] = shlex.quote(operands[0].removeprefix("$"))
         else:
             values["pattern"] = shlex.quote(operands[0])
+    if "--where" in values and "table" in values:
+        values["condition"] = " --where ".join([_quoted(word) for before, word in pairs if before == "--where"])
     if "-input" in words and "-output" in words:
         values["streaming"] = shlex.join(words[min(words.index(flag) for flag in _OF_HADOOP if flag in words) :])
     return values
