@@ -9,7 +9,15 @@ from mrcore.cli.arguments.options import add_common, add_verb
 from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
 from mrcore.cli.arguments.server_options import add_server_output
 from mrcore.cli.parser import Commands
-from mrcore.cli.rows.row_steps import CONDITIONS_HELP, add_where, field_names, filtered, name_and_direction, split_names
+from mrcore.cli.rows.row_steps import (
+    CONDITIONS_HELP,
+    add_where,
+    check_column,
+    field_names,
+    filtered,
+    name_and_direction,
+    split_names,
+)
 from mrcore.errors import UsageError, did_you_mean
 
 TYPE_CHECKING = False
@@ -98,6 +106,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     try:
         groups = rows.group_by(*by).agg(**results) if by else rows.agg(**results)
     except UsageError:
+        for column in by:
+            check_column("--by", column, field_names(rows), rows)
         _check_numbers(rows.plan, results)
         raise
     if order := _order_of(arguments, by, list(results)):

@@ -65,17 +65,20 @@ class _Token(NamedTuple):
         return self.text[1:-1].replace(2 * quote, quote) if self.kind in ("text", "quoted", "name") else self.text
 
 
-def parse_condition(text: str, columns: Collection[str], check: Callable[[Expr], object]) -> Expr:
+def parse_condition(
+    text: str, columns: Collection[str], check: Callable[[Expr], object], *, may_have_more: bool = False
+) -> Expr:
     """Returns the expression of a condition.
 
     Args:
         columns: the names that it may use.
         check: raises UsageError if the types in a condition do not match. It gets each comparison.
+        may_have_more: the rows may have keys of JSON that are no columns.
 
     Raises:
         UsageError: the condition is invalid. The error says at which character.
     """
-    return _Parser(text, columns, check).whole()
+    return _Parser(text, columns, check, may_have_more).whole()
 
 
 def partition_conditions(texts: Iterable[str], partitions: Table) -> list[Expression]:
@@ -95,9 +98,17 @@ def partition_conditions(texts: Iterable[str], partitions: Table) -> list[Expres
     return terms
 
 
+def late_key_remedy(name: str) -> str:
+    """Returns how to make a column of a key of JSON that schema inference has not seen."""
+    import shlex
+
+    return f"if the key first occurs late in the input, state its type, as in --type {shlex.quote(f'{name}=int')}"
+
+
 class _Parser:
-    def __init__(self, text: str, columns: Collection[str], check: Callable[[Expr], object]) -> None:
+    def __init__(self, text: str, columns: Collection[str], check: Callable[[Expr], object], has_more: bool) -> None:
         self._text, self._columns, self._check = text, columns, check
+        self._may_have_more = has_more
         found = [_Token(str(one.lastgroup), one[0], one.start()) for one in _TOKEN.finditer(text)]
         self._left = [_Token("end", "", len(text)), *reversed(found)]
         self._depth = 0
@@ -253,6 +264,8 @@ class _Parser:
         if longer := [one for one in self._columns if self._text.startswith(one, token.at) and len(one) > len(name)]:
             return self._error(token, f'no column {name!r}: put the name in double quotes, as in "{longer[0]}"')
         remedy = f"the columns are {', '.join(self._columns)}" if self._columns else "the input has no rows"
+        if self._columns and self._may_have_more:
+            remedy += f"; {late_key_remedy(name)}"
         if token.kind == "word" and self._text[: token.at].strip():
             remedy = f"put text in single quotes, as in '{name}'; {remedy}"
         return self._error(token, f"no column {name!r}{did_you_mean(name, self._columns, remedy)}")

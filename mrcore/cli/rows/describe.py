@@ -62,6 +62,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the verb and returns the exit status."""
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.executors import Inline, Local
+    from mrcore.plan.properties import columns_of
 
     percentiles = _percentiles_of(arguments.percentiles)
     check_streams(arguments, closed)
@@ -74,9 +75,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     label, *_ = statistics.columns  # the column with the name of each statistic
     by_statistic = {row[label]: row for row in statistics.collect(Inline())}
     by_statistic = {what: by_statistic[what] for what in (*_FIRST, *by_statistic)}
+    # A text column of numbers and markers such as N/A has the statistics of its numbers.
+    types = {column.name: column.numbers or column.type for column in columns_of(rows.plan) or ()}
     records = [
         {"column": name, "type": kind} | {what: _typed(row[name], what, kind) for what, row in by_statistic.items()}
-        for name, kind in rows.schema.items()
+        for name, kind in types.items()
     ]
     _print(records, arguments)
     return 0

@@ -100,8 +100,9 @@ def filtered(rows: Rows, conditions: Sequence[str]) -> Rows:
     """Returns the rows that meet all conditions of ``--where``."""
     for text in conditions:
         from mrcore.cli.rows.condition import parse_condition
+        from mrcore.plan.json_keys import may_have_more
 
-        rows = rows.where(parse_condition(text, field_names(rows), rows.where))
+        rows = rows.where(parse_condition(text, field_names(rows), rows.where, may_have_more=may_have_more(rows.plan)))
     return rows
 
 
@@ -114,7 +115,7 @@ def selected(rows: Rows, given: Sequence[str]) -> Rows:
     known = field_names(rows)
     names = split_names(given, known)
     for name in names:
-        _check_column("--select", name, known)
+        check_column("--select", name, known, rows)
         if names.count(name) > 1:
             raise UsageError(f"--select has the column {name!r} twice: name it once")
     return rows.select(*map(column, names))  # select() would take a name such as * for a pattern
@@ -158,12 +159,18 @@ def sample_size(text: str) -> int | float:
     raise UsageError(f"invalid --sample {text!r}: {remedy}")
 
 
-def _check_column(flag: str, name: str, known: Sequence[str]) -> None:
+def check_column(flag: str, name: str, known: Sequence[str], rows: Rows) -> None:
+    """Raises UsageError if an option names none of the known columns of some rows."""
     if name in known:
         return
+    from mrcore.cli.rows.condition import late_key_remedy
+    from mrcore.plan.json_keys import may_have_more
+
     remedy = (
         f"the columns are {', '.join(known)}" if known else "the input has no rows: state its columns with --schema"
     )
+    if known and may_have_more(rows.plan):
+        remedy += f"; {late_key_remedy(name)}"
     if name.isdecimal() and 0 < int(name[:9]) <= len(known):  # as for cut
         raise UsageError(f"{flag}: no column {name!r}: write its name, {known[int(name) - 1]!r}, not its position")
     raise UsageError(f"{flag}: no column {name!r}{did_you_mean(name, known, remedy)}")
@@ -179,7 +186,7 @@ def _order_of(rows: Rows, given: Sequence[str], read_names: Sequence[str]) -> di
             raise UsageError(f"--sort applies after --select, which drops the column {name!r}: add it to --select")
         if name not in known and (stem := name.rpartition(":")[0]) in known:
             raise UsageError(f"invalid --sort {text}: write {stem}:asc or {stem}:desc; its type says how it compares")
-        _check_column("--sort", name, known)
+        check_column("--sort", name, known, rows)
         _check_comparable("--sort", rows, name, "choose another column")
         order.setdefault(name, direction == "desc")
     return order

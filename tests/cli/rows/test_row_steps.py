@@ -178,3 +178,18 @@ def test_describe_prints_csv_and_does_not_pass_a_rounded_int_for_exact(shell):
         b"column,type,count,null_count,min,max,mean,std\nk,string,1,1,a,a,,\nn,int,2,0,1,3,2.0,1.4142135623730951\n"
     )
     assert cells(output(shell, "describe", "a.csv"))[2][4:6] == ["1", "9007199254740992.0"]
+
+
+def test_describe_names_the_type_that_its_statistics_have(shell):
+    shell.write("a.csv", b"n,x\n1,1.5\nN/A,N/A\n10,2\n")
+    rows = cells(shell.run("describe", "a.csv").out)
+    assert [row[:6] for row in rows] == [["n", "int", "2", "1", "1", "10"], ["x", "float", "2", "1", "1.5", "2.0"]]
+
+
+@pytest.mark.parametrize("line", [
+    "convert --where z>1", "convert --select z", "head --sort z", "aggregate --agg count --by z",
+])  # fmt: skip
+def test_a_key_that_inference_has_not_seen_names_the_option_that_adds_it(shell, line):
+    shell.write("late.jsonl", b'{"a":"%s"}\n' % (b"x" * 1000) * 1100 + b'{"a":"y","z":5}\n')
+    assert b"--type z=int" in shell.run(*line.split(), "late.jsonl").err
+    assert shell.run(*line.split(), "--type", "z=int", "late.jsonl").status == 0
