@@ -202,6 +202,7 @@ def test_streaming_uploads_its_files_and_hides_its_variables(service, tmp_path):
     assert done.returncode == 0, done.stderr
     parts = [path.read_bytes() for path in (service.data / "streamed").glob("part-*")]
     assert sorted(parts) == [b"", b"HELLO PRIVATE C TO BE OR NOT TO BE\t\n"]
+    assert b"Map input records=1" in done.stderr
     identity = service.get("jobs?verb=streaming")["jobs"][0]["id"]
     assert "private" not in json.dumps(service.get(f"jobs/{identity}"))
 

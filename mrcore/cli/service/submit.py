@@ -111,6 +111,10 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         _repeat_warnings(handle, arguments)
         raise
     _repeat_warnings(handle, arguments)
+    if arguments.action == "streaming" and not is_quiet:
+        from mrcore.cli.jobs.streaming_run import show_counters
+
+        write_note(show_counters(handle.counters))
     if as_json:
         write_out(_json_of(handle.detail()))
     elif arguments.output in (None, "-"):
