@@ -193,6 +193,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             raise missing_name(self, "a dataset", name)
 
         def __bool__(self):
+            from mrcore.dataflow.diagnostics.counts_as_numbers import warn_of_condition
+
+            warn_of_condition(self._plan)
             return True
 
         def _as_number(self, other):

@@ -45,3 +45,22 @@ def test_a_group_that_is_taken_for_a_list_says_how_to_make_one(function):
 def test_stats_of_what_is_no_text_names_describe(dataset):
     with pytest.raises(mr.MrcoreError, match=r"stats\(\) measures texts.*describe\(\)"):
         dataset.stats(executor=mr.Inline())
+
+
+def test_counts_that_are_taken_for_a_condition_warn():
+    with pytest.warns(UserWarning, match=r"always true.*is_empty\(\)"):
+        assert PAIRS.count()
+
+
+@pytest.mark.parametrize("first", [PAIRS.top(2, key=max), PAIRS.bottom(2), PAIRS.keys().top(2)])
+def test_the_first_elements_that_are_taken_for_a_list_name_collect(first):
+    assert "collect()" in repr(first)
+    with pytest.raises(TypeError, match=r"no item 0: .*collect\(\)"):
+        first[0]
+
+
+@pytest.mark.parametrize("function", [lambda pair: pair[1], lambda pair: {"values": pair[1]}])
+def test_a_group_that_is_kept_says_only_how_to_make_a_list(function):
+    with pytest.raises(mr.MrcoreError, match=r"keep list\(values\)") as caught:
+        PAIRS.group_by_key().map(function).collect(mr.Inline())
+    assert "setup()" not in str(caught.value)

@@ -17,3 +17,9 @@ def warn_of_comparison(plan: nodes.Node) -> None:
     """Warns if counts are compared with a number. It is no error, because ``in`` compares anything with anything."""
     if is_counts(plan):
         warn(f"a dataset never equals a number: {COUNTS_ARE_NO_TOTAL}")
+
+
+def warn_of_condition(plan: nodes.Node) -> None:
+    """Warns if counts are tested for truth. It is no error, because ``counts or other`` may test for None."""
+    if is_counts(plan):
+        warn("count() returns a dataset, which is always true: to test for elements, write not dataset.is_empty()")

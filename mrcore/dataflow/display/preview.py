@@ -23,7 +23,7 @@ from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.row_form import Columnar, file_format
 from mrcore.formats.text.encodings import decoded_lines
 from mrcore.plan.explain import show_chain
-from mrcore.plan.nodes import DelimitedScan, Distinct, Items, Limit, SampledTable, Scan, Table, Tokens
+from mrcore.plan.nodes import DelimitedScan, Distinct, Items, Limit, SampledTable, Scan, Sort, Table, Tokens
 from mrcore.plan.physical.operator_choice import operator_of
 from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite.row_columns import state_columns
@@ -54,6 +54,8 @@ _NO_MATH = "tex2jax_ignore mathjax_ignore"  # Jupyter would typeset text between
 def show_text(plan: Node) -> str:
     """Returns the calls that made a dataset and, if it has rows, a table of these."""
     calls, columns = f"<Dataset {show_chain(plan)}>", columns_of(plan)
+    if not columns and isinstance(plan, Limit | Sort):  # top() of an RDD returns a list
+        return f"{calls}\nno job has run: collect() returns the elements as a list"
     if not columns:
         return f"{calls}\n{COUNTS_ARE_NO_TOTAL}" if is_counts(plan) else calls
     rows = first_rows(plan, ROWS)

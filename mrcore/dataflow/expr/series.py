@@ -74,4 +74,5 @@ def item_of(rows: Dataset[Any], key: Any) -> Any:
         return rows.slice(key.start or 0)
     if isinstance(key, slice) and key.step is None and 0 <= (key.start or 0) <= key.stop:
         return rows.slice(key.start or 0, key.stop - (key.start or 0))
-    raise CallError(f"a dataset has no item {key!r}: take(n) returns its first elements, and slice() keeps a part")
+    remedy = "collect() returns a list, take(n) returns its first elements, and slice() keeps a part"
+    raise CallError(f"a dataset has no item {key!r}: {remedy}")

@@ -176,7 +176,11 @@ def dump_with_code(value: object, name: str, sent: dict[str, Any] | None = None)
 
 
 def _unpicklable(value: object, name: str, error: Exception) -> SerializationError:
+    from mrcore.kernels.python.groups import ValuesReadError
+
     where, kind = _culprit(value)
+    if isinstance(error, ValuesReadError):  # it has a remedy of its own
+        return SerializationError(f"cannot be pickled: {name}{where}: {error}")
     return SerializationError(
         f"cannot be pickled: {name}{where}, of type {kind}: {type(error).__name__}: {shown(str(error))}: create it "
         "inside setup() or the function that uses it"
