@@ -50,7 +50,7 @@ def _files_read(arguments: argparse.Namespace) -> Iterator[str]:
     elif verb == "grep":
         from mrcore.engine.search.sources import Listing, find_sources
 
-        listing = Listing(follows_links=not arguments.recursive)
+        listing = Listing(links=arguments.links)
         yield from [os.fsdecode(one.path) for path in paths for one in find_sources([os.fsencode(path)], listing)]
         yield from _local(arguments.pattern_files)
     else:

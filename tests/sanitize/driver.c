@@ -46,6 +46,7 @@ int main(void)
         {"fasttext", check_fasttext},
         {"warc", check_warc},
         {"addresses", check_addresses},
+        {"grep", check_grep},
     };
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         checks[i].run();

@@ -127,5 +127,6 @@ void check_corpus_documents(void);
 void check_fasttext(void);
 void check_warc(void);
 void check_addresses(void);
+void check_grep(void);
 
 #endif

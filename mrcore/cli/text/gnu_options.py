@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def parse_gnu(
-    parser: Parser, words: Sequence[str], own: Collection[str], refused: Mapping[str, str]
+    parser: Parser, words: Sequence[str], own: Collection[str], refused: Mapping[str, str], number_flag: str = ""
 ) -> argparse.Namespace:
     """Returns the arguments, with the operands as ``paths``.
 
@@ -26,6 +26,7 @@ def parse_gnu(
         own: the long options of the GNU tool. An abbreviation is looked up among them first, so that it keeps its
             meaning when the command adds options.
         refused: for each option of the tool that the command lacks, what to do instead. ``+`` stands for ``+NUMBER``.
+        number_flag: the option for which ``-NUMBER`` stands, if any.
 
     Raises:
         UsageError: the command line is not valid.
@@ -51,11 +52,16 @@ def parse_gnu(
                 parser.error(f"{flag} takes no value")
             _apply(parser, arguments, action, flag, value if equals else None, left)
         elif word.startswith("-") and word != "-":
-            for at, letter in enumerate(word[1:], 2):
-                action = action_of(f"-{letter}")
-                _apply(parser, arguments, action, f"-{letter}", None if action.nargs == 0 else word[at:] or None, left)
-                if action.nargs != 0:
-                    break
+            rest = word[1:]
+            while rest:
+                if number_flag and (digits := rest[: len(rest) - len(rest.lstrip("0123456789"))]):
+                    _apply(parser, arguments, actions[number_flag], number_flag, digits, left)
+                    rest = rest[len(digits) :]
+                    continue
+                flag = f"-{rest[0]}"
+                action = action_of(flag)
+                _apply(parser, arguments, action, flag, None if action.nargs == 0 else rest[1:] or None, left)
+                rest = rest[1:] if action.nargs == 0 else ""
         elif "+" in refused and word.startswith("+") and word[1:2].isdecimal():
             parser.error(f"{shown(word)} is not supported: {refused['+']}")
         else:

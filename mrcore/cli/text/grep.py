@@ -33,15 +33,14 @@ pattern with a large automaton, such as 'a.{30}b.*c', needs RE2 from the extra a
 miss the longest match. Plain text needs no extra, however much of it there is.
 
 PATH is a file, a directory, a quoted glob, a URL, or - for standard input. Compressed files are decompressed. A
-directory stands for all files below it, in the order of their paths. Files are searched in parallel, and so are the
-parts of a large one; the output is in input order.
+directory stands for all files below it, in the order of their paths, and by default for links to files. Files are
+searched in parallel, and so are the parts of a large one; the output is in input order.
 
 The exit status is 0 if a line was selected, 1 if none was, and 2 after an error, unless -q has found a line. A file
 that cannot be read does not stop the search of the others.
 """
 _REFUSALS = {
-    ("-P", "--perl-regexp"): "use -E, with [0-9] for \\d",
-    ("-R", "--dereference-recursive"): "name the directory without -r, which follows links to files",
+    ("-P", "--perl-regexp"): "use -E, with [0-9] for \\d; for \\K or look-around, pipe the output of -o through cut",
     ("-I",): "all files are searched as text: leave files out with --include or --exclude",
     ("-b", "--byte-offset"): "use -n for line numbers",
     ("-z", "--null-data"): "lines end with a newline: convert the input with tr '\\0' '\\n'",
@@ -51,7 +50,6 @@ _REFUSALS = {
     ("-D", "--devices"): "devices and pipes are read only if they are named",
     ("--exclude-from",): "give each pattern with --exclude",
     ("--group-separator", "--no-group-separator"): "remove the separators with mrcore grep -vx -e --",
-    tuple([f"-{digit}" for digit in range(10)]): "write -C N for N lines of context",
 }
 _REFUSED = {flag: remedy for flags, remedy in _REFUSALS.items() for flag in flags}
 _OWN_FLAGS = (
@@ -131,7 +129,7 @@ def _add_output(parser: Parser) -> None:
     add("-h", "--no-filename", action="store_const", const=False, dest="shows_names", help="never do so")
     add("-A", "--after-context", type=int, metavar="N", help="also print N lines after each selected one")
     add("-B", "--before-context", type=int, metavar="N", help="also print N lines before it")
-    add("-C", "--context", type=int, metavar="N", help="the default for both -A and -B")
+    add("-C", "--context", type=int, metavar="N", help="the default for both -A and -B; -3 means -C 3")
     add("-s", "--no-messages", action="store_true", help="do not report files that cannot be read")
     add("--output", metavar="PATH", help="write to this file, which appears only if there was no error")
     add("--overwrite", action="store_true", help="replace that file if it exists")
@@ -142,9 +140,8 @@ def _add_output(parser: Parser) -> None:
 def _add_input(parser: Parser) -> None:
     group = parser.group("input")
     add = group.add_argument
-    add(
-        "-r", "--recursive", action="store_true", help="skip links in directories; without PATH, search the current one"
-    )
+    add("-r", "--recursive", action="store_true", help="follow no links in directories; the default PATH is .")
+    add("-R", "--dereference-recursive", action="store_true", help="like -r, but follow all links")
     add("--include", action=_AppendNameRule, metavar="GLOB", help="search only the files whose name matches")
     add("--exclude", action=_AppendNameRule, metavar="GLOB", help="skip the files whose name matches")
     add("--exclude-dir", action="append", default=[], metavar="GLOB", help="skip the directories whose name matches")
@@ -162,9 +159,12 @@ def _add_ignored(parser: Parser) -> None:
 
 
 def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
-    """Returns the arguments of the words after ``grep``, with the patterns among them in ``regexp``."""
+    """Returns the arguments of the words after ``grep``, with the patterns among them in ``regexp``.
+
+    ``links`` says which links in a directory are followed.
+    """
     flags = [*parser._option_string_actions, *_REFUSED]
-    arguments = parse_gnu(parser, words, [flag for flag in flags if flag not in _OWN_FLAGS], _REFUSED)
+    arguments = parse_gnu(parser, words, [flag for flag in flags if flag not in _OWN_FLAGS], _REFUSED, "-C")
     if not arguments.regexp and not arguments.pattern_files:
         if not arguments.paths:
             parser.error("a pattern is required")
@@ -178,6 +178,8 @@ def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
     prints_matches = arguments.only_matching and not (arguments.count or arguments.lists or arguments.silent)
     if prints_matches and any(number is not None for number in contexts.values()):
         raise UsageError("-o is not supported with -A, -B or -C, because it prints no context: remove one of them")
+    arguments.links = "all" if arguments.dereference_recursive else "none" if arguments.recursive else "files"
+    arguments.recursive |= arguments.dereference_recursive
     if arguments.output == "":
         raise UsageError("empty output path: name a file with --output")
     return arguments

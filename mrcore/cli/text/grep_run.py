@@ -115,7 +115,7 @@ def _listing_of(arguments: argparse.Namespace, layout: Layout) -> Listing:
     return Listing(
         name_rules=[(os.fsencode(pattern), includes) for pattern, includes in arguments.name_rules],
         skipped_folders=[os.fsencode(pattern) for pattern in arguments.exclude_dir],
-        follows_links=not arguments.recursive,
+        links=arguments.links,
         label=os.fsencode(arguments.label),
         output=output,
     )

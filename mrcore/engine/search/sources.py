@@ -21,6 +21,7 @@ from mrcore.urls import is_url
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
+    from typing import Literal
 
 
 class Source:
@@ -58,14 +59,15 @@ class Listing(NamedTuple):
         name_rules: patterns for the names of files, each with whether it includes them. The last one that matches
             decides. If none does, a file is searched unless the first rule includes.
         skipped_folders: patterns for the names of folders.
-        follows_links: to files, in a folder. Links to folders are followed only if they are operands.
+        links: those in a folder that are followed: ``none``, those to ``files``, or ``all`` that do not lead to a
+            folder above them.
         label: the name of standard input.
         output: the device and inode of a file that must not be read, because the output goes there.
     """
 
     name_rules: Sequence[tuple[bytes, bool]] = ()
     skipped_folders: Sequence[bytes] = ()
-    follows_links: bool = True
+    links: Literal["none", "files", "all"] = "files"
     label: bytes = b"(standard input)"
     output: tuple[int, int] | None = None
 
@@ -174,10 +176,15 @@ def _walk(top: bytes, listing: Listing, errors: dict[bytes, MrcoreError]) -> Ite
     """Yields the files below a folder, and the folders that cannot be listed, whose errors it adds."""
     from mrcore.formats.discovery.inputs import OUTPUT_EXTRAS, OUTPUT_SIGNS
 
-    folders = [top]
+    folders: list[tuple[bytes, tuple[tuple[int, int], ...]]] = [(top, ())]  # each with the inodes of those above it
     while folders:
-        folder = folders.pop()
+        folder, above = folders.pop()
         try:
+            if listing.links == "all":
+                status = os.stat(folder or b".")
+                if (status.st_dev, status.st_ino) in above:
+                    continue
+                above = (*above, (status.st_dev, status.st_ino))
             with os.scandir(folder or b".") as entries:
                 children = list(entries)
         except OSError as error:
@@ -190,13 +197,13 @@ def _walk(top: bytes, listing: Listing, errors: dict[bytes, MrcoreError]) -> Ite
             if is_output and child.name in OUTPUT_EXTRAS:
                 continue
             try:
-                is_folder = child.is_dir(follow_symlinks=False)
-                is_file = child.is_file(follow_symlinks=listing.follows_links)
+                is_folder = child.is_dir(follow_symlinks=listing.links == "all")
+                is_file = child.is_file(follow_symlinks=listing.links != "none")
             except OSError:  # such as a loop of links, which is reported when the file is looked at
                 is_folder = False
                 is_file = True
             if is_folder and listing.wants_folder([child.name]):
-                folders.append(prefix + child.name)
+                folders.append((prefix + child.name, above))
             elif is_file and (not listing.name_rules or listing.wants_file([child.name])):
                 yield prefix + child.name
 

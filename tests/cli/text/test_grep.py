@@ -65,6 +65,8 @@ def write(files):
     ("-hH -lL post in /dev/null", b"/dev/null\n"),
     ("-m-1 -arUc --color=auto --colour --line-buffered --binary-files=text . in", b"3\n"),
     ("-C9 -A0 -n post in", b"1-GET /a 200\n2:post /b 404\n"),
+    ("-10n0i POST in", b"2:post /b 404\n"),
+    ("-e -1 -1 -e post in", TEXT[:24]),
     ("-F c.d -B 99999999999999999999 in", TEXT),
     ("-c s3://bucket/key in", b"0\n"),
 ])  # fmt: skip
@@ -76,7 +78,6 @@ def test_options_are_spelled_as_for_gnu_grep(grep, words, expected):
     ("", "a pattern is required"),
     ("-P a in", "-P is not supported: use -E"),
     ("-rnI a in", "-I is not supported"),
-    ("-2 a in", "write -C N"),
     ("--color=always a in", "choose one of auto, never"),
     ("--invert-macth a in", "did you mean '--invert-match'"),
     ("-EF a in", "only one of -E, -F and -G"),
@@ -220,6 +221,8 @@ def test_a_folder_has_all_files_in_the_order_of_their_paths(grep):
     all_names = ["d/.git/HEAD", "d/a.txt", "d/b.log", "d/b/x.log", "d/link", "d/out/part-00000", "d/\xe9"]
     assert names("d") == names("d//") == all_names
     assert names("-r", "d") == names("-r") == [name for name in all_names if name != "d/link"]
+    os.symlink("..", "d/b/loop")
+    assert names("-R", "d") == names("-R") == sorted([*all_names, "d/to-folder/x.log"])
     assert names("--include=*.log", "--exclude=x*", "d", "d/a.txt") == ["d/b.log"]
     assert names("--exclude=*", "--include=a.*", "d") == ["d/a.txt"]
     assert names("--exclude-dir=[^b]*t", "--exclude=[!x]*", "--include=*[D0]", "d") == ["d/b/x.log"]
