@@ -24,6 +24,7 @@ SAMPLE_BYTES = 64 << 10
 HISTOGRAM_BYTES = 8 << 10
 TUNING_INTERVAL_MIN, TUNING_INTERVAL_MAX = 256 << 10, 128 * MIB  # bytes of text; it doubles from one to the other
 RE2_BYTE_NS, RE2_LINE_NS = 2, 100  # about, on one core of an AMD EPYC
+HANDICAP = 1.25  # for each later finder: a sample may lack what all of them find, and the first is likely the rarest
 RARE_SHARE = 1 / 32  # of the lines; then most groups of 16 have no match
 
 
@@ -140,7 +141,8 @@ class LineSearcher:
             if finder is not None:
                 finder.tune(sample[:HISTOGRAM_BYTES])
         if len(self._finders) > 1:
-            self._finder = min(self._finders, key=lambda finder: self._cost_ns(finder, sample))
+            costs = [self._cost_ns(finder, sample) * HANDICAP**rank for rank, finder in enumerate(self._finders)]
+            self._finder = self._finders[costs.index(min(costs))]
 
     def _cost_ns(self, finder: Finder | None, sample: bytes) -> float:
         """Returns the time to decide on the lines of a sample, for each byte."""
