@@ -94,8 +94,13 @@ def _checked(batch: bytes, pattern: re.Pattern[bytes], wanted: str) -> bytes:
 
 
 def _of_longs(fold: Callable[[Iterable[int]], int]) -> Callable[[Batches, int], bytes]:
+    def fold_batch(batch: bytes) -> int:
+        if fold is sum and 2 * batch.count(b"1\n") == len(batch):  # most jobs count, so all their values are 1
+            return len(batch) // 2
+        return fold(map(int, _checked(batch, _LONGS, "a whole number").split()))
+
     def aggregate(batches: Batches, memory: int) -> bytes:
-        result = fold(fold(map(int, _checked(batch, _LONGS, "a whole number").split())) for batch in batches)
+        result = fold(map(fold_batch, batches))
         if not -_LONG_MAX - 1 <= result <= _LONG_MAX:  # Hadoop's sum would wrap around
             raise _BadValue(b"%d" % result, "within 64 bits")
         return b"%d" % result

@@ -1,3 +1,5 @@
+"""The two ways in which tests run ``mrcore streaming``."""
+
 import pytest
 
 from tests.hadoop.streaming import InProcess, Streaming

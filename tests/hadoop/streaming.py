@@ -55,7 +55,8 @@ class Streaming:
         """The standard error of a job that must fail, and leave neither a result nor a process."""
         done = self.run(job, *options)
         text = done.err.decode(errors="replace")
-        assert done.status > 0 and done.out == b"" and "Traceback" not in text and "internal error" not in text, text
+        assert done.status > 0 and done.out == b"" and "internal error" not in text, text
+        assert "\nTraceback" not in f"\n{text}", text  # that of a program is indented
         assert not (self.output / "_SUCCESS").exists() and not list(self.output.glob("part-*"))
         wait_until(lambda: not self.programs())
         return text

@@ -86,6 +86,20 @@ def test_a_python_program_shows_its_exception(streaming):
     assert done.status > 0 and b"ValueError: invalid literal for int() with base 10: 'pear'" in done.err
 
 
+@pytest.mark.sampled(6)
+@pytest.mark.parametrize(("mapper", "script", "remedy"), [
+    ("m.py", python("import tides"), "ship tides.py with -files tides.py"),
+    ("m.py", python("open('lists/stop.txt')"), "ship lists with -files lists"),
+    ("m.py", sh("grep -f ./tides.py"), "ship tides.py with -files tides.py"),
+    ("m.py", "#!/usr/bin/env python3\r\npass\r\n", "dos2unix"),
+    ("cat | sort", "", "write \"sh -c 'COMMAND'\""),
+    ("m.py", python("open('nowhere.txt')"), "exit status 1"),
+])  # fmt: skip
+def test_a_common_mistake_gets_its_remedy(in_process, mapper, script, remedy):
+    files = PAIRS | {"m.py": script, "tides.py": "", "lists/stop.txt": "", "file": ""}
+    assert in_process.error(Job(f"{ONE_ATTEMPT} -mapper '{mapper}'", files)).endswith(f"{remedy}\n")
+
+
 def test_the_log_in_an_error_cannot_control_the_terminal(in_process):
     error = in_process.error(bad_job(r"printf '\033[2J\377\007\n' >&2; exit 1"))
     assert "[2J" in error and "\x1b" not in error and "\a" not in error

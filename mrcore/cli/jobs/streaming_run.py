@@ -20,6 +20,7 @@ from mrcore.hadoop import configuration
 from mrcore.hadoop.job import FRAMEWORK, VARIABLES, StreamingJob
 from mrcore.hadoop.plan import StreamingStage, graph_of
 from mrcore.hadoop.properties import Properties
+from mrcore.hadoop.remedies import with_remedies
 from mrcore.hadoop.shipped_files import ShippedFiles
 from mrcore.notes import note
 from mrcore.plan.options import ATTEMPTS_MAX, Options
@@ -62,7 +63,8 @@ def run_streaming(arguments: argparse.Namespace) -> None:
         arguments.single = False
         arguments.output_compression = compression or "none"
         sink = sink_of(arguments)
-        result = None if arguments.dry_run else perform(graph, options, arguments, sink, may_log=True)
+        with with_remedies(job, files):
+            result = None if arguments.dry_run else perform(graph, options, arguments, sink, may_log=True)
     if result is not None and not arguments.quiet:
         write_note(show_counters(result.counters))
     report(graph, options, arguments, result)
