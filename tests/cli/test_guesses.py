@@ -28,6 +28,8 @@ GUESSES = {
     "cut -x -f k a.csv": "convert --select country,amount sales.csv",
     "cut --ojson -f k a.csv": "convert --to jsonl --select k a.csv",
     "drop k a.csv": "convert --select country,amount sales.csv",
+    "filter '$n > 1' then head -n 1 a.csv": "head --where 'amount > 9' --sort amount:desc -n 10 sales.csv",
+    "head -n 1 -g k a.csv": "aggregate --by country --agg first:amount sales.csv",
     "csvcut -c k,n a.csv": "convert --select k,n a.csv",
     "select k a.csv": "convert --select k a.csv",
     "xsv select k a.csv": "convert --select k a.csv",
@@ -146,8 +148,12 @@ def test_a_guess_is_answered_with_commands_that_run(shell, guess):
 @pytest.mark.sampled(8)
 @pytest.mark.parametrize("recipe", RECIPES, ids=lambda recipe: recipe.purpose)
 def test_each_example_runs(shell, recipe):
-    (command,) = commands_in(written([recipe], []))
-    check_runs(shell, command)
+    advice = written([recipe], [])
+    if recipe.command.startswith("python "):
+        assert shell.sh('"$PYTHON" -P ' + advice.partition(": python ")[2]).status == 0
+    else:
+        (command,) = commands_in(advice)
+        check_runs(shell, command)
 
 
 def test_no_table_has_what_exists_or_has_a_name_twice():
@@ -225,3 +231,46 @@ def test_advice_keeps_the_options_that_change_the_result(shell, guess, printed):
     command = commands_in(shell.run(*shlex.split(guess)).err.decode())[0]
     done = shell.sh(f"mrcore {command}") if " | " in command else shell.run(*shlex.split(command))
     assert done.out == printed
+
+
+@pytest.mark.parametrize(("guess", "printed"), [
+    ("groupby k --agg 'avg(n)' a.csv", b"k,mean_n\na,2.0\nb,20.0\n"),
+    ("groupby k --agg 'count(*),max:n' a.csv", b"k,count,max_n\na,2,3\nb,1,20\n"),
+    ("stats1 -a sum,min -f n -g k a.csv", b"k,sum_n,min_n\na,4,1\nb,20,20\n"),
+    ("stats1 -a sum -f n a.csv", b"sum_n\n24\n"),
+    ("sort a.csv --by n --desc --limit 2", b"k,n\nb,20\na,3\n"),
+    ("freq k --limit 1 a.csv", b"k,count\na,2\n"),
+    ("sort -f k -nr n a.csv", b"k,n\na,3\na,1\nb,20\n"),
+    ("filter '$n > 1 && $k == \"a\" || $k == \"$b&&\"' a.csv", b"k,n\na,3\n"),
+    ("wc -l t.txt", b"3\n"),
+    ("count-distinct -f k --icsv a.csv", b"k,count\na,2\nb,1\n"),
+])  # fmt: skip
+def test_advice_answers_the_whole_question(shell, guess, printed):
+    message = shell.run(*shlex.split(guess)).err.decode()
+    assert "leaves out" not in message.partition("; to ")[0]
+    assert shell.run(*shlex.split(commands_in(message)[0])).out == printed
+
+
+@pytest.mark.parametrize(("guess", "omitted"), [
+    ("tail -n 1 -g k a.csv", "-g k"), ("sample -k 1 -g k a.csv", "-g k"), ("tail -n +2 a.csv", "-n +2"),
+    ("uniq -d t.txt", "-d"), ("rg -i be t.txt", "-i"), ("rg -c be t.txt", "-c"), ("cat -n a.csv", "-n"),
+    ("count-distinct -n -f k a.csv", "-n"), ("join --ul -j k -f b.csv a.csv", "--ul"),
+    ("cut -f k -o x.csv a.csv", "-o x.csv"), ("groupby k --agg 'mode(n)' a.csv", "--agg 'mode(n)'"),
+    ("head -c 5 t.txt", "-c"), ("sort --by n --limit 2 --ojson a.csv", "--limit 2"),
+    ("rename n,m --ojson a.csv", "--ojson"),
+])  # fmt: skip
+def test_advice_says_what_it_leaves_out(shell, guess, omitted):
+    assert f"(this leaves out {omitted}), run: " in shell.run(*shlex.split(guess)).err.decode()
+
+
+@pytest.mark.parametrize(("guess", "name", "content"), [
+    ("put '$t = ($n + 1) * $n' a.csv", "out.csv", b"k,n,t\na,1,2\nb,20,420\na,3,12\n"),
+    ("mlr rename n,m,k,key a.jsonl", "out.jsonl", b'{"key":"a","m":1}\n'),
+    ("put '$t = toupper($k)' a.csv", "out.csv", b"country,amount,twice\nDE,20,40\nFR,3,6\n"),
+    ("rename -r '^n,m' a.csv", "out.csv", b"country,price\nDE,20\nFR,3\n"),
+])  # fmt: skip
+def test_put_and_rename_get_a_line_of_python(shell, guess, name, content):
+    message = shell.run(*shlex.split(guess)).err.decode()
+    assert ("follow this example" in message) == content.startswith(b"country")
+    assert shell.sh('"$PYTHON" -P ' + message.partition(": python ")[2]).status == 0
+    assert shell.sh(f"cat {name}").out == content

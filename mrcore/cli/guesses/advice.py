@@ -51,7 +51,11 @@ def for_unknown_command(words: Sequence[str]) -> str | None:
         if inner and not is_file(inner):
             rest.remove(inner)
     recipes = _looked_up(commands, name)
-    if name == "uniq" and ("-c" in rest or "--count" in rest):
+    if recipes and "then" in rest:  # Miller's chain of commands
+        recipes = (*[recipe for recipe in recipes if recipe in (known.PUT, known.RENAME)], known.CHAIN)
+    elif name == "stats1" and "-g" not in rest:
+        recipes = (known.TOTALS,)
+    elif name == "uniq" and ("-c" in rest or "--count" in rest):
         recipes = (known.FREQUENCIES, known.LINE_FREQUENCIES)
     elif any(word.partition("=")[0] in known.GROUPING for word in rest):
         recipes = _looked_up(known.GROUPED, name) or recipes

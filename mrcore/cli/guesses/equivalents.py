@@ -29,6 +29,10 @@ EXAMPLES = {
     "condition": "'amount > 9'",
     "pattern": "'whales*'",
     "count": "10",
+    "aggregates": "count",
+    "put": """"import mrcore as mr; mr.read_csv('sales.csv').with_columns(twice=mr.col('amount') * 2)"""
+    """.write_csv('out.csv')\"""",
+    "rename": """"import mrcore as mr; mr.read_csv('sales.csv').rename({'amount': 'price'}).write_csv('out.csv')\"""",
     "job": "count.py book.txt",
     "streaming": "-input book.txt -output out -mapper cat -reducer uniq",
 }
@@ -53,7 +57,16 @@ FREQUENCIES = Recipe(
     "count each value of a column", "mrcore aggregate --by {key} --agg count --sort count:desc {table}"
 )
 LINE_FREQUENCIES = Recipe("count each line", "mrcore wordcount --tokenizer 'regex:.+' {text}")
-GROUP = Recipe("group rows (--agg also takes sum:COLUMN and others)", "mrcore aggregate --by {key} --agg count {table}")
+GROUP = Recipe(
+    "group rows (--agg also takes sum:COLUMN and others)", "mrcore aggregate --by {key} --agg {aggregates} {table}"
+)
+TOTALS = Recipe("aggregate all rows", "mrcore aggregate --agg {aggregates} {table}")
+CHAIN = Recipe(
+    "combine steps, which apply in the order --where, --select, --unique, --sort, -n",
+    "mrcore head --where {condition} --sort {order} -n {count} {table}",
+)
+PUT = Recipe("compute a column", "python -c {put}")
+RENAME = Recipe("rename columns", "python -c {rename}")
 QUERY = Recipe(
     "filter, group and sort rows, with options in the place of SQL",
     "mrcore aggregate --where {condition} --by {key} --agg count,sum:{value} --sort count:desc {table}",
@@ -119,7 +132,9 @@ COMMANDS: dict[str, tuple[Recipe, ...]] = {
     "parquet to-parquet csv2parquet export copy cp to": (TO_PARQUET,),
     "merge csvjoin lookup": (JOIN,),
     "diff comm except": (DIFFERENCE,),
-    "put mutate apply rename replace sed tr insert update explode unnest melt unpivot reshape transpose": (TRANSFORM,),
+    "put mutate": (PUT,),
+    "rename": (RENAME,),
+    "apply replace sed tr insert update explode unnest melt unpivot reshape transpose": (TRANSFORM,),
     "nlargest topk top-k": (TOP_ROWS, TOP_WORDS),
     "split partition": (PARTITION,),
     "map reduce mapreduce map-reduce mr mrjob python exec spark-submit": (RUN, STREAMING),
@@ -158,14 +173,16 @@ SUBCOMMANDS: dict[str, tuple[Recipe, ...]] = {
 }  # fmt: skip
 """The recipes for their subcommands that have the name of one of ours."""
 
-_LIMITS = "--limit --head --first --take --nrows --max-rows"
-_COLUMNS = "--columns --column --cols --col --fields"
-_ORDERS = "--order-by --orderby --order --sort-by --sortby"
+LIMITS = ("--limit", "--head", "--first", "--take", "--nrows", "--max-rows")
+DESCENDING = ("--desc", "--descending", "--reverse", "-r", "-R", "-nr", "-rn")
+_LIMITS = " ".join(LIMITS)
+COLUMNS = "--columns --column --cols --col --fields"
+ORDERS = "--order-by --orderby --order --sort-by --sortby"
 
 RENAMED: tuple[tuple[str, str, str], ...] = (
-    ("convert head describe", f"{_COLUMNS} --field --keep --cut -f -s", "--select {}"),
+    ("convert head describe", f"{COLUMNS} --field --keep --cut -f -s", "--select {}"),
     ("convert describe", "-c", "--select {}"),
-    ("join", f"{_COLUMNS} --key --keys --by --using -k -c", "--on {}"),
+    ("join", f"{COLUMNS} --key --keys --by --using -k -c", "--on {}"),
     *[("join", f"--{how}", f"--how {how}") for how in ("inner", "left", "right", "outer", "semi", "anti")],
     ("join", "--full", "--how outer"),
     ("aggregate", "--group-by --groupby --group --key --keys -g -k", "--by {}"),
@@ -182,7 +199,7 @@ RENAMED: tuple[tuple[str, str, str], ...] = (
     ("wordcount top ngrams distinct index", "--ignore-case --lowercase -i", "--lower"),
     ("distinct", "--lines -l", "--of lines"),
     ("convert head", "--distinct --uniq --dedup --dedupe -u", "--unique"),
-    ("convert head aggregate", _ORDERS, "--sort {}"),
+    ("convert head aggregate", ORDERS, "--sort {}"),
     ("sort", "--delimiter --delim --sep --separator", "-t {}"),
     ("", "--filter --query --condition", "--where {}"),
     ("", "--sep --separator --delim --fs --ifs --field-separator -d -F -t", "--delimiter {}"),
@@ -211,10 +228,10 @@ RENAMED: tuple[tuple[str, str, str], ...] = (
 """Commands (empty: any), options that they lack, and what replaces these, with ``{}`` for the value."""
 
 OPTIONS: dict[str, tuple[Recipe, ...]] = {
-    f"{_COLUMNS} --select --cut": (SELECT,),
+    f"{COLUMNS} --select --cut": (SELECT,),
     "--where --filter": (FILTER, SEARCH),
     "--grep --regex --pattern --search --match": (SEARCH,),
-    f"{_ORDERS} --sort --desc --descending --reverse": (SORT,),
+    f"{ORDERS} --sort --desc --descending --reverse": (SORT,),
     "--unique --uniq --distinct": (UNIQUE_ROWS, UNIQUE_LINES),
     "--by --group-by --groupby --agg": (GROUP,),
     "--count": (COUNT_ROWS, COUNT_LINES),
@@ -222,7 +239,7 @@ OPTIONS: dict[str, tuple[Recipe, ...]] = {
     "--tail --last": (TAIL, TAIL_LINES),
     "--sample --fraction --frac": (SAMPLE, SAMPLE_LINES),
     "--exclude --drop": (DROP,),
-    "--rename": (TRANSFORM,),
+    "--rename": (RENAME,),
     "--stats --summary --describe": (DESCRIBE,),
     "--sql": (QUERY,),
     "--pretty --opprint --c2p": (Recipe("print a table on a terminal", HEAD.command),),
@@ -232,19 +249,25 @@ OPTIONS: dict[str, tuple[Recipe, ...]] = {
 
 OPTIONS_OF: dict[str, dict[str, tuple[Recipe, ...]]] = {
     "sort": {
-        f"--by {_COLUMNS} --select --on": (SORT,),
+        f"--by {COLUMNS} --select --on": (SORT,),
         "--desc --descending": (SORT, Recipe("sort lines in descending order", "mrcore sort -r {text}")),
     },
     "convert": {"--by -r": (SORT,)},
-    "head": {"--by -r": (SORT,), "--bytes -c": (HEAD, HEAD_LINES)},
-    "schema": {f"{_COLUMNS} --names -n": (SCHEMA,)},
+    "head": {"--by -r": (SORT,), "--bytes -c": (HEAD, HEAD_LINES), "-g": (FIRST_OF_KEY,)},
+    "schema": {f"{COLUMNS} --names -n": (SCHEMA,)},
     "wordcount": {"--lines -l": (COUNT_LINES,), "--words -w": (COUNT_WORDS,)},
-    "distinct": {f"{_COLUMNS} --by --on": (VALUES,), "--count -c": (FREQUENCIES, LINE_FREQUENCIES)},
-    "dedup": {f"{_COLUMNS} --on --select": (VALUES, UNIQUE_ROWS), "--key --keys --subset -k -g": (FIRST_OF_KEY,)},
-    "stats": {f"{_COLUMNS} --select -s -f -c": (DESCRIBE_SOME,)},
+    "distinct": {f"{COLUMNS} --by --on": (VALUES,), "--count -c": (FREQUENCIES, LINE_FREQUENCIES)},
+    "dedup": {f"{COLUMNS} --on --select": (VALUES, UNIQUE_ROWS), "--key --keys --subset -k -g": (FIRST_OF_KEY,)},
+    "stats": {f"{COLUMNS} --select -s -f -c": (DESCRIBE_SOME,)},
     "shuffle": {"-n --head-count": (SAMPLE, SAMPLE_LINES)},
 }
 """The same for one command. These come first."""
+
+IMPLIED: dict[Recipe, str] = {
+    COUNT_LINES: "-l --lines", COUNT_ROWS: "-l --lines", FREQUENCIES: "-c --count", LINE_FREQUENCIES: "-c --count",
+    UNIQUE_ROWS: "-a", SCHEMA: "--names -n",
+}  # fmt: skip
+"""Options of other tools that ask for just what a recipe does."""
 
 WITH_COLUMN: dict[str, tuple[Recipe, ...]] = {
     "sort": (SORT,), "distinct": (VALUES,), "describe": (DESCRIBE_SOME,), "stats": (DESCRIBE_SOME,),

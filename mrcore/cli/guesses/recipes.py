@@ -6,7 +6,9 @@ import os
 import re
 import shlex
 
-from mrcore.cli.guesses.equivalents import EXAMPLES, GROUPING, RENAMED
+from mrcore.cli.guesses.equivalents import DESCENDING, EXAMPLES, GROUPING, LIMITS, RENAMED
+from mrcore.cli.guesses.omissions import omitted
+from mrcore.cli.guesses.translations import aggregates_of, assignment_of, condition_of, program_of, renaming_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -19,8 +21,7 @@ _PACKED = r"(\.(gz|bz2|xz|zst|lz4))?"
 _TABLE = rf"(?i).*\.(csv|tsv|jsonl?|ndjson|parquet|arrow|feather){_PACKED}"
 _TEXT = rf"(?i).*\.(txt|log|py){_PACKED}"
 _NAMES = r"[^\W\d][\w.]*(,[^\W\d][\w.]*)*"
-_CONDITION = r"\$?[^\W\d]\w* *([<>]=?|[=!]?=) *(-?[\d.]+|'[^']*'|\"[^\"]*\")"  # one that other tools write as SQL does
-_DESCENDING = ("--desc", "--descending", "--reverse", "-r", "-R", "-nr", "-rn")
+_SORT_KEYS = ("-f", "-r", "-n", "-nf", "-nr")  # in Miller, each is followed by columns
 _INVERTING = ("-v", "-x", "-C", "--complement", "--invert-match", "--not-columns")
 _BOTH = ("--csv", "--tsv", "--jsonl", "--parquet")  # may state the format of the input as well
 _OUTPUTS = ("-o", "--output", "--out")
@@ -71,6 +72,7 @@ def written(recipes: Sequence[Recipe], words: Sequence[str]) -> str:
     """Returns advice such as ``to count rows, run: mrcore aggregate --agg count a.csv``.
 
     A command has the user's own words if they fill all of its placeholders. Otherwise it is an example throughout.
+    Those of the user's words that such a command does not reflect are named.
 
     Args:
         recipes: alternatives. If the user has named files, those for the other kind of file are left out.
@@ -79,14 +81,17 @@ def written(recipes: Sequence[Recipe], words: Sequence[str]) -> str:
     values = _values_in(words)
     kind = "table" if "table" in values else "text"
     fitting = [recipe for recipe in recipes if kind in values and f"{{{kind}}}" in recipe.command]
-    return "; ".join([_sentence(recipe, values) for recipe in fitting or recipes])
+    return "; ".join([_sentence(recipe, values, words) for recipe in fitting or recipes])
 
 
-def _sentence(recipe: Recipe, values: dict[str, str]) -> str:
+def _sentence(recipe: Recipe, values: dict[str, str], words: Sequence[str]) -> str:
     if all(name in values for name in re.findall(r"\{(\w+)\}", recipe.command)):
         command = _with_options(recipe.command, values).format_map(values)
         if len(command) <= COMMAND_LENGTH_MAX:
-            return f"to {recipe.purpose}, run: {command}"
+            missing = shlex.join(omitted(_pairs_in(words), recipe, command))
+            if len(missing) <= COMMAND_LENGTH_MAX:
+                caveat = f" (this leaves out {missing})" if missing else ""
+                return f"to {recipe.purpose}{caveat}, run: {command}"
     return f"to {recipe.purpose}, follow this example: {recipe.command.format_map(EXAMPLES)}"
 
 
@@ -96,6 +101,12 @@ def _with_options(command: str, values: dict[str, str]) -> str:
     if verb == "head" and values.get("format", "csv") != "csv":  # head prints only CSV
         verb = "convert"
         rest = [*rest[2:], "|", "head", "-n", str(int(values["count"]) + (values["format"] == "tsv"))]
+    if "limit" in values and "{count}" not in command and "|" not in rest:
+        if verb == "convert" and values.get("format", "csv") == "csv" and not {"--to", "-o"} & {*rest}:
+            verb = "head"
+            rest = ["-n", "{limit}", *rest]
+        elif verb == "aggregate" and "--sort" in rest:
+            rest = ["--top", "{limit}", *rest]
     options = [f"{{{flag}}}" for flag, verbs in _KEPT.items() if flag in values and verb in verbs and flag not in rest]
     if "format" in values and verb in ("convert", "aggregate") and "--to" not in rest and "-o" not in rest:
         options.append("--to {format}")
@@ -127,7 +138,7 @@ def _kept_options(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
 def _values_in(words: Sequence[str]) -> dict[str, str]:
     """Returns the values of those placeholders about which the words leave no doubt, quoted for a shell."""
     pairs = _pairs_in(words)
-    no_inputs = (*_OUTPUTS, "--seed", "--to", "--type", "--null", "--delimiter")
+    no_inputs = (*_OUTPUTS, "--seed", "--to", "--type", "--null", "--delimiter", "--agg")
     inputs = [word for before, word in pairs if before not in no_inputs]
     files = [word for word in inputs if is_file(word)]
     operands = [word for word in inputs if not word.startswith("-") and word not in files]
@@ -143,7 +154,7 @@ def _values_in(words: Sequence[str]) -> dict[str, str]:
             values |= {"two_tables": values["text"]} if len(files) == 2 else {}
     if len(names := list(dict.fromkeys(filter(is_names, operands)))) == 1:
         values["columns"] = values["key"] = shlex.quote(names[0])
-        direction = ":desc" if any(word in _DESCENDING for word in words) else ""
+        direction = ":desc" if any(word in DESCENDING for word in words) else ""
         values["order"] = shlex.quote(",".join([name + direction for name in names[0].split(",")]))
         values |= {} if "," in names[0] else {"value": values["key"]}
     if len(groups := [word for before, word in pairs if before in GROUPING and word in names]) == 1:
@@ -157,12 +168,34 @@ def _values_in(words: Sequence[str]) -> dict[str, str]:
     if len(counts := [match[1] for word in inputs if (match := re.fullmatch(r"(?:-n?)?([1-9][0-9]{0,8})", word))]) == 1:
         values["count"] = counts[0]
     if len(operands) == 1:
-        if re.fullmatch(_CONDITION, operands[0]):
-            values["condition"] = shlex.quote(operands[0].removeprefix("$"))
+        if condition := condition_of(operands[0]):
+            values["condition"] = shlex.quote(condition)
         else:
             values["pattern"] = shlex.quote(operands[0])
+        for name, call in (("put", assignment_of(operands[0])), ("rename", renaming_of(operands[0]))):
+            if len(files) == 1 and (program := program_of(files[0], call)):
+                values[name] = _quoted(program)
+    if limits := [word for before, word in pairs if before in LIMITS and word == values["count"]]:
+        values["limit"] = limits[0]
+    keys = [(before, word) for before, word in pairs if word in names]
+    if len(keys) > 1 and all(flag in _SORT_KEYS for flag, _ in keys):
+        terms = [name + ":desc" * (flag in DESCENDING) for flag, word in keys for name in word.split(",")]
+        values["order"] = shlex.quote(",".join(terms))
+    values |= _aggregation_in(pairs)
     if "--where" in values and "table" in values:
         values["condition"] = " --where ".join([_quoted(word) for before, word in pairs if before == "--where"])
     if "-input" in words and "-output" in words:
         values["streaming"] = shlex.join(words[min(words.index(flag) for flag in _OF_HADOOP if flag in words) :])
     return values
+
+
+def _aggregation_in(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
+    """Returns the aggregates of ``--agg``, by default a count, or those of Miller's ``-a`` with its groups."""
+    given = dict(pairs)
+    if "-a" not in given:
+        aggregates = aggregates_of(",".join([word for before, word in pairs if before == "--agg"]))
+        return {"aggregates": shlex.quote(aggregates or "count")}
+    if not is_names(given.get("-f", "")) or not (aggregates := aggregates_of(given["-a"], given["-f"])):
+        return {}
+    groups = {"key": shlex.quote(given["-g"])} if is_names(given.get("-g", "")) else {}
+    return {"aggregates": shlex.quote(aggregates), **groups}
