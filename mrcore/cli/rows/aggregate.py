@@ -108,6 +108,9 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     except UsageError:
         for column in by:
             check_column("--by", column, field_names(rows), rows)
+        if names := field_names(rows):
+            for column in _columns_of(results):
+                check_column("--agg", column, names, rows)
         _check_numbers(rows.plan, results)
         raise
     if order := _order_of(arguments, by, list(results)):
@@ -134,6 +137,20 @@ def _order_of(arguments: argparse.Namespace, by: list[str], results: list[str]) 
             raise UsageError(f"--sort: the result has no column {name!r}{did_you_mean(name, columns, known)}")
         order.setdefault(name, direction == "desc" if direction else has_top and name in results)
     return order
+
+
+def _columns_of(results: dict[str, Any]) -> list[str]:
+    """Returns the columns that some aggregates read."""
+    from mrcore.engine.aggregates.registry import AGGREGATES, identify
+
+    columns = []
+    for aggregate in results.values():
+        function, second = identify(aggregate) or ("count", "")
+        if aggregate.column:
+            columns.append(aggregate.column)
+        if AGGREGATES[function].takes_two_columns:
+            columns.append(second)
+    return columns
 
 
 def _check_numbers(rows: Node, results: dict[str, Any]) -> None:

@@ -49,7 +49,9 @@ def add_parser(verbs: Commands) -> None:
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the verb and returns the exit status."""
     from mrcore.cli.jobs.graph_run import run_native
+    from mrcore.cli.rows.row_steps import check_column, field_names
     from mrcore.dataflow.dataset import Dataset
+    from mrcore.plan.json_keys import may_have_more
 
     if len(arguments.paths) != 2:
         remedy = "write mrcore join --on id a.csv b.csv; for several files, use a directory or a quoted pattern"
@@ -60,23 +62,42 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.schema:
         raise UsageError("join does not accept --schema, which describes one input: write --type COLUMN=TYPE")
     left, right = _tables(arguments)
-    joined = Dataset(left).join(
-        Dataset(right), arguments.on or None, arguments.how, left_on=arguments.left_on, right_on=arguments.right_on,
-        suffix=arguments.suffix,
-    )  # fmt: skip
+    try:
+        joined = Dataset(left).join(
+            Dataset(right), arguments.on or None, arguments.how, left_on=arguments.left_on,
+            right_on=arguments.right_on, suffix=arguments.suffix,
+        )  # fmt: skip
+    except UsageError:
+        for table, (flag, keys) in zip((left, right), _keys(arguments), strict=True):
+            rows = Dataset[object](table)
+            if may_have_more(table) and (names := field_names(rows)):
+                for key in keys:
+                    check_column(flag, key, names, rows)
+        raise
     return run_native(joined.plan, arguments, closed)
+
+
+def _keys(arguments: argparse.Namespace) -> list[tuple[str, list[str]]]:
+    """Returns for each side the option that names its key, and the columns of the key."""
+    if arguments.on:
+        return [("--on", arguments.on)] * 2
+    return [("--left-on", arguments.left_on), ("--right-on", arguments.right_on)]
 
 
 def _tables(arguments: argparse.Namespace) -> list[Table]:
     """Returns what reads both sides. A type that the user states is for each side that has the column."""
+    from mrcore.plan.json_keys import may_have_more
+
     found, named = [], dict[str, None]()
-    for path in arguments.paths:
+    for path, (_, keys) in zip(arguments.paths, _keys(arguments), strict=True):
         side = argparse.Namespace(**{**vars(arguments), "paths": [path], "type": []})
         if side.format in ("text", "avro") and not names_server(path):  # it is that of the other side, a topic
             side.format = None
         with contextlib.redirect_stderr(io.StringIO()) if arguments.type else contextlib.nullcontext():
             table = rows_of(side)  # with types, its notes come of the second look
         names = [column.name for column in (*table.columns, *table.inner)]
+        if may_have_more(table):  # schema inference may not have seen the key, which a stated type then adds
+            names += keys
         side.type = [one for one in arguments.type if one.rpartition("=")[0] in names]
         found.append(rows_of(side) if arguments.type else table)
         named |= dict.fromkeys(names)

@@ -188,8 +188,11 @@ def test_describe_names_the_type_that_its_statistics_have(shell):
 
 @pytest.mark.parametrize("line", [
     "convert --where z>1", "convert --select z", "head --sort z", "aggregate --agg count --by z",
+    "aggregate --agg sum:z", "aggregate --agg corr:n:z", "join --on z late.jsonl",
+    "join --left-on a --right-on z numbers.csv",
 ])  # fmt: skip
 def test_a_key_that_inference_has_not_seen_names_the_option_that_adds_it(shell, line):
-    shell.write("late.jsonl", b'{"a":"%s"}\n' % (b"x" * 1000) * 1100 + b'{"a":"y","z":5}\n')
+    shell.write("late.jsonl", b'{"a":"%s","n":1}\n' % (b"x" * 1000) * 1100 + b'{"a":"y","z":5}\n')
+    shell.write("numbers.csv", b"a\n5\n")
     assert b"--type z=int" in shell.run(*line.split(), "late.jsonl").err
     assert shell.run(*line.split(), "--type", "z=int", "late.jsonl").status == 0
