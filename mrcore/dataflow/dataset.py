@@ -208,6 +208,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         __lt__ = __le__ = __gt__ = __ge__ = __radd__ = __sub__ = __rsub__ = __mul__ = __rmul__ = _as_number
         __truediv__ = __rtruediv__ = __floordiv__ = __rfloordiv__ = _as_number
 
+        def __int__(self):
+            from mrcore.dataflow.diagnostics.counts_as_numbers import COUNTS_ARE_NO_TOTAL, is_counts
+
+            if is_counts(self._plan):
+                raise UsageError(COUNTS_ARE_NO_TOTAL)  # "%d" would replace the message of a TypeError
+            _refuse("a dataset is no number: size() counts its elements, and collect() returns them")
+
+        __float__ = __int__
+
         def __add__(self, other):
             self._as_number(other)
             if isinstance(other, Dataset):

@@ -21,6 +21,14 @@ def test_counts_are_no_number(name):
             operation(*operands)
 
 
+@pytest.mark.parametrize("convert", [int, float, "%d".__mod__, "%.1f".__mod__])
+def test_counts_are_not_converted_to_a_number(convert):
+    with pytest.raises(mr.UsageError, match=r"count\(\) counts each distinct element.*size\(\)"):
+        convert(PAIRS.count())
+    with pytest.raises(TypeError):
+        convert(PAIRS)
+
+
 def test_counts_that_are_compared_with_a_number_warn():
     with pytest.warns(UserWarning, match=r"size\(\)"):
         assert PAIRS.count() != 3
