@@ -157,6 +157,7 @@ def shrink_buffers(monkeypatch, rng):
     monkeypatch.setattr(blocks, "PART_BYTES", rng.choice([17, 100, 1000]))
     monkeypatch.setattr(blocks, "MAP_MIN", rng.choice([1, 1 << 20]))
     monkeypatch.setattr(file_search, "TASK_BYTES", rng.choice([1, 300, 1 << 20]))
+    monkeypatch.setattr(file_search, "TINY_BYTES", rng.choice([0, 0, 100]))
     monkeypatch.setattr(line_searcher, "BYTES_FOR_LINE", rng.choice([1, 1, 64]))
     monkeypatch.setattr(line_searcher, "TUNING_INTERVAL_MIN", rng.choice([1, 1, 1 << 20]))
     monkeypatch.setattr(line_searcher, "RARE_SHARE", rng.choice([0, 2]))

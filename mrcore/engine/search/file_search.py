@@ -14,6 +14,7 @@ from mrcore.engine.search.budget import Allowance, plan_memory
 from mrcore.engine.search.line_searcher import UNLIMITED, LineSearcher, copies_of
 from mrcore.engine.search.ordered_tasks import OrderedTasks
 from mrcore.errors import InputError, MrcoreError, UsageError, shown
+from mrcore.formats.codecs.compressed import has_packed_name
 from mrcore.kernels.base.fault import TruncatedError
 from mrcore.kernels.text.line_search import next_line
 from mrcore.storage.inputs.remote_files import find_object
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 
 TASK_FILES_MAX = 64
 TASK_BYTES = MIB  # from which no further file joins a task
+TINY_BYTES = 64 << 10  # of the average plain local file in a task that the calling thread runs
 _LIST_COPIES = 4  # of a block: its buffer, and for each line of it an entry, an offset and headers in several copies
 _PIECE_OBJECT_BYTES = 256
 
@@ -192,13 +194,16 @@ class FileSearch:
         return expecting(ranges, self.plan.read_ahead_bytes)
 
 
-class _Task(NamedTuple):
-    search: FileSearch
-    parts: list[Part]
-
-    @property
-    def may_block(self) -> bool:
-        return self.parts[0].source.size is None
+class _Task:
+    def __init__(self, search: FileSearch, parts: list[Part]) -> None:
+        self._search = search
+        self._parts = parts
+        sources = [part.source for part in parts]
+        # Threads would pass the GIL back and forth at each system call, which takes longer than to search a tiny file.
+        are_tiny = sum([source.size or 0 for source in sources]) < TINY_BYTES * len(sources) and not any(
+            source.state is None or has_packed_name(source.path) for source in sources
+        )
+        self.is_inline = are_tiny or sources[0].size is None  # a stream may wait for ever
 
     def run(self, turn: Turn) -> Generator[Piece]:
-        return self.search.search_parts(self.parts, turn)
+        return self._search.search_parts(self._parts, turn)

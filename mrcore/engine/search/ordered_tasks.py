@@ -46,8 +46,8 @@ class Task(Protocol[R_co]):
     """A piece of work."""
 
     @property
-    def may_block(self) -> bool:
-        """Whether it may wait for ever, as for a pipe. It then runs in its turn, in the thread that gets signals."""
+    def is_inline(self) -> bool:
+        """Whether it runs in its turn in the calling thread, as it must if only a signal may end its waiting."""
 
     def run(self, turn: Turn) -> Generator[R_co]:
         """Yields its results."""
@@ -98,7 +98,7 @@ class OrderedTasks(Generic[R]):
         try:
             while self._add_tasks(tasks):
                 slot = self._slots[0]
-                if slot.task.may_block or not self._threads:
+                if slot.task.is_inline or not self._threads:
                     with contextlib.closing(slot.task.run(slot)) as results:
                         for result in results:
                             yield [result]
@@ -143,7 +143,7 @@ class OrderedTasks(Generic[R]):
             slot = _Slot(task, self)
             with self._changed:
                 self._slots.append(slot)
-                if not task.may_block:
+                if not task.is_inline:
                     self._unstarted.append(slot)
                     self._changed.notify_all()
             while len(self._threads) < self._threads_max and len(self._threads) < len(self._slots) > 1:

@@ -251,6 +251,7 @@ def test_a_part_has_the_lines_that_begin_in_it(grep, monkeypatch, is_mapped):
     text = b"\na\n\n\nlonger than some parts\nbc\n\nlast"
     write({"in": text})
     monkeypatch.setattr("mrcore.engine.search.file_search.TASK_BYTES", 1)
+    monkeypatch.setattr("mrcore.engine.search.file_search.TINY_BYTES", 0)
     monkeypatch.setattr(blocks, "MAP_MIN", 1)
     monkeypatch.setattr(blocks, "OVERRUN_BYTES", 3)
     monkeypatch.setattr(mapped, "MAP_MIN", 1)

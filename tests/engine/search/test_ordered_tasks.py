@@ -16,7 +16,7 @@ class Result(NamedTuple):
 
 class Task(NamedTuple):
     run: object
-    may_block: bool = False
+    is_inline: bool = False
 
 
 def values(tasks, threads=2, waiting_bytes_max=100):
@@ -47,7 +47,7 @@ def test_results_that_wait_stay_within_the_limit(threads):
                 made.append(None)
                 yield Result((number, index))
 
-        return Task(run, may_block=number % 7 == 3)
+        return Task(run, is_inline=number % 7 == 3)
 
     taken = []
     for batch in OrderedTasks(threads, 4).results(map(task, range(40))):
@@ -68,11 +68,11 @@ def test_a_task_that_waits_for_its_turn_goes_on_after_all_earlier_output():
     assert taken == list(range(20))
 
 
-def test_a_task_that_may_block_runs_in_the_calling_thread():
+def test_an_inline_task_runs_in_the_calling_thread():
     def run(turn):
         yield Result(threading.current_thread() is threading.main_thread())
 
-    assert values([Task(run), Task(run, may_block=True), Task(run)]) == [False, True, False]
+    assert values([Task(run), Task(run, is_inline=True), Task(run)]) == [False, True, False]
 
 
 def test_closing_ends_endless_tasks_and_their_threads():
