@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import re
-from dataclasses import dataclass
 
 import msgspec
 
@@ -18,6 +17,7 @@ from mrcore.hadoop.job import KeyField, KeySplit, StreamingJob, Words
 from mrcore.hadoop.properties import Properties
 from mrcore.hadoop.syntax import key_fields_of, words_of
 from mrcore.notes import note
+from mrcore.tuples import NamedTuple
 
 REDUCERS = "mapreduce.job.reduces"
 PARTITIONER = "mapred.partitioner.class"
@@ -55,8 +55,7 @@ _UNSUPPORTED = {  # with the values that change nothing
 }
 
 
-@dataclass(frozen=True, slots=True)
-class Programs:
+class Programs(NamedTuple):
     """The values of ``-mapper``, ``-combiner`` and ``-reducer``; None: the option is not given."""
 
     mapper: str | None

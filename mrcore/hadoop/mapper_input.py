@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable
 
 from mrcore.engine.programs.pipe_lines import LineEnds
+from mrcore.kernels.shuffle.hadoop_lines import count_line_feeds
 
 _LINE_END = re.compile(rb"\r\n?|\n")
 
@@ -68,7 +69,7 @@ class MapperInput:
             return self._feed_records(data, start, stop, final=final)
         end = self._line_ends.unify(data, start, stop)
         if end > start:
-            self.records += data.count(b"\n", start, end)
+            self.records += count_line_feeds(memoryview(data)[start:end])
             self._is_in_record = data[end - 1] != ord("\n")
             self._write(memoryview(data)[start:end])
         return stop

@@ -16,7 +16,6 @@ import signal
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Self
 
 from mrcore import resources
@@ -24,6 +23,7 @@ from mrcore.config import show_size
 from mrcore.engine.programs.pipe_lines import BUFFER_BYTES, LineTooLong, PipeLines
 from mrcore.engine.programs.program_log import ProgramLog
 from mrcore.errors import BudgetError, UserCodeError, reason, shown
+from mrcore.tuples import NamedTuple
 
 LOG_BYTES_MAX = 64 << 20
 """More than this on standard error, beside counters and statuses, is a flood."""
@@ -36,8 +36,7 @@ _KILLS_MAX = 1000  # rounds, each of a millisecond
 _COMMAND_CHARS_MAX = 300  # in a message
 
 
-@dataclass(frozen=True, slots=True)
-class Remedies:
+class Remedies(NamedTuple):
     """What the user can do about each kind of failure, in the words of the command or method that runs the program."""
 
     missing: str
@@ -46,8 +45,7 @@ class Remedies:
     status: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class Command:
+class Command(NamedTuple):
     """What to run, and within which limits.
 
     Attributes:

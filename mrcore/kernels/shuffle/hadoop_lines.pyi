@@ -5,6 +5,8 @@ from typing_extensions import Buffer
 
 from mrcore.kernels.shuffle.radix import SortBuffer
 
+def count_line_feeds(text: Buffer) -> int: ...
+
 class LineSorter:
     lines: int
     def __init__(self, buffer: SortBuffer, job: Any, split: Any) -> None: ...

@@ -20,6 +20,7 @@ from mrcore.kernels.base._c cimport uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch, room_for
 from mrcore.kernels.shuffle cimport _c
 from mrcore.kernels.shuffle.radix cimport SortBuffer
+from mrcore.kernels.text._grep cimport mr_grep_count_lines, mr_string
 
 cdef extern from "base/mr_key.h" nogil:
     uint64_t mr_word_at(const uint8_t *key, size_t size, size_t depth)
@@ -80,6 +81,13 @@ cdef bytearray fields_of(keys):
 
 
 # ---- lines and fields
+
+def count_line_feeds(const uint8_t[::1] text not None):
+    """Does ``bytes.count`` of LF, which takes as long as sorting the lines."""
+    if not text.shape[0]:
+        return 0
+    return mr_grep_count_lines(mr_string(&text[0], text.shape[0])) - (text[text.shape[0] - 1] != LF)
+
 
 cdef inline const uint8_t *find(const uint8_t *at, const uint8_t *end, Text separator) noexcept nogil:
     """Returns the first separator in a text, or NULL."""
