@@ -8,13 +8,14 @@ from collections.abc import Callable, Iterator
 from mrcore.engine.context import Context
 from mrcore.engine.environment import TaskEnv
 from mrcore.engine.parts import open_part
+from mrcore.engine.parts.write_behind import write_behind
 from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import PartWrite, TaskResult, TaskSpec
 from mrcore.hadoop.task_programs import TaskPrograms
 from mrcore.kernels.shuffle.hadoop_lines import LineJoiner
 from mrcore.tuples import NamedTuple
 
-_BLOCK_BYTES = 128 << 10  # of merged records; with their lines, they stay in the cache
+_BLOCK_BYTES = 192 << 10  # of merged records; with their lines, they stay in the cache
 
 Write = Callable[[bytes | memoryview], None]
 
@@ -35,10 +36,13 @@ def run_streaming_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         merge = iter(merging.final("records", None, _BLOCK_BYTES))
         first = next(merge, None)  # passes over temporary files come before it, and may need every descriptor
         blocks = itertools.chain([] if first is None else [first], merge)
-        with open_part(env.output, spec.target, sync=spec.sync, disk=env.disk) as part:
+        with (
+            open_part(env.output, spec.target, sync=spec.sync, disk=env.disk) as part,
+            write_behind(part.write) as write_later,  # by default a job has one reducer
+        ):
 
             def write(text: bytes | memoryview) -> None:
-                part.write(text)
+                write_later(text)
                 env.progress(0)
 
             if job.aggregates:
