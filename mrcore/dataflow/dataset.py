@@ -262,6 +262,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         return show_text(self._plan)
 
+    def __str__(self) -> str:
+        from mrcore.dataflow.display.preview import show_printed
+
+        return show_printed(self._plan)
+
     def _repr_html_(self) -> str:
         """Shows the columns and first rows in a notebook. It runs a job only if that is cheap."""
         from mrcore.dataflow.display.preview import show_html

@@ -19,6 +19,8 @@ ALLOWED = {
     ("*.with_time(disorder)", "default"): "windows over bounded input count every row",
     ("mrcore * --to", "default"): "the name of an output file says its format",
     ("mrcore jobs list --limit", "default"): "it is the same, except in a table on a terminal",
+    ("mrcore head --rows", "default"): "it is still 10, except that --sample N prints its N rows",
+    ("mrcore head -n", "default"): "the same option",
     ("mrcore stream run --[es][pyn]*", "default"): "--epoch, --sync and --snapshot default to what the end says",
 }
 """Differences that break no program, or that docs/reference/compatibility.md lists: a pattern of keys and a fact, and

@@ -10,7 +10,7 @@ PAIRS = mr.from_items([("a", 1), ("b", 2), ("a", 3)])
 
 
 def test_counts_show_that_they_are_not_the_total():
-    assert "size()" in repr(PAIRS.count()) and "size()" not in repr(PAIRS)
+    assert "size()" in str(PAIRS.count()) and "size()" not in str(PAIRS) + repr(PAIRS.count())
 
 
 @pytest.mark.parametrize("name", ["add", "sub", "mul", "truediv", "floordiv", "lt", "ge"])
@@ -62,7 +62,7 @@ def test_counts_that_are_taken_for_a_condition_warn():
 
 @pytest.mark.parametrize("first", [PAIRS.top(2, key=max), PAIRS.bottom(2), PAIRS.keys().top(2)])
 def test_the_first_elements_that_are_taken_for_a_list_name_collect(first):
-    assert "collect()" in repr(first)
+    assert "collect()" in str(first)
     with pytest.raises(TypeError, match=r"no item 0: .*collect\(\)"):
         first[0]
 

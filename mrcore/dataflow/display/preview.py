@@ -51,13 +51,21 @@ PARQUET_BYTES = 16 << 20  # of a larger file, a row group may take long to read
 _NO_MATH = "tex2jax_ignore mathjax_ignore"  # Jupyter would typeset text between two dollar signs
 
 
+def show_printed(plan: Node) -> str:
+    """Returns :func:`show_text`, with advice where the same call on an RDD would have printed a result."""
+    text = show_text(plan)
+    if columns_of(plan):
+        return text
+    if isinstance(plan, Limit | Sort):
+        return f"{text}\nno job has run: collect() returns the elements as a list"
+    return f"{text}\n{COUNTS_ARE_NO_TOTAL}" if is_counts(plan) else text
+
+
 def show_text(plan: Node) -> str:
     """Returns the calls that made a dataset and, if it has rows, a table of these."""
     calls, columns = f"<Dataset {show_chain(plan)}>", columns_of(plan)
-    if not columns and isinstance(plan, Limit | Sort):  # top() of an RDD returns a list
-        return f"{calls}\nno job has run: collect() returns the elements as a list"
     if not columns:
-        return f"{calls}\n{COUNTS_ARE_NO_TOTAL}" if is_counts(plan) else calls
+        return calls
     rows = first_rows(plan, ROWS)
     more = _remarks(plan, rows, has_more=len(rows or ()) == ROWS)
     if (width := terminal_width()) is not None:
