@@ -176,10 +176,16 @@ def test_endless_output_ends_at_the_disk_budget(streaming):
 
 @pytest.mark.slow
 def test_a_program_has_no_descriptor_and_no_ignored_signal_of_ours(streaming):
+    def is_ignored(number):
+        return signal.getsignal(number) is signal.SIG_IGN
+
     job = mapped_by("cat >/dev/null; ls /proc/self/fd; grep -E '^Sig(Blk|Ign)' /proc/self/status", options=MAP_ONLY)
     *descriptors, _, blocked, _, ignored = streaming.parts(job)["part-00000"].split()
     assert descriptors == [b"0", b"1", b"2", b"3"]  # the last one is that of ls
-    assert int(blocked, 16) == 0 and int(ignored, 16) & 0x7FFF_FFFF == 0  # the C library keeps some beyond 31
+    assert int(blocked, 16) == 0
+    # A shell starts background jobs with these two ignored, and nohup the third. The C library keeps some beyond 31.
+    inherited = [number for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP) if is_ignored(number)]
+    assert {number for number in range(1, 32) if int(ignored, 16) >> number - 1 & 1} <= set(inherited)
 
 
 # ---- the end of the driver or of a worker
