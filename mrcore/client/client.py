@@ -154,7 +154,7 @@ class Client:
         if (there["mrcore"], there["python"].split(".")[:2]) != (__version__, [*map(str, sys.version_info[:2])]):
             has = f"mrcore {there['mrcore']} and Python {there['python']}"
             raise UsageError(f"the service has {has}, and cannot load objects of this program: submit a file")
-        return job if isinstance(job, Dataset) else object_of(job)  # type: ignore[arg-type]
+        return job if isinstance(job, Dataset) else object_of(job)
 
     def _path(self, given: Path) -> str:
         refuse_folded(path := os.fsdecode(unfolded(given)))
