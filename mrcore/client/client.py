@@ -88,7 +88,9 @@ class Client:
         """
         variables = variables_of(env)
         if isinstance(job, str) and job == "streaming":
-            verb, file, data_files = job, None, dict[str, str]()
+            verb = job
+            file = None
+            data_files: dict[str, str] = {}
             bundle, options = self._shipped(files or (), options, on_server=on_server)
         else:
             data_files = files_of(files)

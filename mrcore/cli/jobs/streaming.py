@@ -153,10 +153,11 @@ def without_values(command: Sequence[str]) -> tuple[str, ...]:
     """Returns a command line for the job's history, without the values of ``-cmdenv`` and of secret properties."""
     words = []
     for before, word in zip(["", *command], command, strict=False):
-        found = re.fullmatch(r"(--?(?:cmdenv|jobconf)=|--?D=?)?([^=]*)=.*", word, re.DOTALL)
-        option = before if found is None or found[1] is None else found[1]
-        is_secret = found is not None and ("cmdenv" in option or _SECRET.search(found[2]) is not None)
-        words.append(f"{word[: found.end(2)]}=..." if found is not None and is_secret else word)
+        assignment = re.fullmatch(r"(?P<option>--?(?:cmdenv|jobconf)=|--?D=?)?(?P<name>[^=]*)=.*", word, re.DOTALL)
+        if assignment and ("cmdenv" in (assignment["option"] or before) or _SECRET.search(assignment["name"])):
+            words.append(f"{word[: assignment.end('name')]}=...")
+        else:
+            words.append(word)
     return tuple(words)
 
 

@@ -68,8 +68,8 @@ def match_bytes(pattern: str, data: memoryview, offsets: memoryview) -> memoryvi
     Args:
         offsets: the start of each text in ``data``, and the end of the last, as int64.
     """
-    found = _apply("match_substring_regex", _binary_array(data, offsets), pattern)
-    return None if found is None else _buffer(found, 1)
+    has_match = _apply("match_substring_regex", _binary_array(data, offsets), pattern)
+    return None if has_match is None else _buffer(has_match, 1)
 
 
 def mark_bytes(pattern: str, data: memoryview, offsets: memoryview, mark: str) -> tuple[memoryview, memoryview] | None:
