@@ -1,9 +1,9 @@
 """Keys with None, bool, dates and Decimals group and sort as in plain Python, however tasks divide them."""
 
 import json
-import os
 import random
 import signal
+import threading
 import time
 from collections import Counter
 from datetime import date, datetime, timedelta
@@ -13,6 +13,7 @@ import pytest
 
 import mrcore as mr
 from mrcore.views.keys import PairKeys
+from tests.sharing.committed_tasks import committed_tasks
 from tests.sharing.log_source import wait_for
 from tests.sharing.random_keys import NOON, VALUES, ZONES, none_last, random_key, random_type
 
@@ -148,12 +149,16 @@ def test_a_resumed_job_joins_the_types_of_old_and_new_tasks(tmp_path):
     keys = files_of(tmp_path / "in", [[None], [(None, True)], [("a", None)], [("b", False, date.min)]])
     stops = tmp_path / "stops"
     calls = tmp_path / "calls"
-    caller = os.getpid()
+
+    def interrupt_behind_two_tasks():
+        deadline = time.monotonic() + 60
+        while len(committed_tasks(tmp_path / "out")) < 2 and time.monotonic() < deadline:
+            time.sleep(0.01)
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
 
     def pair_of(line):
         if int(line) == 2 and stops.exists():
-            os.kill(caller, signal.SIGINT)
-            time.sleep(60)  # until this process is killed
+            time.sleep(120)  # until this process is killed
         with calls.open("ab") as file:
             file.write(line)
         return keys[int(line)], [int(line)]
@@ -163,8 +168,11 @@ def test_a_resumed_job_joins_the_types_of_old_and_new_tasks(tmp_path):
         return firsts.write_tsv(tmp_path / "out", resume=True, split="file", executor=mr.Local(workers=1))
 
     stops.touch()
+    interrupter = threading.Thread(target=interrupt_behind_two_tasks)
+    interrupter.start()
     with pytest.raises(KeyboardInterrupt):
         write()
+    interrupter.join()
     stops.unlink()
     assert list(write().read()) == groups_of(keys)
     assert calls.read_bytes() == b"0123"

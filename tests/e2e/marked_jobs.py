@@ -7,12 +7,7 @@ import signal
 import time
 from collections import Counter
 
-from mrcore.errors import CorruptionError
-from mrcore.scheduler.ledger import Ledger, decode_ledger
-from mrcore.scheduler.records import decode_record
-from mrcore.scheduler.stage_ledger import NO_ATTEMPT
-from mrcore.storage.journals.disk import RealFile
-from mrcore.storage.journals.journal_replay import Replay
+from tests.sharing.committed_tasks import committed_tasks
 
 FILES, REDUCERS = 5, 3
 MAPS = tuple((0, task) for task in range(FILES))
@@ -142,23 +137,7 @@ class MarkedJob:
 
     def committed(self, step="p0"):
         """Stage and task of each attempt of a step that the journal says is committed."""
-        path = os.fsencode(self.folder / "out" / "_work" / "journal" / "journal")
-        try:
-            with open(path, "rb") as file:
-                known = Replay(RealFile(file.fileno()), path)
-        except (FileNotFoundError, CorruptionError):  # not made yet
-            return set()
-        ledger = decode_ledger(known.snapshot) if known.snapshot is not None else Ledger()
-        for record in known.records:
-            ledger.apply(decode_record(record))
-        return {
-            (stage, task)
-            for job in ledger.jobs.values()
-            if job.name == step
-            for stage, found in enumerate(job.stages)
-            for task, attempt in enumerate(found.attempts)
-            if attempt != NO_ATTEMPT
-        }
+        return committed_tasks(self.folder / "out", step)
 
     def has_committed(self, *tasks, step="p0"):
         return self.committed(step) >= set(tasks)

@@ -8,6 +8,7 @@ import pytest
 from tests.hadoop.jobs import Job, read_parts
 from tests.hadoop.scenarios import sh
 from tests.hadoop.streaming import counters_in, wait_until
+from tests.sharing.committed_tasks import committed_tasks
 
 FILES = {"in/a": "x\t1\ny\t1\nz\t1\n", "in/b": "y\t2\nx\t2\n", "in/c": "x\t3\n"}
 PARTS = {"part-00000": b"y\t1\ny\t2\n", "part-00001": b"x\t1\nx\t2\nx\t3\nz\t1\n"}
@@ -55,10 +56,10 @@ def test_attempts_are_limited_and_numbered(streaming, options, attempts):
 
 
 def interrupt(streaming, job, task, number):
-    """Starts a job on one worker, and sends it a signal while a task runs."""
+    """Starts a job on one worker, and sends it a signal while a task runs and the first one is committed."""
     (streaming.notes / task).write_text("echo >>$NOTES/held; exec tail -f $NOTES/idle\n")
     with streaming.start(job, "-j", "1") as driver:
-        wait_until(lambda: streaming.noted("held"))
+        wait_until(lambda: streaming.noted("held") and (0, 0) in committed_tasks(streaming.output))
         os.killpg(driver.pid, number)
         driver.communicate(timeout=60)
     wait_until(lambda: not streaming.programs() and not streaming.shell.processes())
