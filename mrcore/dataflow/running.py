@@ -198,10 +198,10 @@ def _is_class(job: Any) -> bool:
 def _planned(job: Any, inputs: Any, output: Path | None, options: Mapping[str, Any]) -> Job:
     """Returns the stages to run, the options, and where the results go."""
     if _is_class(job):
-        made = object_of(job)
+        instance = object_of(job)
         if inputs is None:
             raise UsageError("job has no inputs: give files, directories or patterns")
-        return _of_class(made, inputs, output, options)
+        return _of_class(instance, inputs, output, options)
     sinks = _ends_in(job)
     said = {name for name, value in options.items() if value not in (None, False, "auto")}
     if inputs is not None or output is not None or not said <= {"executor", "split"}:

@@ -205,16 +205,16 @@ class Context:
             UsageError: the name is not a printable str, is empty or too long, or belongs to a built-in counter;
                 or the task has too many counters.
         """
-        found = self._counters.get(name)
-        if found is None:
+        counter = self._counters.get(name)
+        if counter is None:
             if type(name) is not str or not name or not name.isprintable():
                 raise UsageError(f"a counter name must be non-empty printable text: {name!r}")
             if len(name) > NAME_MAX or len(self._counters) >= COUNTERS_MAX:
                 raise UsageError(f"a task may have {COUNTERS_MAX} counters, with names of up to {NAME_MAX} characters")
             if name in RESERVED:
                 raise UsageError(f"counter name is reserved by mrcore: {name}: choose another one")
-            found = self._counters[name] = self._counter_class()
-        return found
+            counter = self._counters[name] = self._counter_class()
+        return counter
 
     def count(self, name: str, n: int) -> None:
         """Adds to a counter of mrcore's own (for the engine)."""

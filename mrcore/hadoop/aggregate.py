@@ -86,10 +86,10 @@ def _values(batch: bytes) -> list[bytes]:
 
 
 def _checked(batch: bytes, pattern: re.Pattern[bytes], wanted: str) -> bytes:
-    found = pattern.match(batch)
-    assert found is not None  # it matches no value at worst
-    if found.end() < len(batch):
-        raise _BadValue(batch[found.end() :].partition(b"\n")[0], wanted)
+    valid = pattern.match(batch)
+    assert valid is not None  # it matches no value at worst
+    if valid.end() < len(batch):
+        raise _BadValue(batch[valid.end() :].partition(b"\n")[0], wanted)
     return batch
 
 

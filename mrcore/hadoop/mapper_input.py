@@ -54,8 +54,8 @@ class MapperInput:
         """Returns the first offset from ``start`` on at which a line begins, or the size of the data."""
         if not 0 < start < len(data):
             return min(start, len(data))
-        found = _LINE_END.search(data, start - 1)
-        return len(data) if found is None else found.end()
+        line_end = _LINE_END.search(data, start - 1)
+        return len(data) if line_end is None else line_end.end()
 
     def feed(self, data: bytearray, start: int, stop: int, final: bool) -> int:
         """Takes ``data[start:stop]``, which it may change, and returns the offset to continue from."""

@@ -348,8 +348,8 @@ def _check_base(module: ModuleType, name: str, path: str, is_default: Callable[[
     """Refuses a class with another base than ``MapReduce``: the named one, or any if the file has no job of ours."""
     classes: list[Any]
     if name:
-        found = getattr(module, name, None)
-        classes = [found] if isinstance(found, type) and not is_default(found) else []
+        named = getattr(module, name, None)
+        classes = [named] if isinstance(named, type) and not is_default(named) else []
     elif _defaults(module, is_default):
         return
     else:

@@ -40,15 +40,15 @@ def merged_types(pieces: Sequence[Types]) -> Types:
     columns = max(map(len, pieces), default=0)
     merged: list[str | None] = []
     for column in range(columns):
-        found = [types[column] for types in pieces if types[column]]
-        if ONLY_NONE in found:
-            found = [each for each in found if each != ONLY_NONE] + ["literal"]
-        first = found[0] if found else None
-        if columns == 1 and any(each != first and not LINES.isdisjoint((each, first)) for each in found):
-            raise UserCodeError(mixed_lines(str(first), str(next(each for each in found if each != first))))
-        if first == "literal" and not CALLS.isdisjoint(found):
+        piece_types = [types[column] for types in pieces if types[column]]
+        if ONLY_NONE in piece_types:
+            piece_types = [each for each in piece_types if each != ONLY_NONE] + ["literal"]
+        first = piece_types[0] if piece_types else None
+        if columns == 1 and any(each != first and not LINES.isdisjoint((each, first)) for each in piece_types):
+            raise UserCodeError(mixed_lines(str(first), str(next(each for each in piece_types if each != first))))
+        if first == "literal" and not CALLS.isdisjoint(piece_types):
             first = "repr"
-        merged.append("number" if first in NUMBERS and len(NUMBERS.intersection(found)) > 1 else first)
+        merged.append("number" if first in NUMBERS and len(NUMBERS.intersection(piece_types)) > 1 else first)
     return tuple(merged)
 
 

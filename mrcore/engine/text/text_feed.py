@@ -147,9 +147,9 @@ def _align(feed: KeyFeed, fd: int, place: int, size: int) -> int:
     while 0 < place < size:
         before = min(place, feed.lookback)  # these bytes say whether something begins there
         text = read_at(fd, ALIGN_BYTES, place - before)
-        found = feed.align(text, before)
-        place += found - before
-        if found < len(text):
+        boundary = feed.align(text, before)
+        place += boundary - before
+        if boundary < len(text):
             break
     return min(place, size)
 

@@ -74,12 +74,12 @@ def match_bytes(pattern: str, data: memoryview, offsets: memoryview) -> memoryvi
 
 def mark_bytes(pattern: str, data: memoryview, offsets: memoryview, mark: str) -> tuple[memoryview, memoryview] | None:
     """Returns the data and the offsets of such texts with a mark on both sides of each match."""
-    found = _apply("replace_substring_regex", _binary_array(data, offsets), pattern, rf"{mark}\0{mark}")
-    if found is None:
+    marked = _apply("replace_substring_regex", _binary_array(data, offsets), pattern, rf"{mark}\0{mark}")
+    if marked is None:
         return None
-    marked_offsets = _buffer(found, 1)
+    marked_offsets = _buffer(marked, 1)
     assert marked_offsets is not None
-    return _buffer(found, 2) or memoryview(b""), marked_offsets[: offsets.nbytes].cast("q")
+    return _buffer(marked, 2) or memoryview(b""), marked_offsets[: offsets.nbytes].cast("q")
 
 
 def _library() -> Any:
