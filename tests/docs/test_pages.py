@@ -26,6 +26,8 @@ from corpus_reference import lines_of
 from crawl_reference import prose, write_crawl, write_model, write_tokenizer
 
 import mrcore
+from tests.docs.blocks import commands, internals, operations, start, streams, tables
+from tests.docs.blocks.how import How
 from tests.service.running_service import wait_for
 
 ROOT = Path(__file__).parents[2]
@@ -40,128 +42,8 @@ EVENTS = """\
 {"user": {"name": "bob", "country": "DE"}, "amount": null}
 """
 BOOK = "It was the best of times, it was the worst of times, it was the age of wisdom\n" * 3
-
-
-class How(NamedTuple):
-    """What a block is."""
-
-    action: str
-    """save, append: it is the content of a file; not: it is not run; stream: it runs until it has written rows into a
-    folder; shown: it is what a command prints."""
-    what: str = ""  # the file or folder; or why it is not run; or what prints what is shown
-    status: int = 0
-
-
-NOT, LEFT_OUT = "not", "left out"
-HOSTS = "needs other machines: test_machines.py does it on this one"
-ENGINES = "needs Dask and Ray: tests/distributed/dask_ray/test_dask_and_ray.py has them"
-SERVERS = "needs servers: tests/stores/test_stream_guides.py has them"
-PAGES: dict[str, dict[str, How]] = {
-    "README.md": {
-        "pip install . &&": How(NOT, "installs: .ci/run runs it"),
-        "pip install '.[test]'": How(NOT, "installs, and runs these tests: .ci/run runs it"),
-        "import mrcore as mr\\n\\nclicks": How("stream", "counts"),
-        "import mrcore as mr\\n\\norders": How(NOT, SERVERS),
-    },
-    "docs/getting-started.md": {
-        "python3 -m venv": How(NOT, "installs: .ci/run does the same, and test_main runs doctor"),
-        "import mrcore as mr\\n\\n\\nclass PageSeconds": How("save", "visits.py"),
-        "class Path": How("append", "visits.py"),
-        "echo 'dan /home soon'": How("sh", status=1),
-    },
-    "docs/guides/cli.md": {},
-    "docs/guides/datasets.md": {},
-    "docs/guides/coming-from.md": {},
-    "docs/guides/hadoop.md": {},
-    "docs/guides/pairs.md": {},
-    "docs/guides/grep.md": {},
-    "docs/guides/files.md": {},
-    "docs/guides/frames.md": {},
-    "docs/guides/text.md": {},
-    "docs/guides/sorting.md": {},
-    "docs/guides/corpus.md": {},
-    "docs/guides/models.md": {},
-    "docs/guides/token-shards.md": {},
-    "docs/guides/bench.md": {"mrcore bench -j 2 --touch": How(NOT, "needs chdb and 1 GiB of text")},
-    "docs/guides/parquet.md": {},
-    "CONTRIBUTING.md": {"make develop": How(NOT, "installs, and runs these tests")},
-    "docs/operations/tuning.md": {},
-    "docs/internals/architecture.md": {
-        start: How(NOT, "a picture") for start in (" dataflow/", " inputs  ", " calling thread")
-    },
-    "docs/internals/testing.md": {
-        "pytest -q": How(NOT, "runs these tests"),
-        "coverage run": How(NOT, "runs these tests"),
-    },
-    "docs/guides/malformed-rows.md": {},
-    "docs/operations/stream-upgrades.md": {
-        "mrcore stream stop": How(NOT, "needs a running stream: the tests of upgrades have one")
-    },
-    "docs/guides/csv.md": {},
-    "docs/guides/json.md": {},
-    "docs/library/chord.md": {},
-    "docs/library/raft.md": {},
-    "docs/library/pbft.md": {},
-    "docs/guides/functions.md": {
-        "    def combine(self, key": How("save", "combine.py"),
-        "mrcore: combine() is not": How("shown", "mrcore run --verify combine.py visits.txt"),
-    },
-    "docs/examples/README.md": {},
-    "docs/reference/expressions.md": {},
-    "docs/guides/cookbook.md": {},
-    "docs/guides/logs.md": {},
-    "docs/guides/regex.md": {},
-    "docs/guides/window-functions.md": {},
-    "docs/guides/windows.md": {" time ─": How(NOT, "a picture")},
-    "docs/guides/streams.md": {},
-    "docs/guides/pipelines.md": {f"# {name}": How("save", name) for name in ("carts.py", "heartbeats.py")},
-    "docs/guides/views.md": {},
-    "docs/guides/connectors.md": {
-        f"# {name}": How("save", name) for name in ("logs.py", "ledger.py", "test_connectors.py")
-    },
-    "docs/operations/high-availability.md": {
-        "mrcore token new": How(NOT, HOSTS),
-        "mrcore coordinator": How(NOT, HOSTS),
-        "mrcore worker": How(NOT, HOSTS),
-        "mrcore verify": How(NOT, HOSTS),
-    },
-    "docs/operations/cluster.md": {
-        " driver ─": How(NOT, "a picture"),
-        "mrcore token new\\nmrcore coordinator": How(NOT, HOSTS),
-        "mrcore token show": How(NOT, HOSTS),
-        "mrcore worker": How(NOT, HOSTS),
-        "export MRCORE_COORDINATOR": How(NOT, HOSTS),
-        "import mrcore as mr": How(NOT, HOSTS),
-        "mrcore cluster put": How(NOT, HOSTS),
-        "sbatch": How(NOT, "needs Slurm: tests/cli/cluster/test_slurm.py has it"),
-        "useradd": How(NOT, "changes the machine"),
-        "runuser": How(NOT, "changes the machine"),
-    },
-    "docs/operations/observability.md": {
-        "export OTEL_": How(NOT, "needs a collector: tests/runtime/trace has one"),
-        "curl -H 'Content-Type": How(NOT, "needs a collector"),
-        "for host in": How(NOT, HOSTS),
-        "mrcore coordinator": How(NOT, "runs until it is stopped: test_metrics_of_clusters.py starts it"),
-    },
-    "docs/operations/result-verification.md": {"mrcore wordcount": How(NOT, HOSTS)},
-    "docs/operations/dask-and-ray.md": {
-        "cluster = dask_jobqueue": How(NOT, "needs Slurm: tests/cli/cluster/test_slurm.py has it"),
-        "mrcore dedup s3://": How(NOT, "needs Ray and a store: tests/stores/test_dask_and_ray.py has them"),
-        "pip install '.[dask]'": How(NOT, ENGINES),
-        "import mrcore as mr": How(NOT, ENGINES),
-    },
-    "docs/reference/types.md": {},
-    "docs/guides/writing.md": {},
-    "docs/guides/aggregations.md": {},
-    "docs/internals/scheduler.md": {
-        " worker ─ bytes": How(NOT, "a picture"),
-        "mrcore simulate --seeds 0:300": How(NOT, "a minute: tests/simulation plays half of them"),
-    },
-    "docs/library/clocks.md": {},
-    "docs/library/crdts.md": {},
-    "docs/library/membership.md": {},
-    "docs/operations/fault-tolerance.md": {},
-}
+LEFT_OUT = "left out"
+PAGES = start.PAGES | tables.PAGES | commands.PAGES | streams.PAGES | operations.PAGES | internals.PAGES
 CONTEXT = {  # what stands around a block that shows a part of a class
     "combine.py": "import mrcore as mr\n\n\nclass Means(mr.MapReduce):\n    encoding = 'utf-8'\n\n"
     "    def map(self, record, ctx):\n        visitor, page, seconds = record.split()[:3]\n"
@@ -205,14 +87,14 @@ class Reader:
 
     def __init__(self, folder: Path) -> None:
         self.here = folder / "here"
-        commands = folder / "bin"
-        for one in (self.here, commands, folder / "tmp"):
+        programs = folder / "bin"
+        for one in (self.here, programs, folder / "tmp"):
             one.mkdir()
         for name, what in (("mrcore", "-P -m mrcore"), ("python", "")):
-            (commands / name).write_text(f'#!/bin/sh\nexec "{sys.executable}" {what} "$@"\n')
-            (commands / name).chmod(0o755)
+            (programs / name).write_text(f'#!/bin/sh\nexec "{sys.executable}" {what} "$@"\n')
+            (programs / name).chmod(0o755)
         self.env = os.environ | {
-            "PATH": f"{commands}:{os.environ['PATH']}", "PYTHONPATH": str(Path(mrcore.__file__).parents[1]),
+            "PATH": f"{programs}:{os.environ['PATH']}", "PYTHONPATH": str(Path(mrcore.__file__).parents[1]),
             "PYTHONDONTWRITEBYTECODE": "1", "PYTEST_DEBUG_TEMPROOT": str(folder),
             "XDG_STATE_HOME": str(folder / "state"), "TMPDIR": str(folder / "tmp"),
         }  # fmt: skip
@@ -345,8 +227,8 @@ def check_shown(block: Block, printed: str) -> None:
 
 def how_of(page: str, block: Block) -> How:
     """What the page's table says of a block, else what its language says."""
-    for start, how in PAGES[page].items():
-        if block.text.startswith(start.replace("\\n", "\n")):
+    for beginning, how in PAGES[page].items():
+        if block.text.startswith(beginning.replace("\\n", "\n")):
             return how
     return How(block.language or "printed")
 

@@ -1,0 +1,15 @@
+"""The blocks of the guides to commands, text and corpora that need special treatment, by their first line."""
+
+from tests.docs.blocks.how import NOT, How
+
+PAGES: dict[str, dict[str, How]] = {
+    "docs/guides/cli.md": {},
+    "docs/guides/hadoop.md": {},
+    "docs/guides/grep.md": {},
+    "docs/guides/text.md": {},
+    "docs/guides/sorting.md": {},
+    "docs/guides/corpus.md": {},
+    "docs/guides/models.md": {},
+    "docs/guides/token-shards.md": {},
+    "docs/guides/bench.md": {"mrcore bench -j 2 --touch": How(NOT, "needs chdb and 1 GiB of text")},
+}
