@@ -59,6 +59,7 @@ COMMANDS = {
     },
     "tools": {
         "doctor": "check the installation",
+        "demo": "write sample files for the manual's examples",
         "inspect": "show and verify a file that mrcore wrote",
         "simulate": "test the scheduler in a deterministic simulation",
         "completion": "print a shell completion script",

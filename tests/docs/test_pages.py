@@ -1,6 +1,6 @@
 """Every fenced block of the pages with commands is run as it is printed, and prints what the page says.
 
-A page's blocks run one after the other in a folder with the files that the page speaks of. A block in ``sh`` is a
+A page's blocks run one after the other in a folder with the files of ``mrcore demo``. A block in ``sh`` is a
 script of bash, one in ``python`` a program in that folder, and one without a language what the block before it
 printed, TABs shown as spaces; ``...`` stands for anything. What a block is beside that, :data:`PAGES` says by its
 first line. A block that is neither run nor named here is a failure. A program that needs pandas, Polars or DuckDB is
@@ -11,7 +11,6 @@ mrcore, must have the same answer as the last block in which mrcore ran, or a pa
 from __future__ import annotations
 
 import ast
-import gzip
 import importlib.util
 import os
 import re
@@ -22,26 +21,16 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from corpus_reference import lines_of
-from crawl_reference import prose, write_crawl, write_model, write_tokenizer
+from crawl_reference import write_model, write_tokenizer
 
 import mrcore
+from mrcore.cli.tools.sample_files import sample_files
 from tests.docs.blocks import commands, internals, operations, start, streams, tables
 from tests.docs.blocks.how import How
 from tests.service.running_service import wait_for
 
 ROOT = Path(__file__).parents[2]
 EXAMPLES = ROOT / "docs" / "examples"
-VISITS = "ann /home 120\nbob /about 80\nann /about 45\ncid /home 300\nbob /home 15\nann /home 60\n"
-SALES = "country,year,amount\nDE,2025,40.0\nFR,2025,7.25\nDE,2026,12.5\nDE,2026,8.0\n"
-CLICKS = "ts,user\n2026-03-02T10:00:01,ann\n2026-03-02T10:02:00,bob\n"
-EVENTS = """\
-{"user": {"name": "ann", "country": "DE"}, "amount": 40.0}
-{"user": {"name": "cid", "country": "FR"}, "amount": 7.25}
-{"user": {"name": "bob", "country": "DE"}, "amount": 12.5}
-{"user": {"name": "bob", "country": "DE"}, "amount": null}
-"""
-BOOK = "It was the best of times, it was the worst of times, it was the age of wisdom\n" * 3
 LEFT_OUT = "left out"
 PAGES = start.PAGES | tables.PAGES | commands.PAGES | streams.PAGES | operations.PAGES | internals.PAGES
 CONTEXT = {  # what stands around a block that shows a part of a class
@@ -101,31 +90,10 @@ class Reader:
         self._prepare()
 
     def _prepare(self) -> None:
-        for name in ("corpus", "more", "src", "logs", "visits", "sales", "clicks", "crawl", "evals"):
-            (self.here / name).mkdir()
-        for name in ("book.txt", "corpus/a.txt", "corpus/b.txt", "more/c.txt", "src/d.c"):
-            (self.here / name).write_text(BOOK)
-        for name in ("sales.csv", "sales/all.csv"):
-            (self.here / name).write_text(SALES)
-        (self.here / "events.jsonl").write_text(EVENTS)
-        (self.here / "clicks" / "monday.csv").write_text(CLICKS)
-        (self.here / "visits.txt").write_text(VISITS)
-        (self.here / "visits" / "day.log").write_text(VISITS)
-        (self.here / "access.log").write_text(BOOK)
-        (self.here / "logs.gz").write_bytes(gzip.compress(BOOK.encode()))
-        shutil.copytree(ROOT / "docs", self.here / "docs", ignore=shutil.ignore_patterns("__pycache__"))
-        self._prepare_crawl()
-
-    def _prepare_crawl(self) -> None:
-        texts = ["the end of " + " ".join([f"{word}{at}" for at in range(99)]) for word in ("cat", "dog", "owl")]
-        pages = enumerate([*texts, f"{texts[0]} again", "Login"], 1)
-        rows = [{"id": f"p{number}", "text": text, "source": "web"} for number, text in pages]
-        (self.here / "crawl/a.jsonl").write_bytes(lines_of(rows))
-        (self.here / "evals/quiz.jsonl").write_bytes(lines_of([{"question": texts[1][:60], "answer": "dog10"}]))
-        english = prose("en", 0)
-        write_crawl(self.here / "wet", [english, prose("de", 0), prose("ru", 0), english, prose("en", 1)], files=1)
-        (self.here / "wet/0000.warc.wet.gz").rename(self.here / "wet/a.warc.wet.gz")
-        (self.here / "blocked.txt").write_text("site4.example\n")
+        for name, content in sample_files().items():
+            (self.here / name).parent.mkdir(exist_ok=True)
+            (self.here / name).write_bytes(content)
+        shutil.copytree(EXAMPLES, self.here / "docs/examples", ignore=shutil.ignore_patterns("__pycache__"))
         # These stand for the published files, so that nothing is downloaded.
         write_model(self.here / "lid.176.ftz")
         if importlib.util.find_spec("tokenizers"):
@@ -279,6 +247,7 @@ def test_the_commands_at_the_head_of_each_example(tmp_path):
     reader = Reader(tmp_path)
     for name, text in INPUTS.items():
         (reader.here / name).write_text(text)
+    (reader.here / "logs").mkdir()
     (reader.here / "logs" / "x.log").write_text("it timed out\nfine\n")
     with_own_tests = {EXAMPLES / "score_onnx.py", EXAMPLES / "kafka_on_ray.py"}
     for example in sorted(set(EXAMPLES.glob("*.py")) - with_own_tests):
