@@ -1,0 +1,150 @@
+#!/usr/bin/env python3
+"""Measures all published figures, writes the results file, and generates the tables and charts of the manual from it.
+
+    benchmarks/measure_all.py [--data DIR]      everything
+    benchmarks/measure_all.py NAME...           these again, keeping the other results of this version and machine
+
+It installs mrcore from this checkout and the peers into environments below DIR, and makes the inputs there. The machine
+must be otherwise idle. A measurement that fails does not stop the others; the exit status is then 1.
+"""
+
+from __future__ import annotations
+
+import argparse
+import datetime
+import json
+import os
+import re
+import shlex
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from published.catalog import TABLES, Tables, measurements_of, quantities_of
+from published.results import RESULTS_FILE, Results, load, read_comparisons, save
+from published.rows import Measurement
+from published.workspace import BENCHMARKS, PYTHON, ROOT, Word, Workspace
+
+DESCRIBE = """\
+import json, platform, mrcore
+from mrcore.bench.machine import describe
+machine = describe()
+print(json.dumps({
+    "mrcore": mrcore.__version__, "cpu": machine.cpu, "cores": machine.cores, "kernel": machine.kernel,
+    "memory_gib": round(machine.memory_bytes / 2**30), "python": platform.python_version(),
+}))
+"""
+
+
+def main() -> int:
+    options = parse_options()
+    known = measurements_of(TABLES)
+    if options.list:
+        for measurement in known.values():
+            print(f"{measurement.name:20} {command_of(measurement)}")
+        return 0
+
+    chosen = [known[name] for name in options.names or known]
+    workspace = Workspace(options.data)
+    # The environment outlives a change of the checkout, so mrcore is installed again.
+    workspace.run(PYTHON, "-m", "pip", "install", "--quiet", "--no-deps", ROOT)
+    for measurement in chosen:
+        for resource in measurement.resources():
+            workspace.provide(resource)
+    if options.prepare:
+        return 0
+
+    setting = json.loads(workspace.output_of(PYTHON, "-P", "-c", DESCRIBE))
+    results = earlier_results(options.results, setting) if options.names else Results(setting)
+    results.versions |= workspace.versions_in(PYTHON)
+    failed = measure_each(chosen, TABLES, workspace, PYTHON, results, options.results)
+    if failed:
+        print(f"failed: {' '.join(failed)}: repeat these by their names", file=sys.stderr)
+        return 1
+    if options.results == RESULTS_FILE:
+        return subprocess.run(workspace.resolve([PYTHON, BENCHMARKS / "report.py"]), check=False).returncode
+    return 0
+
+
+def parse_options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    add = parser.add_argument
+    add("names", nargs="*", metavar="NAME", help="measurements (default: all)")
+    add("--list", action="store_true", help="print the name and the command of each measurement")
+    add("--prepare", action="store_true", help="only make the environments and the inputs")
+    add("--data", type=Path, metavar="DIR", default=ROOT / "corpora", help="keeps them (default: corpora/)")
+    add("--results", type=Path, metavar="FILE", default=RESULTS_FILE, help="write this file, and leave the manual")
+    options = parser.parse_args()
+    if unknown := [name for name in options.names if name not in measurements_of(TABLES)]:
+        parser.error(f"no measurement is called {', '.join(unknown)}: --list names them")
+    return options
+
+
+def earlier_results(path: Path, setting: dict[str, Any]) -> Results:
+    """Returns the results to which some measurements are added.
+
+    Raises:
+        SystemExit: they are of another version or machine.
+    """
+    if not path.exists():
+        return Results(setting)
+    results = load(path)
+    if results.setting != setting:
+        raise SystemExit(
+            f"{path} was measured with {results.setting}, but this is {setting}: "
+            "measure everything by naming no measurement, or name another file with --results"
+        )
+    return results
+
+
+def measure_each(
+    chosen: Sequence[Measurement], tables: Tables, workspace: Workspace, python: Word, results: Results, path: Path
+) -> list[str]:
+    """Runs measurements, and saves the results after each. Returns the names of those that have failed."""
+    commit = workspace.output_of("git", "-C", ROOT, "describe", "--always", "--dirty", "--exclude=*").strip()
+    failed = []
+    for measurement in chosen:
+        print(f"\n==== {measurement.name}: {command_of(measurement)}", flush=True)
+        start_s = time.monotonic()
+        with tempfile.TemporaryDirectory() as folder:
+            report = Path(folder, "comparisons.json")
+            command = workspace.resolve([python, BENCHMARKS / measurement.script, *measurement.words, "--json", report])
+            variables = {name: workspace.resolve([word])[0] for name, word in measurement.variables.items()}
+            if subprocess.run(command, env=os.environ | variables, stdin=subprocess.DEVNULL, check=False).returncode:
+                failed.append(measurement.name)
+                continue
+            results.comparisons[measurement.name] = read_comparisons(report, quantities_of(measurement, tables))
+        results.versions |= versions_of(measurement, workspace)
+        results.measured[measurement.name] = {
+            "date": datetime.date.today().isoformat(),
+            "commit": commit,
+            "command": command_of(measurement),
+            "duration_s": round(time.monotonic() - start_s),
+        }
+        save(results, path)
+    return failed
+
+
+def versions_of(measurement: Measurement, workspace: Workspace) -> dict[str, str]:
+    """Returns the versions of the peers that a measurement brings."""
+    versions = {}
+    for resource in measurement.resources():
+        if resource.packages:
+            versions |= workspace.versions_in(resource / "bin/python")
+    for name, command in measurement.programs.items():
+        versions[name] = re.findall(r"\d+(?:[.-]\d+)+", workspace.output_of(*command))[0]
+    return versions
+
+
+def command_of(measurement: Measurement) -> str:
+    """Returns a command for readers, in which DATA stands for the folder of the inputs."""
+    variables = [f"{name}={value}" for name, value in measurement.variables.items()]
+    return shlex.join([*variables, measurement.script, *map(str, measurement.words)])
+
+
+if __name__ == "__main__":
+    sys.exit(main())
