@@ -5,7 +5,9 @@ that runs as in one that recovers, so both have the same ledger by construction.
 which attempts are slow is not in it: a new coordinator finds that out anew.
 
 Each task is a row over several arrays: some 29 bytes, and 8 for each counter. A snapshot has these arrays in
-little-endian order, and the rest in msgpack.
+little-endian order, and the rest in msgpack: see ``_Image``. The five arrays of a stage are the committed attempt (i32,
+-1 for none), the index of the holder (i32, -1 for shared storage), the bytes of the output (i64), its checksum (u64)
+and the failures that count (u16). Each counter is an array of i64.
 """
 
 from __future__ import annotations

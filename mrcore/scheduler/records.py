@@ -15,7 +15,10 @@ class _Record(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class LifeBegan(_Record, frozen=True, tag="epoch"):
-    """A coordinator started. Numbers of generations and of attempts depend on its life, so none is given twice."""
+    """A coordinator started. Numbers of generations and of attempts depend on its life, so none is given twice.
+
+    Generations of workers start at ``life << 32``, and attempts at ``(life - 1) * 1000``.
+    """
 
     life: int
 

@@ -1,4 +1,8 @@
-"""Counts what a worker fetches and serves, for its heartbeats. ``docs/reference/formats/wire.md`` has the names."""
+"""Counts what a worker fetches and serves, for its heartbeats.
+
+The names are ``bytes_in``, ``bytes_out``, ``stored``, ``missing``, ``corrupt``, ``unreachable``, ``hedged``,
+``hedge_won``, ``first_byte_ns``, and the buckets ``first_byte_0`` to ``first_byte_7``, which are not cumulative.
+"""
 
 from __future__ import annotations
 

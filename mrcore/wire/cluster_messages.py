@@ -8,7 +8,23 @@ Numbers that grow (bytes of progress, the sequence of heartbeats) are totals, no
 twice, late or not at all does no harm. Messages that must take effect only once name their attempt and generation, so
 that receivers recognize duplicates.
 
-Specs and results are opaque bytes here.
+Specs and results are opaque bytes here. Outputs are named ``JOB.STAGE.TASK.ATTEMPT``.
+
+**Reconnection.** Within its lease, a worker keeps working and registers again. The attempts that it names join the new
+generation, and it sends its unacknowledged results and any Drain again. The coordinator, even after a restart, cancels
+the attempts that it does not need, and sends the inputs of the others again. An orderly close ends the worker's
+attempts at once. A child process of the driver may ignore Heard.
+
+**Reachability.** The coordinator probes a worker's addresses before it answers Register. If that fails it says Goodbye,
+and the worker tries again after 30 seconds. Once another machine has connected, loopback addresses are refused, too.
+
+**Outputs.** A worker with addresses keeps outputs and keys until ForgetJob. Each job that its heartbeats newly name is
+answered with HeldKeys if it runs, and with ForgetJob otherwise. CopyOutput places an output on up to three workers;
+heartbeats report the copies, and AddInputs announces them. A reader that reaches no address sends OutputLost, before
+any AttemptFailed that results, and keeps trying until AddInputs names a replacement, which has the same bytes.
+
+**Local faults.** If an attempt fails by a fault of its machine and no other machine succeeds, the step ends as
+``interrupted``, and rests until it is submitted again.
 
 Compatibility: new fields are only added at the end, with a default, and readers ignore fields that they do not know.
 New messages may be added, and readers skip unknown messages of a newer peer. So a newer side must not send an older one

@@ -1,6 +1,6 @@
 """What a reader of outputs and the worker that holds them say to each other, on a connection of its own.
 
-``docs/reference/formats/fetch.md`` has the grammar. Each side sends a magic and a nonce. Then the reader sends
+``docs/reference/formats/fetch.md`` has a worked example. Each side sends a magic and a nonce. Then the reader sends
 requests, each for some files of one job, and the server answers file after file, in the order in which they were asked
 for::
 
@@ -9,6 +9,26 @@ for::
                                        <----------  magic, nonce
     fetch(names a b c), fetch(d e)     ---------->
                                        <----------  file(size) bytes of a, missing, file(size) bytes of c, ...
+
+Grammar, all integers little-endian::
+
+    reader      := magic nonce request*
+    server      := magic nonce answer*
+    magic       := "mrcdata" layout:u8                  layout 2
+    nonce       := 32 random bytes                      new for each connection
+    request     := length:u32 request_mac payload       the length of MAC and payload, at most REQUEST_BYTES_MAX
+    payload     := Fetch | Prove | Tell | Store         a msgpack array of its tag and its fields
+    answer      := kind:u8 value:u64 answer_mac proof? bytes        see Kind and Answer
+    proof       := count:u8 digest*                     only in answer to Prove; it does not count towards bytes_max
+    request_mac := HMAC-SHA256(key, magic nonces binding 01 number:u64 payload)
+    answer_mac  := HMAC-SHA256(key, magic nonces binding 02 number:u64 place:u32 kind value)
+    nonces      := the reader's nonce, then the server's
+    binding     := SHA-256 of the server's DER certificate | 32 zeros without TLS
+
+``number`` is the index of the request on the connection, and ``place`` that of the file in the request, both from 0.
+An answer carries the size of its file minus ``offset``, or the rest of ``bytes_max`` if that is less. Once
+``bytes_max`` is used up, the remaining names get no answer. After a disconnect, the reader resumes at the next byte,
+possibly from a replica, which has the same name and bytes. The value of STORED is the number of bytes received.
 
 Each request has a MAC with the key of its job, and so has the head of each answer. A MAC covers both nonces, the
 server's certificate, the number of the request and the place of the file in it, so
@@ -109,6 +129,9 @@ class Store(msgspec.Struct, frozen=True, array_like=True, tag="store"):
     """Gives bytes of a part of a dataset, in their order. An empty piece ends the part, which then has ``size`` bytes.
 
     ``job`` is the name of the dataset's list, and ``upload`` tells several who give the same part from each other.
+    Incomplete uploads are deleted. A worker takes uploads until the coordinator marks the dataset as written, and for
+    at most ten minutes after it last announced a writer; otherwise it closes the connection. If it holds other bytes
+    for the part, it keeps them and answers DAMAGED.
     """
 
     job: Name

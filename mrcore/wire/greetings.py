@@ -1,8 +1,27 @@
 """Encodes and decodes what two sides say before either trusts the other: hello, proof and refusal.
 
-:mod:`mrcore.wire.handshake` decides who sends what and when; ``docs/reference/formats/wire.md`` has the grammar. All
-layouts are fixed and have at most ``HANDSHAKE_FRAME_MAX`` bytes, so that it costs next to nothing to read an
-unauthenticated peer's message.
+:mod:`mrcore.wire.handshake` decides who sends what and when; ``docs/reference/formats/wire.md`` has a worked example.
+All layouts are fixed and have at most ``HANDSHAKE_FRAME_MAX`` bytes, so that it costs next to nothing to read an
+unauthenticated peer's message. Integers are little-endian::
+
+    direction := magic frame*
+    magic     := "mrcwire" layout:u8            layout 2
+    frame     := length:u32 payload             after the handshake, see mrcore.wire.stamped_frames
+    payload   := hello | proof | refusal
+    hello     := 01 role:u8 oldest newest nonce identity
+    proof     := 02 mac
+    refusal   := 03 reason:u8 oldest newest
+    role      := 1 (worker) | 2 (coordinator) | 3 (driver) | 4 (peer coordinator)
+    oldest    := major:u8 minor:u8              the range of supported versions; newest likewise
+    nonce     := 32 random bytes                new for each connection
+    identity  := 1 to 64 bytes of 21 to 7E      the ID of a worker or a driver, or the name of the cluster
+    reason    := 1 (no common version) | 2 (proof) | 3 (role)
+    mac       := HMAC-SHA256(key, magic prover:u8 client_size:u32 server_size:u32 client_hello server_hello binding)
+    key       := HMAC-SHA256(magic, token)
+    binding   := SHA-256 of the server's DER certificate | 32 zeros without TLS
+
+``prover`` is the role of the sender, and the hellos are the payloads as they were sent. MACs are compared in constant
+time. Refusals are not authenticated, and only improve error messages.
 """
 
 from __future__ import annotations

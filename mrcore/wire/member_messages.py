@@ -11,6 +11,16 @@ MACs are those of :mod:`mrcore.wire.fetch_messages`, where the cluster takes the
     tell(nothing)                       ---------->
                                         <---------- heard
     tell(...), tell(...), ...           ---------->
+
+The ``job`` of each request is :func:`name_of` the key. Its ``stamp`` is 0 in the first request; protocol 2.0 omits and
+ignores it. Its body is::
+
+    body := empty                                                   the first request
+          | "g" membership message                                  see mrcore.cluster.membership
+          | "r" ring:u64 Chord message                              see mrcore.cluster.chord
+          | "i" msgpack array of ring, first members, contacts      the coordinator's invitation
+
+:mod:`mrcore.distributed.members.contact` defines contacts.
 """
 
 from __future__ import annotations

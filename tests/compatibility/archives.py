@@ -145,7 +145,7 @@ def _replace_in_identity(path, texts, folder):
 
 
 def unseal(path):
-    """Returns the content of a sealed file: docs/reference/formats/identity.md."""
+    """Returns the content of a sealed file: mrcore/storage/filesystem/sealed.py."""
     return path.read_bytes()[24:]
 
 

@@ -1,7 +1,7 @@
 """Writes the corpus of run files beside this script: ``python tests/fuzz/generate_corpus.py``.
 
 Sound files and broken ones, each with what a complete reading of it says, in ``expected.txt``. It is a
-second writer of the format of ``docs/reference/formats/runfile.md``, independent of the one in mrcore, and
+second writer of the format of ``mrcore/storage/intermediate/runfile.py``, independent of the one there, and
 it can write any number wrong under right checksums. Its output is the same everywhere: even the
 LZ4 blocks are made by hand.
 """

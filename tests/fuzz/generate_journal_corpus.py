@@ -1,7 +1,7 @@
 """Writes the corpus of journals beside this script: ``python tests/fuzz/generate_journal_corpus.py``.
 
 Sound files, torn ones and damaged ones, each with what opening it says, in ``expected.txt``. It is a second
-writer of the format of ``docs/reference/formats/journal.md``, independent of the one in mrcore, and it can write any
+writer of the format of ``mrcore/storage/journals/journal_file.py``, independent of the one there, and it can write any
 number wrong under right checksums.
 """
 

@@ -25,7 +25,13 @@ if TYPE_CHECKING:
 
 STORES = 4
 ARRIVED, TIMERS, VALUES_OR_LEFT_ROWS, RIGHT_ROWS = range(STORES)
-"""What a run file holds. The number is the partition of its segment, so a checkpoint needs no list of its own."""
+"""What a run file holds. The number is the partition of its segment, so a checkpoint needs no list of its own.
+
+Each file has one segment of uncompressed bytes records. ARRIVED has the rows that wait for the watermark, and TIMERS
+the wake-ups of keys: both are events (:mod:`mrcore.kernels.streaming.event_records`), sorted by time. The other two are
+sorted by hash. They have the values of ``process`` or an as-of join (:mod:`mrcore.kernels.streaming.keyed_table`), or
+the kept rows of an interval join (:mod:`mrcore.kernels.streaming.time_joins`).
+"""
 
 
 class RunFile:

@@ -37,6 +37,8 @@ _NAME = re.compile(r"[0-9a-f]{64}")
 PRIVATE = b"\0mrcore private\0"
 """Begins a blob that may hold secrets, and is not kept for later jobs."""
 UNWRITTEN = b"\0mrcore unwritten\0"
+"""Begins a blob that stays in memory, because it may hold passwords: ``UNWRITTEN salt:16 data``. The driver sends it
+unasked before each step and after each reconnection, so a detached job can fail if its coordinator restarts."""
 UNWRITTEN_MAX = 256
 """How many such blobs a store keeps: those that came last."""
 _SALT_BYTES = 16  # which keep the name of a blob from giving a password away

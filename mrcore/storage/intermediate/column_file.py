@@ -2,13 +2,15 @@
 
 ::
 
-    file    = "MRCOLS" version:u16 batch* entry* schema trailer
+    file    = "MRCOLS" version:u16 batch* entry* schema trailer          the version is 1
     entry   = end:u64 partition:u32 rows:u32            one for each batch, in file order
     schema  = MessagePack [[name, type], ...]
     trailer = batches:u64 schema_size:u64 check:u64     XXH3-64 of the entries, the schema and these two numbers
 
-:mod:`mrcore.kernels.formats.chunks` has the layout of a batch. The bytes of a file with one partition depend only on
-its rows, and not on how they were handed to the writer.
+``end`` is the offset behind the batch, where the next one begins. ``partition`` is 0, unless the rows are partitioned
+for a loop; batches of different partitions may alternate. A task that reads a byte range owns the batches that begin
+in it. ``docs/reference/formats/columns.md`` has the layout of a batch. The bytes of a file with one partition depend
+only on its rows, and not on how they were handed to the writer.
 """
 
 from __future__ import annotations

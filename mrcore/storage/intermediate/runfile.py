@@ -15,19 +15,27 @@ Grammar, all integers little-endian::
               | 3 (values are states of aggregates) | 4 (unsorted sums) | 5 (unsorted lines) | 6 (buckets)
     block    := raw_size:u64 stored_size:u64 check:u64 stored
                 stored is LZ4-compressed when stored_size < raw_size, else as it is;
-                check is XXH3-64 of the two sizes and of stored
+                check is XXH3-64 of the two sizes and of stored. A block has about 64 KiB of records
+                (csrc/shuffle/mr_record.h); one of over 4 MiB is never compressed
     index    := block size:u64
                 the block is not compressed, and has size bytes. Its records of kind 0 describe the first block of the
-                segment and some or all later ones: the first key, truncated to 256 bytes, and the offset in the segment
+                segment and every nth later one, 2,048 at most: the first key, truncated to 256 bytes, and the offset in
+                the segment. It counts towards the segment's size, but not towards records, raw_bytes or block_max
     footer   := segment*, by partition, those of one partition in the order of their runs
     segment  := partition:u64 offset:u64 size:u64 records:u64 raw_bytes:u64 block_max:u64 check:u64
-                its blocks, then its index, fill [offset, offset + size); block_max is the
-                largest raw_size; check is XXH3-64 of the six numbers
+                its blocks, then its index, fill [offset, offset + size); raw_bytes is the sum of raw_size, and
+                block_max the largest; check is XXH3-64 of the six numbers
     trailer  := footer_offset:u64 segments:u64 partitions:u64 check:u64 "mrcend" version
                 check is XXH3-64 of the head and of the three numbers
 
 The blocks of kinds 4 and 5 hold chunks of records, which ascend only by key range (``csrc/shuffle/mr_distribute.h``).
 Those of kind 6 hold chunks that ascend by a lower bound of their keys (``csrc/shuffle/mr_buckets.h``).
+
+Kind 2 serves Python functions. The values of a key may span consecutive records: a new record starts at 16 KiB, so a
+group of any size is read block by block. Combined values stay in one record. Merges are stable, the lower run first,
+and never join records. Kind 2 also carries elements between stages, and unmerged output. A value is then about 32 KiB
+of encoded elements or lines of text, under the key of its group, or under an empty key without a shuffle. Such a file
+has one partition, or one for each task that reads it (at most 16 for ``from_items``).
 
 Invariants: the records of a sorted segment ascend by the bytes of their keys. No key occurs twice, except in kind 2,
 where the records of a key are in the order of its values. A block holds whole records, at least one. There are only

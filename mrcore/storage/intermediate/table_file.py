@@ -4,7 +4,20 @@
 
     file = "MRJOIN" version:u16 zero:u8[56] table check:u64      XXH3-64 of all bytes before it
 
-``csrc/join/mr_lookup.h`` has the layout of the table. The zeros align it to a cache line.
+The zeros align the table to a cache line. ``csrc/join/mr_lookup.h`` explains its kinds of index. Each of its sections
+begins at a multiple of 64 bytes from its start, and may be empty::
+
+    table    = shape coding* bitmap ranks bloom slot* key_ends key_text starts entry* text row*
+    shape    = u64[13]                      mr_lookup_shape: the kind of index, and the size of every section
+    coding   = first:u32 count:u32          the dictionary entries of a value column; a count of 0: it has none
+    bitmap   = bit*                         direct and ranked index: one for each int from the least key to the largest
+    ranks    = u32*                         ranked index: for each 64 bits of the bitmap, the keys before them
+    bloom    = u64*                         a Bloom filter, with four bits of one word for each key
+    slot     = key:u64 number:u32           hashed index: the key if it is a number, else its hash; 1 + its number
+    key_ends = u32*                         hashed index of text or of several columns: offsets in key_text
+    starts   = u32*                         if keys repeat: the first row of each key
+    entry    = offset:u32 size:u32          of a dictionary, in text, which has the bytes of all texts
+    row      = u64* null_bits?              for each value a number, a dictionary code, or a text's offset and size
 """
 
 from __future__ import annotations
