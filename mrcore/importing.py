@@ -4,6 +4,9 @@ A small job imports two hundred modules, and spends most of its time on that. Py
 tries each suffix, and its loader opens a buffered file; we know where our files are. The bytecode is that of
 ``__pycache__``, checked against the source as Python checks it (PEP 552). Whatever is unusual, such as stale bytecode
 or a zipped package, is left to Python.
+
+One archive of bytecode would save hardly more than this finder does. It would also need a check against the sources,
+and a second compilation at installation.
 """
 
 from __future__ import annotations

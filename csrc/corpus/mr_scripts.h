@@ -1,7 +1,18 @@
 /* The scripts that are written without spaces between words, and how much text one of their characters is.
  *
  * A *weight* is an amount of text, in sixtieths of an English word. The weights are the ratios between English texts and
- * their translations that docs/internals/design/corpus.md lists, rounded.
+ * their translations, rounded. docs/internals/design/corpus.md has the method.
+ *
+ * These numbers of characters translate one English word, in the sources that have the script:
+ *
+ *     Han, in Chinese                                1.5 to 1.7    used: 1.6
+ *     Kana, if a Han character is 0.6 words          3.1 to 3.8          3.3
+ *     Thai, Khmer                                    4.8 to 5.7          5
+ *     Lao, Tai Tham, Javanese; Tai Viet              5.5 to 5.8; 3.6     5
+ *     Myanmar, in Burmese                            5.5 to 8.0          6
+ *     Tibetan syllables, in Dzongkha; Yi             1.7 to 1.8          1.7
+ *
+ * The other scripts were not measured, and have the weight of a similar one.
  */
 #ifndef MR_SCRIPTS_H
 #define MR_SCRIPTS_H

@@ -3,7 +3,24 @@
 A *pass* reads the whole input. All passes have the same tasks, so a document is identified by its *position*: the
 number of its task and its row there. A *verdict* is a record that tells a later pass to remove a document or a line.
 
-Every run of a job asks for the same steps, so each can be resumed. ``docs/internals/design/corpus.md`` lists them.
+Every run of a job asks for the same steps, so each can be resumed. ``docs/internals/design/corpus.md`` gives the
+reasons for this design.
+
+Records travel in runs of buckets, whose sort is stable, so the position breaks ties without being in the key. Numbers
+in keys are big-endian::
+
+    step                            key                             value
+    hash                            hash, rank                      position, number of the line, id
+    minhash                         hash of a band                  position
+    minhash, for its own task       position, rank                  16 bits of each hash, id
+    link, small-star, large-star    position, linked position
+    union-find, label               position, root
+    gather                          root, rank                      position, signature, id
+    compare, check, search          position, number of the line    position of the cause, the rest of its JSON
+                                    or of equal hashes
+    scatter                         hash of seed, file and offset   the record, in pieces of 32 KiB
+
+Rows of tables are scattered as Arrow messages of one row, which is slow for short ones.
 """
 
 from __future__ import annotations

@@ -4,6 +4,9 @@ The system's limit of data (RLIMIT_DATA) counts everything in a process: interpr
 says how much its functions take, the limit is that amount on top of what the process had when they were loaded, and
 follows what the engine maps. Elsewhere it is a ceiling for the whole process, so that a function that takes too much
 does not bring down the machine.
+
+At the limit, Python raises MemoryError with a traceback and the current record. RLIMIT_AS would count mapped input, and
+without any limit the kernel's OOM killer would choose the victim.
 """
 
 from __future__ import annotations

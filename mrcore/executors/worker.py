@@ -10,6 +10,16 @@ notice of Ctrl-C and of requests to end, because the coordinator handles them.
 
 Programs that users' functions start are not affected by any of this: they inherit no descriptor of ours, and signals
 work there as in any program.
+
+Subprocesses of users' functions must behave as in a script, and end with the job:
+
+- Standard input is /dev/null, or they could consume the job's input.
+- Workers and the command are subreapers; as a library, mrcore finds orphans by a variable of their environment. Process
+  groups would lose daemons, cgroups need privileges, and a guard would cost a process for each worker.
+- The parent-death signal is SIGCONT, handled in C. SIGKILL allows no cleanup, and other signals do not wake a stopped
+  worker.
+
+Because a worker adopts orphans, ``os.wait()`` in a function can return a process that the function did not start.
 """
 
 from __future__ import annotations

@@ -3,4 +3,7 @@
 The driver makes a :class:`~mrcore.hadoop.job.StreamingJob` of the options (:mod:`.configuration`), and one stage of
 that (:mod:`.plan`, :mod:`.stage_tasks`). Its tasks (:mod:`.map_task`, :mod:`.reduce_task`) use the sort buffer, the run
 files and the merge of all other jobs.
+
+Map tasks write sorted runs, because no sample of the keys exists before the mapper has run. They call the combiner
+once, after merging these runs, because results must not depend on memory.
 """

@@ -2,6 +2,9 @@
 
 Files have no counts of distinct values. A column is therefore taken to have as many as its rows and its range allow,
 and of two columns that are joined, the one with fewer to be the key to which the other refers.
+
+The error is then on the safe side: a short list of ids counts as no filter. Rows are not sampled, because the driver
+would have to load the kernels, which takes as long as a small query.
 """
 
 from __future__ import annotations

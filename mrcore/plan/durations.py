@@ -3,6 +3,10 @@
 A duration has one of three units (:class:`mrcore.plan.schemas.LogicalType`). Operands with different units become
 seconds. Timedeltas are Python objects, on which no operation computes, so they become ints of microseconds, and the
 result a timedelta again.
+
+Their sums are then exact. Differences of times stay numbers, because released programs get these. A factor of 24 for
+days, or a divisor of 60 for seconds, ends the conversion of units: a program that converts by arithmetic is right, and
+a second conversion would make it wrong.
 """
 
 from __future__ import annotations

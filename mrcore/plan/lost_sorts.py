@@ -5,6 +5,10 @@ a program that sorts first, and then takes ``first()`` or ``head()``, silently g
 
 The plan is walked from its scans to its end, as the program wrote it. A node that this module does not know ends the
 search, because a false note would teach users to ignore the true ones.
+
+There is no note where the result is right all the same, or where the sort had another use. An error would stop the
+programs that mean the order of the key. Keeping the left order in every join is no remedy either: joins are documented
+as sorted by key, and part files would change.
 """
 
 from __future__ import annotations

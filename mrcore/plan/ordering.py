@@ -6,6 +6,11 @@ of sorting by key. :func:`required_orders` says where that is allowed, and :func
 logical order. :mod:`mrcore.plan.rewrite.sort_enforcement` inserts and removes sorts by these two.
 
 A kind of node that neither function knows is safe: it delivers no known order, and lets the order of its input show.
+
+The order of arrival, which ``first()`` and the ties of a sort require, is weaker than the logical one. So the ties of a
+sort behind a large aggregation follow its partitions, and not its keys. Released programs have these results, and a
+top-N of groups would otherwise have to sort all groups first. Likewise, a sort that is written to part files is not
+made total, because part files are a stored result.
 """
 
 from __future__ import annotations

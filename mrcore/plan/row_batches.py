@@ -1,4 +1,8 @@
-"""Plans ``map_batches`` of rows: which columns the function returns, and which of them it leaves alone."""
+"""Plans ``map_batches`` of rows: which columns the function returns, and which of them it leaves alone.
+
+The trial call has no rows, because the schema is needed before the job runs, and a call with real rows could have side
+effects.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,9 @@
 A task cannot know how many rows the tasks before it keep. So a stage leaves the rows in column files, in order, and the
 tasks of the next stage add up the rows of the files before theirs (:mod:`mrcore.engine.scan.column_rows`). Rows that
 column files cannot hold, such as those with lists, go through them as pickles.
+
+A first job that counts the rows of each split would read and filter the input twice, and call functions twice. Numbers
+made of a task and a position, like Spark's ``monotonically_increasing_id``, would depend on the splits.
 """
 
 from __future__ import annotations

@@ -8,6 +8,9 @@ A :class:`~mrcore.formats.row_form.Column` has what a task needs, above all the 
 
 :mod:`mrcore.plan.schema_inference` derives both from the inputs of a node, so nothing walks back through a plan.
 Neither is part of a node's digest, of a pickled plan or of a task's spec.
+
+They are not in ``Column``, because columns are stored: in task specs, column files, stream states and pickled plans.
+The lineage of a union refers to those of its branches, since copying their origins would take quadratic time in a loop.
 """
 
 from __future__ import annotations

@@ -9,6 +9,9 @@ Communications of the ACM 56(2), 2013). Two things keep hedges from becoming a l
   that small jobs have them, too.
 
 :mod:`mrcore.transfer.fetch_asking` asks this module, and sends the requests.
+
+The slower connection is closed, because draining it would delay other files. Tied requests would not help: requests
+rarely queue, so both holders would answer.
 """
 
 from __future__ import annotations

@@ -10,6 +10,8 @@ sessions that it meets, if these are not forgotten. It is late if the window tha
 One rule differs. An event at the very end of a session joins it, so the session stays open until the watermark has
 passed that time too: one microsecond longer than a fixed window with the same end. Otherwise an event of another key
 with that time could close the session first.
+
+Merging sessions that touch agrees with Flink and Spark, but not with Beam.
 """
 
 from __future__ import annotations

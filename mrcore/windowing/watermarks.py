@@ -6,6 +6,18 @@ it trails the greatest event time by the out-of-orderness bound (``disorder``), 
 
 The stream's watermark is the minimum over its partitions, and windows close when it passes their end. An event is late
 relative to the watermark of its own partition, so the order in which partitions are read does not matter.
+
+- Watermarks advance with each row. Otherwise results would depend on the size of batches.
+- A large jump in time needs a second row to confirm it, because one outlier would make all other rows late. Dropping
+  outliers would fail after a quiet period, when every row is far ahead.
+- Rows beyond the wall clock plus ``max_ahead`` do not advance time, because a host with a wrong clock writes many rows.
+  The journal records this horizon for a replay.
+- Rows that are filtered out before ``with_time`` do not advance the watermark, so that lateness is the same as in a
+  batch job. They do keep their partition from blocking others.
+- A file in a directory stops holding back windows once it has no writer, or it would block them for ever. Logs that are
+  named explicitly are waited for.
+- If all partitions are idle, time follows the wall clock, or the last windows would never close. Such results depend on
+  timing.
 """
 
 from __future__ import annotations

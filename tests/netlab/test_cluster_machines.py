@@ -19,7 +19,8 @@ def stop_for(machine, what, seconds):
 
 
 @soak
-def test_a_worker_that_was_stopped_is_replaced_and_comes_back(cluster):  # N13
+def test_a_worker_that_was_stopped_is_replaced_and_comes_back(cluster):
+    """N13: A worker gets SIGSTOP for 20 s. It loses its lease, and rejoins."""
     job, stopped = cluster.submit(), cluster.workers[0]
     stop_for(stopped, "mrcore worker", 20)
     repeated, lost, charged = cluster.check(job)
@@ -28,7 +29,8 @@ def test_a_worker_that_was_stopped_is_replaced_and_comes_back(cluster):  # N13
 
 
 @soak
-def test_a_process_that_was_stopped_is_killed_by_its_worker(cluster):  # N13
+def test_a_process_that_was_stopped_is_killed_by_its_worker(cluster):
+    """N13: The process of a task gets SIGSTOP. Its worker kills it after 15 s."""
     job = cluster.submit()
     stop_for(cluster.workers[0], "executors.worker", 20)
     assert cluster.check(job) == (1, 0, 1)
@@ -36,7 +38,8 @@ def test_a_process_that_was_stopped_is_killed_by_its_worker(cluster):  # N13
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seconds", [1, pytest.param(8, marks=soak), pytest.param(30, marks=soak)])
-def test_a_job_is_gone_on_with_when_coordinator_and_driver_were_killed(cluster, seconds):  # N14
+def test_a_job_is_gone_on_with_when_coordinator_and_driver_were_killed(cluster, seconds):
+    """N14: Coordinator and driver are killed and restarted. ``--resume`` finishes the job, and reuses all outputs."""
     job = cluster.submit()
     cluster.kill_coordinator()
     job.process.kill()
@@ -50,7 +53,8 @@ def test_a_job_is_gone_on_with_when_coordinator_and_driver_were_killed(cluster, 
 
 
 @pytest.mark.slow
-def test_a_task_moves_away_from_a_full_disk(cluster):  # N18
+def test_a_task_moves_away_from_a_full_disk(cluster):
+    """N18: w1's disk is full. The task moves to another machine, and the job's record has the error."""
     job, full = cluster.submit(), cluster.workers[0]
     ballast = full.fill_disk()
     assert cluster.check(job) == (1, 0, 1)
@@ -63,7 +67,8 @@ def test_a_task_moves_away_from_a_full_disk(cluster):  # N18
 
 
 @soak
-def test_second_attempts_help_a_slow_machine_which_keeps_its_lease(cluster):  # N19
+def test_second_attempts_help_a_slow_machine_which_keeps_its_lease(cluster):
+    """N19: w1 runs a tenth of the time. Speculative attempts win, and w1 keeps its lease."""
     slow = cluster.workers[0]
     before = cluster.log(slow)
     with slow.slowed():
@@ -83,7 +88,8 @@ def install_other_release(machine):
 
 
 @pytest.mark.slow
-def test_each_job_runs_on_workers_of_its_release(cluster):  # N23
+def test_each_job_runs_on_workers_of_its_release(cluster):
+    """N23: w1 runs another release. Each job runs only on the workers of its own."""
     updated = cluster.workers[0]
     command = install_other_release(updated)
     cluster.restart(updated, command)

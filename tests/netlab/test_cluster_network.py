@@ -27,7 +27,8 @@ def rates(machines, is_over):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("words", [COUNT_WORDS, pytest.param(SEND_MUCH, marks=pytest.mark.soak)], ids=["few", "many"])
-def test_a_narrow_network_is_used_and_costs_no_lease(cluster, words, record_property):  # N1
+def test_a_narrow_network_is_used_and_costs_no_lease(cluster, words, record_property):
+    """N1: All links are limited to 100 Mbit/s. No lease is lost."""
     machines = [cluster.centre, *cluster.workers]
     for machine in machines:
         machine.cap("100mbit")
@@ -45,7 +46,8 @@ def names(machine, pattern):
 
 
 @pytest.mark.soak
-def test_a_narrow_way_holds_up_no_other(cluster):  # N2
+def test_a_narrow_way_holds_up_no_other(cluster):
+    """N2: The link from w1 to w2 has 5 Mbit/s. That slow fetch does not delay w2's fetches from w3."""
     narrow, reader, wide = cluster.workers
     narrow.cap("5mbit", reader)
     job = cluster.start(*SEND_MUCH)
@@ -58,7 +60,8 @@ def test_a_narrow_way_holds_up_no_other(cluster):  # N2
 
 
 @pytest.mark.slow
-def test_lost_packets_count_against_no_task(cluster):  # N3
+def test_lost_packets_count_against_no_task(cluster):
+    """N3: 2% of the packets from workers are lost. No failure counts against a task."""
     for machine in cluster.workers:
         cluster.lab.drop(machine, None, "numgen random mod 100 < 2")
     assert cluster.check(cluster.start(*COUNT_WORDS)) == (0, 0, 0)
@@ -66,7 +69,8 @@ def test_lost_packets_count_against_no_task(cluster):  # N3
 
 @pytest.mark.slow
 @pytest.mark.parametrize("loss", [0.005, pytest.param(0, marks=pytest.mark.soak)])
-def test_a_worker_far_away_works_like_the_others(cluster, loss, record_property):  # N4
+def test_a_worker_far_away_works_like_the_others(cluster, loss, record_property):
+    """N4: w1 is 50 to 60 ms away, with and without loss. An attempt takes less than two extra round trips."""
     cluster.check(cluster.start(*COUNT_WORDS))  # now processes are there
     relay = lengthen(cluster.centre, cluster.workers[0], delay_ms=50, jitter_ms=10, loss=loss)
     assert cluster.check(cluster.start(*COUNT_WORDS)) == (0, 0, 0)
@@ -77,7 +81,8 @@ def test_a_worker_far_away_works_like_the_others(cluster, loss, record_property)
 
 
 @pytest.mark.slow
-def test_a_blink_of_the_network_costs_no_attempt(cluster):  # N5
+def test_a_blink_of_the_network_costs_no_attempt(cluster):
+    """N5: w1 is disconnected for 3 s. Its attempts continue."""
     job, away = cluster.submit(), cluster.workers[0]
     away.unplug()
     time.sleep(3)
@@ -102,7 +107,8 @@ def cut(cluster, how):
 
 @pytest.mark.soak
 @pytest.mark.parametrize("how", ["unplugged", "dead", "mute", "deaf"])
-def test_who_is_away_for_longer_than_the_lease_is_replaced_and_comes_back(cluster, how):  # N6, N7, N8
+def test_who_is_away_for_longer_than_the_lease_is_replaced_and_comes_back(cluster, how):
+    """N6, N7, N8: w1 dies, or is cut off in one or both directions. Others take over after its lease; it rejoins."""
     away = cluster.workers[0]
     connections = cluster.connections(away)
     job = cluster.submit()
@@ -119,7 +125,8 @@ def test_who_is_away_for_longer_than_the_lease_is_replaced_and_comes_back(cluste
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_refused", [True, pytest.param(False, marks=pytest.mark.soak)])
-def test_outputs_that_nobody_can_fetch_are_made_again(cluster, is_refused):  # N9
+def test_outputs_that_nobody_can_fetch_are_made_again(cluster, is_refused):
+    """N9: w1's data port drops or refuses connections in the middle of a job. Its outputs are recomputed."""
     job, apart = cluster.submit(), cluster.workers[0]
     if is_refused:
         apart.refuse("tcp dport 7462")
@@ -144,7 +151,8 @@ def put_behind_router(cluster, machine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("has_router", [False, pytest.param(True, marks=pytest.mark.soak)])
-def test_a_worker_whose_outputs_nobody_can_fetch_is_told_so_and_gets_no_tasks(cluster, has_router):  # N9, N21
+def test_a_worker_whose_outputs_nobody_can_fetch_is_told_so_and_gets_no_tasks(cluster, has_router):
+    """N9, N21: w1's data port is blocked from the start, or is behind NAT. w1 is told, and gets no tasks."""
     apart = cluster.workers[0]
     if has_router:
         put_behind_router(cluster, apart)
@@ -166,7 +174,8 @@ def test_a_worker_whose_outputs_nobody_can_fetch_is_told_so_and_gets_no_tasks(cl
 
 
 @pytest.mark.slow
-def test_a_way_that_swallows_large_packets_costs_no_task(cluster):  # N10
+def test_a_way_that_swallows_large_packets_costs_no_task(cluster):
+    """N10: Large packets from w1 to w2 vanish (an MTU black hole). Fetches continue with small ones after 5 s."""
     job, (one, other, _) = cluster.submit(), cluster.workers
     cluster.lab.drop(one, other, "meta length > 1400")
     assert cluster.check(job) == (0, 0, 0)
@@ -174,7 +183,8 @@ def test_a_way_that_swallows_large_packets_costs_no_task(cluster):  # N10
 
 @pytest.mark.slow
 @pytest.mark.parametrize("times", [2, pytest.param(20, marks=pytest.mark.soak)])
-def test_a_loose_cable_costs_at_most_one_connection_each_time(cluster, times):  # N11
+def test_a_loose_cable_costs_at_most_one_connection_each_time(cluster, times):
+    """N11: w1's link goes down for 1 s and up for 2 s, repeatedly. Each flap costs at most one new connection."""
     loose = cluster.workers[0]
     connections, job = cluster.connections(loose), None
     for _ in range(times):
@@ -191,7 +201,8 @@ def test_a_loose_cable_costs_at_most_one_connection_each_time(cluster, times):  
 
 
 @pytest.mark.slow
-def test_connections_that_are_reset_cost_no_attempt_that_has_begun(cluster):  # N12
+def test_connections_that_are_reset_cost_no_attempt_that_has_begun(cluster):
+    """N12: Three connections a second are reset. A task runs again only if its start message was lost."""
     job, resets = cluster.submit(), 0
     for machine in itertools.cycle(cluster.workers):
         if job.process.poll() is not None:

@@ -27,7 +27,8 @@ def classified(paths):
 
 
 @pytest.mark.slow
-def test_a_cluster_needs_no_names_and_says_which_one_leads_nowhere(cluster):  # N15
+def test_a_cluster_needs_no_names_and_says_which_one_leads_nowhere(cluster):
+    """N15: There is no DNS. Addresses and /etc/hosts work, and errors name the host."""
     centre, where = cluster.centre, ("--coordinator", "headquarters")
     worker = "worker", "--dir", "other", "--idle-timeout", "5s"  # so long it waits for the name
     for command in (worker, ("wordcount", "text", "--executor", "cluster")):
@@ -39,7 +40,8 @@ def test_a_cluster_needs_no_names_and_says_which_one_leads_nowhere(cluster):  # 
 
 
 @pytest.mark.slow
-def test_who_hears_all_that_a_job_says_learns_nothing_of_it(cluster, tmp_path):  # N20
+def test_who_hears_all_that_a_job_says_learns_nothing_of_it(cluster, tmp_path):
+    """N20: A packet capture of a job has no token, key, record, name or path."""
     disk = cluster.centre.disk
     (disk / "dossier").write_bytes(b"".join(b"agent-%d meets agent-%d\n" % (n, n % 77) for n in range(30_000)))
     (disk / "plot.py").write_text(SECRET_JOB)
@@ -56,7 +58,8 @@ def test_who_hears_all_that_a_job_says_learns_nothing_of_it(cluster, tmp_path): 
 
 
 @pytest.mark.slow
-def test_who_stands_between_gets_no_proof_and_the_job_runs_without_him(cluster, tmp_path):  # N20
+def test_who_stands_between_gets_no_proof_and_the_job_runs_without_him(cluster, tmp_path):
+    """N20: A man in the middle with a certificate of its own obtains no valid proof."""
     caught, centre = cluster.workers[0], cluster.centre
     between = catch(cluster.lab, f"{centre.address}:7461", caught, own_certificate(bytes(tmp_path)))
     caught.reset_connections("dst", centre.address)
@@ -88,7 +91,8 @@ def memory_kib(process):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("count", [1000, pytest.param(10_000, marks=pytest.mark.soak)])
-def test_a_scanner_takes_little_memory_and_no_attempt(cluster, count):  # N22
+def test_a_scanner_takes_little_memory_and_no_attempt(cluster, count):
+    """N22: Many connections send nothing, garbage or half a handshake. The coordinator grows by under 32 MiB."""
     cluster.check(cluster.start(*COUNT_WORDS))
     before = memory_kib(cluster.coordinator)
     scanner, victim = cluster.workers[:2]

@@ -65,7 +65,8 @@ class RingCluster(LabCluster):
 
 
 @pytest.mark.slow
-def test_the_ring_answers_without_a_coordinator_and_a_spy_learns_nothing(lab, tmp_path):  # N24
+def test_the_ring_answers_without_a_coordinator_and_a_spy_learns_nothing(lab, tmp_path):
+    """N24: The coordinator is killed before the last map task ends. The ring has its output, and nothing leaks."""
     spy = Spy(lab.switch, tmp_path / "frames")
     cluster = RingCluster(lab, workers=4)
     (cluster.centre.disk / "dossier").write_bytes(b"".join(b"agent-%-1017d\n" % number for number in range(LINES)))

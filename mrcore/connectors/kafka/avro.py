@@ -1,4 +1,8 @@
-"""Decodes Avro in Confluent's wire format: a zero byte, the schema's ID in four bytes, and one value."""
+"""Decodes Avro in Confluent's wire format: a zero byte, the schema's ID in four bytes, and one value.
+
+A message is decoded with its writer's schema alone. With a reader's schema, a row would depend on when the stream
+started.
+"""
 
 from __future__ import annotations
 

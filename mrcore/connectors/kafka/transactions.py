@@ -5,6 +5,18 @@ the epoch, and its metadata has the checksum and, for a part of an epoch, the nu
 
 A producer is never used after a failure. The next one has a higher producer epoch, so the broker aborts the open
 transaction and rejects all requests that are still on their way.
+
+Hazards, and their remedies:
+
+- librdkafka lacks KIP-890, and repeats requests silently. A late ``EndTxn`` would commit half of the next transaction,
+  and a late ``TxnOffsetCommit`` would set the cursor back. The sink counts both in the producer's statistics before the
+  next transaction, and replaces the producer after a surplus.
+- A transaction that has timed out looks like fencing by a successor. The sink reopens only while it holds the stream's
+  state, and reads the cursor again.
+- Committed offsets expire. The cursor is renewed hourly, and the state has a copy.
+- An epoch that outlasts the transaction timeout would fail for ever, so it is committed in parts.
+- After a rebootstrap, ``send_offsets_to_transaction`` of librdkafka 2.16 never returns. The sink sets
+  ``metadata.recovery.strategy=none``, and abandons calls that ignore their timeout.
 """
 
 from __future__ import annotations

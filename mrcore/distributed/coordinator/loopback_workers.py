@@ -6,6 +6,8 @@ coordinator's own check of the data port passes. Readers on other machines would
 
 The first connection from another machine shows by which address this machine is reached. From then on, such workers
 are refused, and told that address.
+
+Guessing an interface at the start would open a port that a cluster on one machine never needs.
 """
 
 from __future__ import annotations

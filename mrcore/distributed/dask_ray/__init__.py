@@ -1,1 +1,16 @@
-"""Runs jobs on Dask or Ray, which provide the slots for mrcore's own workers."""
+"""Runs jobs on Dask or Ray, which provide the slots for mrcore's own workers.
+
+mrcore's coordinator runs in the driver. A worker of ours runs beside each worker of the engine, and takes memory that
+the engine does not count. These workers start anew for each job. Rejected alternatives:
+
+- If the engine scheduled tasks, there would be three sets of retry rules to test.
+- Attempts inside the engine's tasks could not be stopped, and a crash would kill the engine's worker.
+- Messages through the engine would take two slow calls for each task. Connections are tunnelled through it only if
+  necessary.
+- A task of the engine for each attempt adds overhead, and one for each job starves other users.
+- The engine's object store would spill outputs, and lose them with their owner.
+- Ray's ``request_resources`` replaces the requests of other programs, and outlives a killed driver.
+
+An autoscaler sees only the engine's tasks. So each pending task, up to 2,000, has a placeholder that no present node
+may run. On Dask, a task without a slot marks each worker as busy until the job ends, because it may hold outputs.
+"""

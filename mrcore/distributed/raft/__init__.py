@@ -1,1 +1,13 @@
-"""Hosts coordinators on Raft, for automatic failover. The protocol itself is :mod:`mrcore.cluster.raft`."""
+"""Hosts coordinators on Raft, for automatic failover. The protocol itself is :mod:`mrcore.cluster.raft`.
+
+- Peers, workers and drivers share one port, so one list of addresses and one firewall rule suffice.
+- Followers redirect. Proxying would double the traffic, and hide a leader that hangs.
+- The results of tasks are batched for up to 100 ms, which saves the coordinator's processor time. Workers send lost
+  ones again.
+- A new leader waits out the uncertainty of clocks (commit wait), so that no decision appears to come from the future.
+  That adds up to half a second to a failover.
+- A closed connection signals a dead peer, so the failure of a process needs no timeout. Heartbeats cover machines and
+  networks.
+- The secret from which keys are derived is in the log, but tokens are not, because operators rotate them. Coordinators
+  compare the hashes of their tokens, and report differences.
+"""

@@ -4,6 +4,10 @@ Both have the newest part in memory, and the rest in runs in which single keys a
 (:mod:`mrcore.kernels.streaming.hashed_runs`). A spill or a checkpoint writes only what no run has yet. A run is merged
 with the older ones that are not much larger, which drops what has expired. So there are few runs, and a record is
 written again only a few times (O'Neil et al., "The log-structured merge-tree", Acta Informatica 33, 1996).
+
+A run is also merged when half of its keys are deleted or have expired: keys that never recur cause no writes, so merges
+by size would never reach them. ``ttl`` is checked on access, or results would depend on when runs are merged. Runs are
+not compressed, because that would slow down single lookups.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 No shell sees the command. The program stays in the process group of its worker, so that whoever kills that group ends
 it, too. Its descendants are found by a variable of their environment, even after they have left the group.
+
+One thread polls all three pipes, so it cannot deadlock, and never hands over the GIL.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The groups of a secondary sort outside of the reducer: in the trial calls of ``verify``, and among sampled keys."""
+"""The groups of a secondary sort outside of the reducer: in the trial calls of ``verify``, and among sampled keys.
+
+A group is a prefix of the key. A grouping function would cost a call for each pair, and would store the group twice.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 Each left row needs all right rows. Decoding them costs less than any step on the pairs, so a large input is simply read
 again for each left row, and takes no memory. A small one is held, because opening its files would cost more than that.
+
+A block nested loop would decode less, but would lose the order of the left rows.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Keeps the right rows of one join key in a temporary file, if they exceed their share of the memory."""
+"""Keeps the right rows of one join key in a temporary file, if they exceed their share of the memory.
+
+They are read again for each left row. That keeps the order of the rows, and reads no more than the join writes.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 Nobody knows how long the text is before its end, unless the file says it. So there are a few more pieces than are
 expected, which are long or empty.
+
+The scheduler needs the number of tasks in advance. Decompressing everything first would leave the workers idle, and
+would need disk space for the whole text.
 """
 
 from __future__ import annotations

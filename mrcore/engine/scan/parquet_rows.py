@@ -2,6 +2,19 @@
 
 Parquet is decoded natively wherever :mod:`mrcore.engine.scan.parquet_columns` allows it. All other row groups and
 formats go to :mod:`mrcore.engine.scan.table_rows`, which loads pyarrow.
+
+The native scan exists because loading pyarrow takes as long as a short query, and because pyarrow expands every value
+before a filter sees it. Nested columns stay with pyarrow: it reads the repetition levels of every writer, and takes
+less time than the steps that follow.
+
+- The scan reads byte ranges, as object stores offer them. With a mapping, every codec library would have to survive the
+  SIGBUS of a truncated file.
+- Writers choose the size of pages, up to 100 MB in DuckDB's files, and the footer does not state it. Pages beyond the
+  scan's memory therefore go to mapped temporary files, so that no job fails because of its input's writer.
+- A task that begins inside a row group skips pages by their headers. The page index is not used, because pyarrow and
+  DuckDB do not write it by default.
+- pandas' ``RangeIndex`` reaches the scan as a generated page of deltas, so filters, splits and pruning treat it like
+  any column.
 """
 
 from __future__ import annotations

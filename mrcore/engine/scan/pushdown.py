@@ -6,6 +6,13 @@ because such a step must see every row that reaches it in the program. Later con
 joins, are *optional*: their steps remain, and the scan applies them only in row groups whose statistics rule out an
 overflow before them. Nothing moves before a step that reports values, or that keeps state from row to row.
 The bound of a sort with a limit is one more optional condition, behind all steps.
+
+After a few thousand rows, most windows have no row before that bound, and their other pages are never decompressed.
+Fetching the final rows by number instead would need a second pass over the files.
+
+Conditions run as ordinary expression programs, so that an expression has one implementation. A selection never leaves
+the scan, so other operators need only dense batches. A condition that statistics prove true is skipped. Failed proofs
+back off exponentially, because a proof takes about as long as the condition does on a row group.
 """
 
 from __future__ import annotations

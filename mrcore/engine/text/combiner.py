@@ -6,6 +6,9 @@ distributes the keys to buckets, which reduce tasks sort; otherwise it sorts the
 distinct, text bypasses the table for a while, because the table would miss the cache with every token and combine
 nothing. If only the long tokens are, these get a small part of the table, which is emptied on its own. The budget and
 the bypass therefore decide only how the counts are spread over runs, and reduce tasks add them up to the same totals.
+
+Only the buffer writes runs. Sorting the table by itself would need 68 more bytes for each key, and separate paths for
+nearly distinct keys and for postings.
 """
 
 from __future__ import annotations

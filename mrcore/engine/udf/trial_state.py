@@ -6,6 +6,9 @@ attributes or closures would be pickled for the workers, and would be part of th
 The state that is restored is what the function can reach through the user's own modules, classes, objects and
 functions, and through the standard containers. Objects of libraries are not entered, because their insides may have to
 agree with threads and native code.
+
+The call does not run in a fork, which could deadlock on the threads of a library, nor in a worker, which would have to
+start first.
 """
 
 from __future__ import annotations

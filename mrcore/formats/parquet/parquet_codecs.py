@@ -1,6 +1,9 @@
 """The compression codecs of Parquet pages, for :mod:`mrcore.kernels.formats.parquet_pages`.
 
 A library is imported when the first file needs it. Files with any other codec are read by pyarrow.
+
+Snappy is decoded by ``csrc/formats/mr_snappy.c``, which is faster than ``cramjam`` and pyarrow, and needs no import.
+The package ``lz4`` copies a page twice, so the kernel also decodes an LZ4 page whose copies would exceed the budget.
 """
 
 from __future__ import annotations

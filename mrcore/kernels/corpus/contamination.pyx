@@ -7,6 +7,10 @@ An index is a hash table with chaining behind a Bloom filter, in native byte ord
 Grams are numbered from 1 in links. Chains ascend, so the first gram with a hash is that of the first example.
 The filter has the *tail* of each gram (``csrc/corpus/mr_grams.h``), so that one probe serves grams of all lengths. It
 also has the whole of each example that is shorter than an n-gram.
+
+Each index holds a range of the examples. A removal names the first matching example, so the number of indexes does not
+show. Of an example with several fields, only the n-grams that span a selection of them are added to those of the single
+fields, so long fields cost at most ``n`` entries for each pair.
 """
 from libc.string cimport memchr, memcpy
 

@@ -1,6 +1,11 @@
-"""The steps of exact and near deduplication; ``docs/internals/design/corpus.md`` describes their records.
+"""The steps of exact and near deduplication; :mod:`mrcore.corpus.passes` describes their records.
 
 A function that takes :class:`mrcore.kernels.corpus.documents.Records` consumes them, and returns a tuple of counts.
+
+A task drops the lines that it has seen before, but never whole documents: each removal needs the name of the document
+that is kept, which must not depend on the splits. A reference document has a hash or a signature for each selection of
+its fields, all with its position. A shingle has 64 bits, because with 32, ten million texts of under five words would
+have about ten thousand false duplicates.
 """
 from libc.string cimport memcpy, memset
 

@@ -1,4 +1,10 @@
-"""Computes new columns from a batch of rows, and leaves rows out (``csrc/expr/mr_compute.h``)."""
+"""Computes new columns from a batch of rows, and leaves rows out (``csrc/expr/mr_compute.h``).
+
+An expensive operation on a dictionary-encoded column switches to a lookup by code once it has seen as many rows as the
+dictionary has entries, which bounds the wasted work to a factor of two. Its results form a new dictionary, so later
+operations and groups use the codes, too. If an entry fails, the operation stays row by row, because perhaps no row has
+that entry.
+"""
 from libc.string cimport memcpy, memset
 
 from mrcore.kernels.base._c cimport int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t

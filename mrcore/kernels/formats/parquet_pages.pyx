@@ -13,6 +13,15 @@ Moving a window reads only page headers. A page or a dictionary is read, checked
 value of it is first needed. The exception is a DELTA_BYTE_ARRAY page, whose strings decide how large a window can be.
 
 Strings point into the page or the dictionary, and stay valid until ``available(0)``, ``open()`` or ``close()``.
+
+So nothing is copied, and a batch of long documents needs no memory of its own. Adjacent strings are checked for UTF-8
+as one text, because a loop for each would mispredict its end. A dictionary is converted and validated once. If an entry
+does not fit the column's type, the chunk yields no codes: kernels compute on all entries, but a bad value must matter
+only in a row that is read.
+
+An uncompressed size beyond the codec's highest ratio is refused before memory is allocated. Parquet has no checksum for
+page headers or the footer, and most writers store none for pages, so damage that leaves a valid file cannot be
+detected.
 """
 cimport cython
 from cpython.buffer cimport PyBuffer_FillInfo

@@ -12,6 +12,8 @@ them.
 
 The codec (``mrcore/kernels/python/codec.pyx``) uses this module when a key widens the type, and when something is
 wrong.
+
+A bool does not mix with an int, although ``True == 1``: a result could show only one of the two keys.
 """
 
 from __future__ import annotations

@@ -1,5 +1,8 @@
 """The reduce side of the distribution shuffle: sorts one bucket of all runs at a time
 (``csrc/shuffle/mr_bucket_sort.h``).
+
+A large bucket is sorted by the codes of its words even if many sampled words share one. Testing for that made sorts
+slower.
 """
 from cpython.exc cimport PyErr_CheckSignals
 

@@ -1,6 +1,13 @@
 """The map side of the distribution shuffle: appends records to buckets by key range (``csrc/shuffle/mr_distribute.h``).
 
 The order of calls: ``feed`` and ``take`` until it is ``full``; then the blocks of each partition; then ``clear``.
+
+These alternatives were measured, and are no faster: prefetching the chunk of a word as that of a line is, and
+prefetching lines while they are copied instead of while they are found.
+
+A sorted line is copied seven times: to its chunk, to a block, into and out of the page cache, to its bucket, to the
+output buffer, and to the output's page cache. These copies, their checksums and fresh pages take most of a sort's time.
+Saving more of them needs runs in shared memory, which neither a resumed job nor another machine could read.
 """
 from libc.string cimport memchr, memset
 

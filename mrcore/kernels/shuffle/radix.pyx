@@ -4,6 +4,8 @@ It comes after the combiner table, whose keys it takes when the table is full. I
 distinct, the buffer takes the tokens directly, because a table would only miss the cache. The order of calls:
 :meth:`SortBuffer.choose_ranges` while it is empty; ``feed`` and ``take`` until it is full; then the blocks of each
 partition in order, for each run that :meth:`SortBuffer.begin_run` starts, until that returns False; then ``clear``.
+
+Keys with a common prefix of more than seven bytes share a bucket, which may then exceed the L2 cache.
 """
 from libc.string cimport memset
 

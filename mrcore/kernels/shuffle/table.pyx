@@ -4,6 +4,9 @@ A map task feeds the text of a split in windows. When the table is full, and at 
 (:mod:`mrcore.kernels.shuffle.radix`) takes its keys. One table is used for one task after the other, so that its memory
 is
 touched only once.
+
+These alternatives were measured, and are no faster: prefetching the slots of a whole block before probing any, a plain
+multiplication as the hash, growing the table by doubling, and prefetching the next page of mapped text.
 """
 from libc.string cimport memset
 

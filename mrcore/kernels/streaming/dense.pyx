@@ -1,4 +1,9 @@
-"""Groups rows by a whole number, if all of these lie close together (``csrc/streaming/mr_dense.h``)."""
+"""Groups rows by a whole number, if all of these lie close together (``csrc/streaming/mr_dense.h``).
+
+The group table has an index for such keys, too, but keeps its groups in the order in which they appeared. A dense table
+is in the order of its keys, so it closes without a sort, and panes are added element by element. That about doubles the
+throughput of windows.
+"""
 from libc.string cimport memset
 
 from mrcore.kernels.aggregates._c cimport mr_states

@@ -1,4 +1,8 @@
-"""Rewrites aggregations of cells as aggregations of ints and bytes; see :mod:`mrcore.plan.rewrite.cells`."""
+"""Rewrites aggregations of cells as aggregations of ints and bytes; see :mod:`mrcore.plan.rewrite.cells`.
+
+A wide sum is five sums of 26-bit limbs. The kernels add these exactly and in any order, for up to 2**37 rows, without a
+new kind of state.
+"""
 
 from __future__ import annotations
 

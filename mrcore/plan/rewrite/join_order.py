@@ -8,6 +8,13 @@ order stays unless the cost falls by a quarter.
 
 Each table is still scanned as often, so the counters stay, and with them the number of partitions of aggregations that
 follows from all input. The strategy of each new join is chosen at run time.
+
+The greedy search is only the fallback, because it gives a small dimension to the first table that takes it, and not to
+the one that it thins most. It works on pieces of a large graph, so that planning stays linear. The cost counts the
+smaller side of a join as written and built, and the larger one as probing, because that is what the run will do.
+
+Joins below a sort are not reordered. To restore the order of ties, rows with equal keys would need their positions in
+the files.
 """
 
 from __future__ import annotations

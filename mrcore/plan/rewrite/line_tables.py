@@ -1,4 +1,8 @@
-"""Reads text files natively as tables, where a function of ours would make a row of each line."""
+"""Reads text files natively as tables, where a function of ours would make a row of each line.
+
+The logical plan keeps the function, so that the streams that began with it go on. The scan captures only the groups
+that are read.
+"""
 
 from __future__ import annotations
 

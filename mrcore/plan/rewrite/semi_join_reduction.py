@@ -5,6 +5,9 @@
 
 The semi join is a filter on the keys, and has the effects that predicate pushdown has: it passes only pure steps
 (:mod:`mrcore.plan.rewrite.purity`), a dropped group is not summed, and the join's partitions follow what is left.
+
+The semi join has one key, so that the scan can test it before it decodes other columns. The search for a join order
+counts this saving, and so joins such aggregations late.
 """
 
 from __future__ import annotations

@@ -4,6 +4,10 @@ The line is cut to the terminal's width, which :class:`StatusLine` asks for at e
 signal. Within :meth:`StatusLine.watched`, ``sys.stderr`` is a stream that wipes the line before it writes other text.
 Before a program writes to the terminal in another way, such as results on standard output, it must call
 :meth:`StatusLine.close`.
+
+The line uses only carriage returns and spaces, because escape sequences show up in logs and on dumb terminals. A
+handler of SIGWINCH would have to be shared with the program. Piping standard error through a thread would take the
+terminal from subprocesses, and could lose the output of a crash. ``rich`` would be a dependency for one line.
 """
 
 from __future__ import annotations

@@ -11,6 +11,9 @@ and end with rows. Workers find these in up to three ``scan`` steps, so no byte 
 2. A span with a wrong guess is scanned from the end of the range before it. That end is usually right even after a
    wrong guess, because the scan resynchronizes at the next closing quote.
 3. One task for each file scans what remains, from the last verified row.
+
+Tasks that do not group rows may call users' functions, and so must not guess. Counting quotes would not work with
+escapes, comments, stray quotes or skipped rows.
 """
 
 from __future__ import annotations

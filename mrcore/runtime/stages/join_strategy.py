@@ -6,6 +6,17 @@ filter the other. A semi, anti or left join can build its table only from the ri
 its keys first filter the right one.
 
 Every choice follows from the plan, the results of steps and :func:`table_limit`, so a resumed job has the same steps.
+
+- The graph has the stages of a shuffled join in either case, because the number of part files follows from it, and must
+  not depend on memory.
+- Building the table of a semi, anti or left join from the left input would need a record of matched rows across all
+  tasks.
+- A runtime filter is a table without values, so one mechanism serves scans, shuffles and joins. A small table with a
+  composite key also gets a filter for each column of ints or dates: a scan can test one column before it decodes the
+  others, whereas the whole key would have to be encoded and hashed for every row.
+- A deferred stage keeps its inputs for a resumed run. After several in a row, a join therefore writes its rows, or a
+  long loop would keep every round.
+- A shuffle that the joins of a loop share runs only when the first of them needs it, and never if all tables fit.
 """
 
 from __future__ import annotations

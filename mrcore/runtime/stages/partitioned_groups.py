@@ -2,6 +2,10 @@
 
 Each task takes whole partitions, and finishes their groups. That is given up if the partitions are too unequal to keep
 all workers busy, or if the groups of one do not fit the memory.
+
+The shuffle is better then, because map tasks combine a frequent key in parallel, and can spill. Groups whose order
+shows take it, too, since part files are partitioned by another hash, and sorted. A partition has ranges of 4,096 ints,
+so that dense keys stay dense and are found in an array, while a million of them fill all partitions.
 """
 
 from __future__ import annotations

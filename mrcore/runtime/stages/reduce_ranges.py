@@ -9,6 +9,17 @@ turns out to be small or to have few keys, the last tasks are idle.
 
 Samples depend on the spills of a map task, so a repeated attempt may report others. A resumable job therefore stores
 the ranges in its work directory, as ``ranges-STAGE``, before a reduce task begins.
+
+The samples come from the map output, so this also works behind Python functions and earlier stages. A partition keeps
+one task:
+
+- if its pieces could not be joined: in Parquet and Arrow parts, with ``partition_by``, and under ``--tmp-limit``;
+- if a result could show the tasks (:mod:`mrcore.plan.physical.task_bounds`);
+- before a limit behind a Python shuffle, where every range would compute the whole limit.
+
+On a cluster, a task fetches only its range. With result verification it fetches its whole partition, because only
+partitions have digests. The driver joins the pieces of plain part files as it fetches them. Tasks join them for
+compressed output, stores, datasets and very large inputs, which sends the output over the network once more.
 """
 
 from __future__ import annotations

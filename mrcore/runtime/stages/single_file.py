@@ -7,6 +7,12 @@ There is a class for each encoding. Each passes its bytes on to the next, and th
 
     parts ─▶ _EscapedFile ─▶ _CompressedFile ─▶ _PlainFile ─▶ sink          the first two only if they are wanted
     parts ─▶ _TableFile ──────────────────────▶ _PlainFile ─▶ sink
+
+Tasks write their ranges of a plain file themselves (:mod:`mrcore.engine.parts.range_writer`). That includes standard
+output if it is at the end of a regular file, and neither in append mode nor shared with standard error. A failed job
+truncates the unfinished ranges; ``kill -9`` may leave them filled with zeros. The driver appends the parts for a pipe,
+a cluster, ``--tmp-limit`` or a small result. It also appends the oldest ones when those that wait exceed the memory
+budget or half of the free disk space.
 """
 
 from __future__ import annotations

@@ -7,6 +7,10 @@ somebody else, so a file of ours in a folder that only we may write holds what w
 
 Some file systems show all files as those of one user (vfat, NFS that maps users). There the owner of a file says
 nothing, so mrcore compares it with the owner that the system shows for a new file of ours.
+
+Root and the same user are not kept out. Parent directories are not checked, because group-writable ones are normal on
+shared disks. Keyed checksums would not help, since the key would need the same protection. Random names for temporary
+outputs would keep concurrent jobs from detecting each other, and would let leftovers accumulate.
 """
 
 from __future__ import annotations

@@ -4,8 +4,7 @@ The coordinator appends the records of its decisions, and acts when they are dur
 within a millisecond, acts when its records are in the page cache, and syncs about once a second. After a crash, the
 owner opens the journal, takes the snapshot and the records after it, and has the same state as before. Records and
 snapshots are opaque bytes here. :mod:`mrcore.storage.journals.journal_file` has the grammar, and
-:mod:`mrcore.storage.journals.journal_replay` the rule that tells a torn tail from damage;
-``docs/internals/design/storage.md`` has the reasons.
+:mod:`mrcore.storage.journals.journal_replay` the rule that tells a torn tail from damage.
 
 1. **What an append with a sync has written is durable** when it returns. What an append without a sync has written
    survives the end of the process, however it comes. A loss of power may take it, up to the last sync that has
@@ -27,6 +26,14 @@ Cost, measured once (AMD EPYC, 2 cores, ext4): a million records of 100 bytes in
 time, 3.9 s with the syncs, and 104 MB of disk. To open them again takes 0.7 s and 150 MB of memory. A sync of one
 record takes 3.1 ms, nearly all of it for the disk. To append a record of 300 bytes without a sync takes 0.03 ms, and 99
 of 100 take less than 0.1 ms. A compaction with a snapshot of 100 kB takes 3 to 11 ms, and appends go on meanwhile.
+
+Rejected alternatives:
+
+- Stopping at the first bad record would lose everything behind a flipped bit. A sync for each batch is too slow for
+  streams, and a marker after each sync would double the writes.
+- A separate snapshot file would add intermediate states, and numbered generations are ambiguous if the newest is
+  damaged. The price is that a compaction needs space for both files.
+- Padding batches to blocks would cost 4 KiB for each sync. The journal assumes powersafe overwrite instead.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@ column chunks of a row group, are read at the same time, each from its start to 
 as many at a time as fit into a window of memory. A block is dropped when the reader has moved past it.
 
 An announcement is only a hint: what it lacks is fetched when it is read, and what is never read is dropped.
+
+Buffers are reused, because ``malloc`` either returns blocks of this size to the system, or keeps several for each
+thread.
 """
 
 from __future__ import annotations

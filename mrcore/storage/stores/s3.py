@@ -1,6 +1,10 @@
 """``s3://BUCKET``, at AWS or a compatible server, over mrcore's own requests.
 
-``docs/internals/design/stores.md`` says why they are not those of a library.
+No library allows the retry policy of :mod:`mrcore.storage.stores.retries`. obstore 0.12 hides the headers of an error,
+so ``Retry-After`` and the bucket's region are lost. It cannot repeat one part or one page from outside, takes a key
+that contains ``InternalError`` for a failed copy, and refuses answers because of headers and keys that a job does not
+need. botocore takes longer to import than a small job runs, in every worker. It remains the source of credentials,
+because obstore knows no profiles.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 Each worker sorts the rows that it reads by time. At the end of an epoch, those up to the watermark go to the workers
 that have their keys.
+
+A full sort buffer ends the epoch if all sinks are files, because its rows would be spilled and read again a moment
+later. Other sinks pay too much for a commit.
 """
 
 from __future__ import annotations

@@ -13,6 +13,13 @@ The next start undoes a merge that was not listed, and ends one that was.
 
 Folders of about the same size become one, as often as there are enough of them. So a row is copied a few times, as in
 the logarithmic method of Bentley and Saxe ("Decomposable searching problems I", J. Algorithms 1(4), 1980).
+
+``_CURRENT`` lists only merged folders, because listing every epoch would cost a write for each. Folder names alone
+would not do, since a half-written folder looks complete. A process in place of the thread would have to end with the
+stream, however that ends.
+
+Readers that ignore ``_CURRENT`` can miss or repeat rows during the renames. ``follow=True`` cannot read such output,
+because it could not tell which rows of a merged file it has seen.
 """
 
 from __future__ import annotations
