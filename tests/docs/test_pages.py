@@ -125,7 +125,7 @@ class Reader:
     def stream(self, text: str, output: Path) -> None:
         """Runs a program that does not end by itself, and interrupts it when it has published an epoch."""
         (self.here / "block.py").write_text(text)
-        with subprocess.Popen([sys.executable, "block.py"], cwd=self.here, env=self.env) as program:
+        with subprocess.Popen(["python", "block.py"], cwd=self.here, env=self.env) as program:
             try:
                 wait_for(lambda: program.poll() is not None or any(output.glob("epoch-*/part-*")))
                 assert program.poll() is None

@@ -1,16 +1,16 @@
 """The blocks of the README and the first pages that need special treatment, by their first line."""
 
-from tests.docs.blocks.how import NOT, SERVERS, How
+from tests.docs.blocks.how import NOT, How
 
 PAGES: dict[str, dict[str, How]] = {
     "README.md": {
-        "pip install . &&": How(NOT, "installs: .ci/run runs it"),
+        "pip install .\\n": How(NOT, "installs: .ci/run runs it, and test_installed.py the rest of it"),
+        "country,count": How("shown", "mrcore aggregate --by country --agg count,sum:amount sales.csv"),
         "pip install '.[test]'": How(NOT, "installs, and runs these tests: .ci/run runs it"),
         "import mrcore as mr\\n\\nclicks": How("stream", "counts"),
-        "import mrcore as mr\\n\\norders": How(NOT, SERVERS),
     },
     "docs/getting-started.md": {
-        "python3 -m venv": How(NOT, "installs: .ci/run does the same, and test_main runs doctor"),
+        "python3 -m venv": How(NOT, "makes an environment: .ci/run does the same"),
         "import mrcore as mr\\n\\n\\nclass PageSeconds": How("save", "visits.py"),
         "class Path": How("append", "visits.py"),
         "echo 'dan /home soon'": How("sh", status=1),
