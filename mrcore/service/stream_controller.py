@@ -2,6 +2,9 @@
 
 The service holds nothing of a stream that a later one would need: locks and files say all. To stop or drain one that
 runs, it starts ``mrcore stream stop`` or ``drain``, so that works for streams that were started by hand, too.
+
+A stream's bundle is kept until it is drained or deleted. A standby shows as ``starting``. An ended stream whose state
+is in a store has no figures here; only ``mrcore stream show URL`` has them.
 """
 
 from __future__ import annotations

@@ -2,6 +2,11 @@
 
 A stream is to run while its folder has the marker ``wanted``. Each start creates it, and a request to stop, drain or
 kill removes it first. So a later service knows what to restart, whenever this one dies.
+
+A stream that a signal stopped while the service was down, as at a reboot, is restarted too. One that cannot start when
+a user starts it stays ``failed``, and one that has since been run by hand is left alone. While a stream waits for its
+restart, it counts towards ``--streams``. A manual start resets the count of restarts, and a restart never recreates a
+state that was deleted.
 """
 
 from __future__ import annotations

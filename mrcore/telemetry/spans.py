@@ -5,7 +5,31 @@
     mrcore.job > mrcore.stage > mrcore.task > mrcore.attempt > mrcore.stage_input, .fetch, .run, .sync, .publish
 
 No id is random. That of a span is the XXH3-64 of the job's ID, a slash and the span's name in the job. So a worker
-knows the id of its attempt without being told, and a record gives the same spans each time that it is read.
+knows the id of its attempt without being told, and a record gives the same spans each time that it is read. A resumed
+job has a new ID, and so a new trace.
+
+================  ==============================================  ===============================================
+span              covers                                          attributes, after ``mrcore.``
+================  ==============================================  ===============================================
+job               from the end of planning to publication         job.id, job.verb, job.name, job.outcome,
+                                                                  tasks_left_out
+stage             its first attempt to its last                   phase, operators, step, step.repeat, tasks,
+                                                                  tasks_left_out
+task              until an attempt is committed and none runs     phase, task.number
+attempt           its start to its end, as the driver sees them   attempt.name, attempt.number, attempt.outcome,
+                                                                  attempt.speculative, phase, worker, bytes_in,
+                                                                  bytes_out, records_in, records_out
+stage_input       sending the driver's files to the worker
+fetch             fetching from one worker; 60 for each attempt   holder, bytes_in, hedged
+                  at most
+run               running the task
+sync, publish     syncing its output, and moving it to the
+                  driver's directory
+================  ==============================================  ===============================================
+
+Jobs and attempts also have ``host.name`` and ``process.pid``. Unsuccessful jobs, attempts and fetches have the status
+of an error, and ``error.type``. Concurrent attempts of a task are linked, and a recomputed task gets a second span.
+Messages of ``ctx.log`` and ``ctx.status`` become events of up to 256 characters.
 """
 
 from __future__ import annotations

@@ -21,7 +21,10 @@ if TYPE_CHECKING:
 ANSWER_S = 30.0
 _CHECK = """\
 Each worker reads its own replicas. The exit status is 0 if every part has all its replicas in the end, and else 1.
-Workers also verify their replicas in the background: see --scrub-interval of 'mrcore worker'.
+The last replica of a part is kept even if it is damaged.
+
+Workers also verify their replicas in the background, at up to 32 MiB/s: a GiB about once an hour, and any amount at
+least weekly if that rate allows. See --scrub-interval of 'mrcore worker'.
 """
 
 

@@ -21,6 +21,13 @@ Tasks keep running during a network outage. A worker that restarts with the same
 
 On SIGTERM the worker drains: it accepts no new tasks, and exits when its tasks have finished and no job needs its
 outputs, or after --patience. A second signal or Ctrl-C stops it at once.
+
+Other workers recompute what is still needed after that. A draining worker copies nothing to them, and does not wait for
+readers of its input files or datasets. It waits for all of --patience if its outputs belong to a detached or
+interrupted job, or to one that has no other worker.
+
+A worker that reaches its coordinator over loopback listens only there, until another machine connects. It then moves to
+the address by which that machine reached the coordinator.
 """
 PATIENCE_S = 60
 """Systemd kills a service 90 seconds after SIGTERM, and a worker may need 20 of them to close."""

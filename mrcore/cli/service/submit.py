@@ -34,6 +34,10 @@ Paths refer to the service's machine. Relative paths start at its first allowed 
 run the service on this machine. The service reaches URLs with its own settings and credentials. JOB.py is uploaded with
 the Python files and packages in its directory, and so are the shipped files of a streaming job. Models and tokenizers
 must be files on the service's machine. --key is the idempotency key, so the keys of sort are written -k.
+
+Disorder under sort -c fails the job. grep runs on the service's machine and prints absolute paths; without a match the
+job succeeds, but --wait exits with 1. For streaming, -cmdenv is hidden from viewers, a -D whose name looks secret is
+refused, and --wait prints the counters.
 """
 _OURS = ("json", "progress", "quiet", "verbose", "token-file")  # they mean for this command what they do for a verb
 _INSTEAD = {

@@ -9,6 +9,15 @@ The proof takes a question, its answer and what changes by it for one step. So a
 change tells nobody who they are; it says that it is busy. If all nodes ask their successors at the same time, all are
 busy, and each waits for the next one. So a node that others wait for gives up after a while, which is random, and asks
 again later.
+
+- A joining node finds its predecessor, and copies that member's whole list of successors from one reply.
+- Each member periodically asks its first successor. It drops a dead one, and adopts the list of a live one. A closer
+  node becomes the successor only after it has answered itself. The member then notifies its successor.
+- A notified member adopts the sender as its predecessor if the sender is closer, or the old one is dead.
+- Lists of successors have a fixed length; a placeholder replaces a dead member.
+
+The invariant is that every member has a live successor, and that the number of *principal* members, which no list
+skips, exceeds the length of a list. It implies a single ordered ring. Fingers only shorten lookups, and may be stale.
 """
 
 from __future__ import annotations

@@ -2,5 +2,17 @@
 
 Read in this order: ``member`` (what is known of one, and which of two records wins), ``messages`` (what goes over the
 network), ``news`` (what others have to be told), ``membership`` (what is done about messages and time), ``config``.
-``docs/library/membership.md`` explains why it works.
+``docs/library/membership.md`` has an example and the limits.
+
+The protocol differs from SWIM in four ways. The second and third are from Lifeguard (Dadgar, Phillips and Currey,
+arXiv 1707.00788).
+
+- Every second ping goes to the member's neighbour in a shared order, which bounds detection to two periods. The order
+  is by a checksum of the names, because similar names often share a rack.
+- A failed ping does not count if the sender has heard from no member meanwhile: its own network is probably down.
+- Each message carries the sender's record of the receiver, so a suspect learns of the suspicion at once.
+- A suspect is asked once more before it is declared dead, because its refutation may not have spread yet.
+
+Lifeguard's longer timeout for suspicions with few confirmations is omitted: one neighbour watches each member, so there
+would always be few.
 """

@@ -4,6 +4,10 @@ lists them).
 All of them follow from the events and the time that the scheduler gets, and asking for them changes nothing. So
 coordinators that check each other say the same. Counters begin at 0 with each life of the coordinator. No label has a
 value that a worker or a driver has chosen.
+
+With PBFT, the counters also reset whenever the coordinators begin a new incarnation. The times of the journal and of
+the event loop are local to each coordinator, so there ``mrcore cluster metrics`` omits them. A disk that workers share
+counts once for each of them.
 """
 
 from __future__ import annotations

@@ -14,6 +14,10 @@
 
 A bound is seconds ahead of the time, but the stamps of a new process should not be. If the clock was not set back since
 the file was written, the time itself is nearly enough.
+
+A bound is written 10 seconds ahead, every 5 seconds. After a restart with a clock that was set back, stamps almost
+stand still until it catches up. They can repeat only if the clock was set forward and back by less than 10 seconds, and
+the process was killed within 5 seconds.
 """
 
 from __future__ import annotations
