@@ -8,13 +8,10 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/library/raft.md": {},
     "docs/library/pbft.md": {},
     "docs/operations/high-availability.md": {
-        "mrcore token new": How(NOT, HOSTS),
         "mrcore coordinator": How(NOT, HOSTS),
         "mrcore worker": How(NOT, HOSTS),
-        "mrcore verify": How(NOT, HOSTS),
     },
     "docs/operations/cluster.md": {
-        " driver ─": How(NOT, "a picture"),
         "mrcore token new\\nmrcore coordinator": How(NOT, HOSTS),
         "mrcore token show": How(NOT, HOSTS),
         "mrcore worker": How(NOT, HOSTS),
@@ -27,16 +24,12 @@ PAGES: dict[str, dict[str, How]] = {
     },
     "docs/operations/observability.md": {
         "export OTEL_": How(NOT, "needs a collector: tests/runtime/trace has one"),
-        "curl -H 'Content-Type": How(NOT, "needs a collector"),
-        "for host in": How(NOT, HOSTS),
         "mrcore coordinator": How(NOT, "runs until it is stopped: test_metrics_of_clusters.py starts it"),
     },
     "docs/operations/result-verification.md": {"mrcore wordcount": How(NOT, HOSTS)},
     "docs/operations/dask-and-ray.md": {
         "cluster = dask_jobqueue": How(NOT, "needs Slurm: tests/cli/cluster/test_slurm.py has it"),
-        "mrcore dedup s3://": How(NOT, "needs Ray and a store: tests/stores/test_dask_and_ray.py has them"),
         "pip install '.[dask]'": How(NOT, ENGINES),
-        "import mrcore as mr": How(NOT, ENGINES),
     },
     "docs/library/clocks.md": {},
     "docs/library/crdts.md": {},
