@@ -1,7 +1,7 @@
 /* The scripts that are written without spaces between words, and how much text one of their characters is.
  *
- * A *weight* is an amount of text, in sixtieths of an English word. The weights are the ratios between English texts and
- * their translations, rounded. docs/internals/design/corpus.md has the method.
+ * A *weight* is an amount of text, in sixtieths of an English word. The weights are the ratios between English texts
+ * and their translations, rounded. docs/internals/design/corpus.md has the method.
  *
  * These numbers of characters translate one English word, in the sources that have the script:
  *

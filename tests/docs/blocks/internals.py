@@ -3,15 +3,12 @@
 from tests.docs.blocks.how import NOT, How
 
 PAGES: dict[str, dict[str, How]] = {
-    "docs/internals/architecture.md": {
-        start: How(NOT, "a picture") for start in (" dataflow/", " inputs  ", " calling thread")
-    },
+    "docs/internals/architecture.md": {},
     "docs/internals/testing.md": {
         "pytest -q": How(NOT, "runs these tests"),
         "coverage run": How(NOT, "runs these tests"),
     },
     "docs/internals/scheduler.md": {
-        " worker ─ bytes": How(NOT, "a picture"),
         "mrcore simulate --seeds 0:300": How(NOT, "a minute: tests/simulation plays half of them"),
     },
 }
