@@ -43,9 +43,6 @@ LINUX_DIGESTS = {
     "6.1.192-2": {"linux-1g": "f0dae2f9d3b38946", "tree-25k": "1096b1eab859ad71"},
 }
 
-SMALL_FILES_COUNT = 25_600
-SMALL_FILES_PER_FOLDER = 100
-
 
 class CorpusError(Exception):
     """A corpus could not be made, or is not what its digest says."""
@@ -229,37 +226,6 @@ def zipped(corpus: Corpus, digest: str) -> Corpus:
     return Corpus(f"gz-{corpus.name}", f"{corpus.path}.gz", f"{corpus.name}, compressed", make, lambda _: digest)
 
 
-def small_files(name: str, digest: str, about: str, is_compressed: bool = False) -> Corpus:
-    """The Zipf text cut at line ends into files of 256 bytes to 64 KiB, each doubling of the size as likely."""
-
-    def make(target: Path) -> str:
-        sizes = list(small_file_sizes())
-        with generated("zipf", sum(sizes) + MIB * 4, 2) as source:  # each file ends a line later than asked
-            for index, size_bytes in enumerate(sizes):
-                folder = target / f"{index // SMALL_FILES_PER_FOLDER:03}"
-                folder.mkdir(parents=True, exist_ok=True)
-                (folder / f"{index:05}.txt").write_bytes(source.read(size_bytes) + source.readline())
-            while source.read(BLOCK_BYTES):  # the generator must not meet a closed pipe
-                pass
-        if is_compressed:
-            subprocess.run(["gzip", "-6", "-n", "-r", target], check=True)
-        return digest
-
-    return Corpus(name, name, about, make, lambda _: digest)
-
-
-def small_file_sizes() -> Iterator[int]:
-    """SplitMix64 once more (see random_words.h): the top bits choose the doubling, the others the place in it."""
-    mask, state = (1 << 64) - 1, 2
-    for _ in range(SMALL_FILES_COUNT):
-        state = (state + 0x9E3779B97F4A7C15) & mask
-        draw = ((state ^ (state >> 30)) * 0xBF58476D1CE4E5B9) & mask
-        draw = ((draw ^ (draw >> 27)) * 0x94D049BB133111EB) & mask
-        draw ^= draw >> 31
-        smallest = 256 << (draw >> 61)
-        yield smallest + draw % smallest
-
-
 def from_linux(name: str, path: str, about: str, write: Callable[[Path, Path], None]) -> Corpus:
     """A corpus that ``write`` makes of the kernel's source archive."""
 
@@ -306,7 +272,6 @@ def linux_tree(name: str, file_count: int, about: str) -> Corpus:
 
 
 JSONL = rows("jsonl", 20, "e613a8ebf0db75cd", "those of rows-20m, 683 MB")
-MESSAGES = messages("messages-256m", 256 * MIB, "9f7f0abe60671f72", "lines of JSON with the text of zipf-256m in them")
 CORPORA = (
     generated_file("zipf-128m", 128 * MIB, 1, "3eed850755c3d8f2", "Zipf(1) text, 300,000 made words, 128 MiB"),
     generated_file("zipf-16m", 16 * MIB, 1, "89eb50d543470674", "the same, 16 MiB"),
@@ -329,8 +294,7 @@ CORPORA = (
     rows("jsonl", 100, "d9fa744f8083c521", "those of rows-100m, 3.4 GB"),
     zipped(JSONL, "59a3761eaa2e28a4"),
     messages("messages-16m", 16 * MIB, "f309df9197d79ffb", "the next one with 16 MiB"),
-    MESSAGES,
-    zipped(MESSAGES, "d1971089954fba0e"),
+    messages("messages-256m", 256 * MIB, "9f7f0abe60671f72", "lines of JSON with the text of zipf-256m in them"),
     db_benchmark(1, "a2501ef18ba45939", "the tables of db-benchmark as CSV, with a million rows, 134 MB"),
     db_benchmark(10, "1624b46c20686758", "the same with 10 million rows, 1.4 GB"),
     edges(1, "4aac5901f31535ed", "CSV with a million edges of a graph of 100,000 nodes"),
@@ -338,10 +302,6 @@ CORPORA = (
     linux_source("linux-1g", GIB, f"real text: the files of Debian's {linux.PACKAGE} as one, 1 GiB"),
     linux_source("numbered-512m", 512 * MIB, "its lines as 'file number text', 512 MiB", is_numbered=True),
     linux_tree("tree-25k", 25_000, f"25,000 C files of {linux.PACKAGE} in their folders, about 300 MB"),
-    small_files(
-        "small-files", "e2a9c288b694b426", f"{SMALL_FILES_COUNT:,} files of Zipf text, 256 bytes to 64 KiB each"
-    ),
-    small_files("gz-small-files", "253ce8de64c8d0b8", "the same, each compressed", is_compressed=True),
 )
 
 if __name__ == "__main__":

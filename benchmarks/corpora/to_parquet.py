@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Writes rows of CSV as Parquet, by a Python that has pyarrow: to_parquet.py ROWS.csv, or to_parquet.py FOLDER.
 
-The lines of a file whose name ends with .txt become the column `line`.
-
 The file stands beside its source. Those of a folder stand in another one, whose name ends with -parquet. What is there
 is left alone. make.py does not do this: the bytes of a Parquet file depend on the version of pyarrow, so that no digest
 can be pinned.
@@ -11,23 +9,16 @@ can be pinned.
 import sys
 from pathlib import Path
 
-from pyarrow import Table, csv, parquet
+from pyarrow import csv, parquet
 
 GROUP_ROWS = 1_000_000
-
-
-def read(source: Path) -> Table:
-    if source.suffix != ".txt":
-        return csv.read_csv(source)
-    whole_lines = csv.ParseOptions(delimiter="\x01", quote_char=False)  # a byte that is in no corpus
-    return csv.read_csv(source, csv.ReadOptions(column_names=["line"]), whole_lines)
 
 
 def convert(source: Path, target: Path) -> None:
     """Writes a file, unless it is there."""
     if not target.exists():
         partial = target.with_suffix(".partial")
-        parquet.write_table(read(source), partial, row_group_size=GROUP_ROWS, compression="zstd")
+        parquet.write_table(csv.read_csv(source), partial, row_group_size=GROUP_ROWS, compression="zstd")
         partial.rename(target)
 
 

@@ -5,6 +5,7 @@
 """
 
 import argparse
+import json
 import shutil
 import statistics
 import subprocess
@@ -18,6 +19,10 @@ JOBS = {
     "documents": "dedup -o out/", "lines": "dedup --of lines -o out/", "near": "dedup --near -o out/",
     "gopher": "quality -o out/", "ngrams": "decontaminate --against evals.jsonl -o out/", "shuffle": "shuffle -o out/",
     "tokens": "stats --tokens tokenizer.json",
+}  # fmt: skip
+PEERS = {
+    "documents": "a Python set", "lines": "a Python set", "near": "Daft", "gopher": "datatrove",
+    "ngrams": "a Python set", "shuffle": "shuf", "tokens": "gigatoken",
 }  # fmt: skip
 
 
@@ -49,6 +54,8 @@ def compare(job, work, arguments):
     speeds = [(work / "all.jsonl").stat().st_size / 1e6 / statistics.median(some) for some in times.values()]
     spread = f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
     print(f"{job:10} mrcore {speeds[0]:6.1f} MB/s, peer {speeds[1]:6.1f} MB/s, ratio {spread}", flush=True)
+    own, theirs = ([{"cpu_s": cpu_s} for cpu_s in some] for some in times.values())
+    return {"case": job, "peer": PEERS[job], "ours": own, "theirs": theirs}
 
 
 def main():
@@ -58,7 +65,8 @@ def main():
     parser.add_argument("--python", default=sys.executable, help="that has the peers")
     parser.add_argument("--pairs", type=int, default=5)
     parser.add_argument("--workers", default="1")
-    arguments = parser.parse_args()
+    parser.add_argument("--json", type=Path, metavar="FILE", help="also write the paired runs to this file")
+    arguments = parser.parse_intermixed_args()
     with tempfile.TemporaryDirectory() as folder:
         work = Path(folder)
         (work / "all.jsonl").write_bytes(b"".join(path.read_bytes() for path in files_in(arguments.corpus)))
@@ -68,8 +76,9 @@ def main():
             from huggingface_hub import hf_hub_download
 
             shutil.copy(hf_hub_download("openai-community/gpt2", "tokenizer.json"), work)
-        for job in arguments.jobs:
-            compare(job, work, arguments)
+        comparisons = [compare(job, work, arguments) for job in arguments.jobs]
+    if arguments.json:
+        arguments.json.write_text(json.dumps(comparisons))
 
 
 if __name__ == "__main__":

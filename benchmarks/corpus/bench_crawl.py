@@ -1,6 +1,6 @@
 """Times the steps from a crawl to token shards beside their peers, in processor seconds of all their processes.
 
-    pip install fasttext-wheel fastwarc resiliparse tokenizers onnxruntime huggingface-hub
+    pip install fasttext-wheel fastwarc resiliparse tokenizers huggingface-hub
     pip install 'datatrove[io]' spacy fasttext-numpy2-wheel fasteners 'tokenizers<1' 'xxhash<4' regex  # for --python
     python benchmarks/corpus/bench_crawl.py DIR [JOB ...]      # DIR is that of make_crawl.py
 
@@ -8,17 +8,11 @@ whole     WET to English at 0.65, Gopher, near dedup and shuffled nanotron shard
           few documents less, because it skips those that libmagic does not take for plain text.
 classify  `mrcore classify` on JSON lines, against a loop over fastText's wheel. Both write the kept lines.
 tokenize  `mrcore tokenize` on JSON lines, against a loop over `tokenizers` that writes only the ids.
-score     `mrcore score` with docs/examples/score_onnx.py, against a loop over the same class. Both write each line
-          with its score. mrcore also ends a batch at each MiB of input.
 wet       `mrcore extract` against FastWARC. Both decompress gzipped WET, find its records, check that the texts are
           UTF-8, and write the same uncompressed JSON lines.
 wet-read  FastWARC only reads the content of each record. mrcore has no job that does so little: it makes the JSON
           lines as before, and writes them to /dev/null.
 html      `mrcore extract` on WARC, against a loop over FastWARC and Resiliparse. Both write uncompressed JSON lines.
-block     `mrcore block` alone, with a list of a million domains. Reading the list counts as start-up.
-mask      `mrcore mask` alone.
-scaling   The whole job on N and on 10 N documents in 512 MiB. They are copies of the crawl's documents, each copy with
-          another order of the words in a line, so that copies are no near duplicates.
 
 Speeds are in MB/s of uncompressed text, or of HTML for html. A ratio is the peer's time divided by mrcore's: above 1,
 mrcore is faster. Start-up is the time for one tiny document; it is subtracted, except for whole. The outputs of the
@@ -28,7 +22,6 @@ last pair are checked, and the exit status is 1 if a check fails. A missed bound
 import argparse
 import functools
 import gzip
-import itertools
 import json
 import random
 import shutil
@@ -38,7 +31,6 @@ import sys
 import tempfile
 from pathlib import Path
 from typing import NamedTuple
-from urllib.parse import urlsplit
 
 from mrcore.bench.comparison import compare_outputs
 from mrcore.bench.fingerprint import fingerprint_of
@@ -47,16 +39,13 @@ from mrcore.bench.report import number
 from mrcore.config import MIB
 
 HERE = Path(__file__).resolve().parent
-RECIPE = HERE.parents[1] / "docs" / "examples" / "score_onnx.py"
 MRCORE = [sys.executable, "-P", "-m", "mrcore"]
-TOPIC = "Configuring a web server"
-BATCH_SIZE = "32"
-SCORE_TOLERANCE = 1e-4  # batches end at other documents, and their padding changes the last digits
-DOMAINS = 1_000_000
-SCALE = 10
-SCALING_MEMORY = "512M"
 KEPT_TOLERANCE = 0.25  # of the kept counts of jobs that do about the same; two sides' words are not quite the same
 HTML_AGREEMENT_MIN = 0.99  # the sides guess the charset of a page in different ways
+PEERS = {
+    "whole": "datatrove", "classify": "fastText", "tokenize": "tokenizers", "wet": "FastWARC", "wet-read": "FastWARC",
+    "html": "Resiliparse",
+}  # fmt: skip
 TINY_TEXT = "This is one short page in English, and all of it fits on a line."
 
 
@@ -69,7 +58,6 @@ class Timing(NamedTuple):
 
     cpu_s: float
     start_up_s: float
-    memory_bytes: int
 
     @property
     def net_s(self):
@@ -91,6 +79,7 @@ class Bench:
     def __init__(self, arguments, work):
         self.arguments = arguments
         self.work = work
+        self.comparisons = []
         self.model = (arguments.model or arguments.crawl / "lid.176.ftz").resolve()
         for kind in "wet", "warc":
             (work / kind).mkdir()
@@ -115,7 +104,7 @@ class Bench:
     def whole(self):
         peer = self.peer("whole", "wet", self.model, self.tokenizer, python=self.arguments.python)
         timings = self.time([self.chain("mrcore", "wet"), peer], None, self.arguments.whole_pairs)
-        print_speeds("whole", self.text_bytes, timings)
+        self.record("whole", self.text_bytes, timings)
         report = self.report_of("mrcore")
         read = report["input"]["documents"]
         english = read - report["rules"].get("classifier", {"documents": 0})["documents"]
@@ -127,7 +116,7 @@ class Bench:
 
     def classify(self):
         ours = self.mrcore("jsonl", "classify", "--model", self.model, "--keep", "en", "--min", "0.65")
-        print_speeds(
+        self.record(
             "classify", self.text_bytes, self.time([ours, self.peer("classify", "jsonl", self.model)], "jsonl")
         )
         print_detail(f"both kept the same {self.check_same_output().lines:,} of {self.documents:,} documents")
@@ -135,34 +124,18 @@ class Bench:
     def tokenize(self):
         options = ["--tokenizer", self.tokenizer, "--eos", "<|endoftext|>", "--to", "nanotron"]
         sides = [self.mrcore("jsonl", "tokenize", *options), self.peer("tokenize", "jsonl", self.tokenizer)]
-        print_speeds("tokenize", self.text_bytes, self.time(sides, "jsonl"))
+        self.record("tokenize", self.text_bytes, self.time(sides, "jsonl"))
         print_detail(f"both wrote the same {self.check_same_output().size // 2:,} ids")
-
-    def score(self):
-        documents = list(itertools.islice(documents_in(self.work / "jsonl"), self.arguments.scored))
-        write_json_lines(self.work / "scored", documents)
-        ours = self.mrcore("scored", "score", f"{RECIPE}:TopicSimilarity", "--batch-size", BATCH_SIZE)
-        ours.words.extend(["--", TOPIC])
-        timings = self.time([ours, self.peer("score", "scored", RECIPE, BATCH_SIZE, TOPIC)], "jsonl")
-        print_speeds("score", sum(len(document["text"].encode()) for document in documents), timings)
-        own = [row["score"] for row in documents_in(self.work / "mrcore")]
-        peer = [row["score"] for row in documents_in(self.work / "peer")]
-        if not len(own) == len(peer) == len(documents):
-            raise CheckFailed(f"of {len(documents):,} documents, mrcore scored {len(own):,} and the peer {len(peer):,}")
-        difference = max(abs(left - right) for left, right in zip(own, peer, strict=True))
-        print_detail(f"the scores of {len(documents):,} documents differ by at most {difference:.1g}")
-        if difference > SCORE_TOLERANCE:
-            raise CheckFailed(f"the scores differ by more than {SCORE_TOLERANCE:g}")
 
     def wet(self):
         sides = [self.mrcore("wet", "extract", "--output-compression", "none"), self.peer("wet", "wet")]
-        print_speeds("wet", self.text_bytes, self.time(sides, "wet"))
+        self.record("wet", self.text_bytes, self.time(sides, "wet"))
         print_detail(f"both wrote the same {self.check_same_output().lines:,} documents")
 
     def wet_read(self):
         words = [*MRCORE, "extract", "-j", self.arguments.workers, "--output-compression", "none", "{input}"]
         sides = [Side("mrcore", words, "wet", has_stdout=False), self.peer("wet_read", "wet")]
-        print_speeds("wet-read", self.text_bytes, self.time(sides, "wet"))
+        self.record("wet-read", self.text_bytes, self.time(sides, "wet"))
         note = tail_of(self.work / "mrcore.err")
         counts = self.printed_by("peer")
         if f" {counts['read']:,} documents written" not in note or counts["bytes"] != self.text_bytes:
@@ -172,74 +145,41 @@ class Bench:
     def html(self):
         sides = [self.mrcore("warc", "extract", "--output-compression", "none"), self.peer("html", "warc")]
         timings = self.time(sides, "warc")
-        print_speeds("html", self.printed_by("peer")["bytes"], timings)
+        self.record("html", self.printed_by("peer")["bytes"], timings)
         own = {(row["id"], hash(row["text"])) for row in documents_in(self.work / "mrcore")}
         peer = {(row["id"], hash(row["text"])) for row in documents_in(self.work / "peer")}
         print_detail(f"mrcore wrote {len(own):,} pages and the peer {len(peer):,}; {len(own & peer):,} are the same")
         if len(own & peer) <= HTML_AGREEMENT_MIN * max(len(own), len(peer)):
             raise CheckFailed("too many texts differ")
 
-    def block(self):
-        hosts = [urlsplit(document["url"]).hostname for document in documents_in(self.work / "jsonl")]
-        chance = random.Random(1)
-        with (self.work / "domains.txt").open("w") as file:
-            file.write(f"{hosts[0]}\n")
-            file.writelines(f"site-{chance.getrandbits(48):x}.example\n" for _ in range(DOMAINS - 1))
-        ours = self.mrcore("jsonl", "block", "--domains", "domains.txt")
-        print_speeds("block", self.text_bytes, self.time([ours], "jsonl"))
-        expected = sum(f".{host}".endswith(f".{hosts[0]}") for host in hosts)
-        removed = self.report_of("mrcore")["removed"]["documents"]
-        if removed != expected:
-            raise CheckFailed(f"mrcore removed {removed:,} documents, but {expected:,} are on the list")
-        print_detail(f"removed {removed:,} of {self.documents:,} documents")
-
-    def mask(self):
-        print_speeds("mask", self.text_bytes, self.time([self.mrcore("jsonl", "mask", "--json")], "jsonl"))
-        counters = self.printed_by("mrcore")["counters"]
-        masked = counters.get("addresses_masked", 0)
-        print_detail(f"replaced {masked:,} addresses in {counters['records_out']:,} documents")
-        if not masked or counters["records_out"] != self.documents:
-            raise CheckFailed(f"expected some addresses in {self.documents:,} documents")
-
-    def scaling(self):
-        sides = []
-        for name, copies in ("small", 1), ("large", SCALE):
-            write_copies(self.work / "jsonl", self.work / f"{name}-wet", copies)
-            sides.append(self.chain(name, f"{name}-wet", SCALING_MEMORY))
-        timings = self.time(sides, "wet", sampling=0.01)
-        print(f"{'scaling':10} {SCALE} times the documents: time ratio {ratios_of(*timings)}", flush=True)
-        kept = []
-        for side, runs in zip(sides, timings, strict=True):
-            report = self.report_of(side.name)
-            kept.append(report["kept"]["documents"])
-            cpu_s = statistics.median(run.cpu_s for run in runs)
-            peak_mib = max(run.memory_bytes for run in runs) / MIB
-            counts = f"{report['input']['documents']:,} read, {kept[-1]:,} kept"
-            print_detail(f"{counts}, {cpu_s:.1f} s with start-up, peak memory {peak_mib:.0f} MiB")
-        check_similar(f"kept documents for each {self.documents:,} read", kept[0], kept[1] / SCALE)
+    def record(self, job, size, timings):
+        """Prints the speeds of a job, and keeps its runs as ``--json`` has them."""
+        print_speeds(job, size, timings)
+        ours, theirs = ([{"cpu_s": run.net_s} for run in runs] for runs in timings)
+        self.comparisons.append({"case": job, "peer": PEERS[job], "ours": ours, "theirs": theirs})
 
     def mrcore(self, source, *words):
         return Side("mrcore", [*MRCORE, *words, "-j", self.arguments.workers, "-o", "{output}", "{input}"], source)
 
-    def chain(self, name, source, *memory):
-        options = [self.model, self.tokenizer, self.arguments.workers, *memory]
+    def chain(self, name, source):
+        options = [self.model, self.tokenizer, self.arguments.workers]
         return Side(name, [sys.executable, "-P", HERE / "crawl_job.py", "{input}", "{output}", *options], source)
 
     def peer(self, job, source, *options, python=sys.executable):
         return Side("peer", [python, "-P", HERE / "crawl_peers.py", job, "{input}", "{output}", *options], source)
 
-    def time(self, sides, tiny_kind, pairs=None, sampling=0):
+    def time(self, sides, tiny_kind, pairs=None):
         """Returns the timings of each side. Without ``tiny_kind``, start-up is not measured."""
         timings = {side.name: [] for side in sides}
         for side in sides:  # compiles bytecode, and reads the libraries into the page cache
             self.run(side, f"tiny-{tiny_kind or side.source}")
         for side in interleaved(sides, pairs or self.arguments.pairs):
             start_up_s = self.run(side, f"tiny-{tiny_kind}").cpu_s if tiny_kind else 0
-            usage = self.run(side, side.source, sampling)
-            timings[side.name].append(Timing(usage.cpu_s, start_up_s, usage.memory_bytes))
+            usage = self.run(side, side.source)
+            timings[side.name].append(Timing(usage.cpu_s, start_up_s))
         return list(timings.values())
 
-    def run(self, side, source, sampling=0):
+    def run(self, side, source):
         """Runs a side once. Its output stays until its next run."""
         output = self.work / side.name
         shutil.rmtree(output, ignore_errors=True)
@@ -248,7 +188,7 @@ class Bench:
         prepare(files_in(self.work / source), self.arguments.touch_mib * MIB)
         with output.with_suffix(".out").open("wb") as stdout, output.with_suffix(".err").open("wb") as stderr:
             usage = measure(
-                command, cwd=self.work, sampling=sampling, env=environment(self.work), stderr=stderr,
+                command, cwd=self.work, env=environment(self.work), stderr=stderr,
                 stdout=stdout if side.has_stdout else subprocess.DEVNULL,
             )  # fmt: skip
         if usage.status:
@@ -274,9 +214,8 @@ class Bench:
 
 
 JOBS = {
-    "whole": Bench.whole, "classify": Bench.classify, "tokenize": Bench.tokenize, "score": Bench.score,
-    "wet": Bench.wet, "wet-read": Bench.wet_read, "html": Bench.html, "block": Bench.block, "mask": Bench.mask,
-    "scaling": Bench.scaling,
+    "whole": Bench.whole, "classify": Bench.classify, "tokenize": Bench.tokenize,
+    "wet": Bench.wet, "wet-read": Bench.wet_read, "html": Bench.html,
 }  # fmt: skip
 
 
@@ -291,12 +230,9 @@ def print_speeds(job, size, timings):
         return f"{number(size / 1e6 / median_s)} MB/s" if median_s > 0 else "too short to time"
 
     parts = [
-        f"{name} {speed(run.net_s for run in runs)}" for name, runs in zip(("mrcore", "peer"), timings, strict=False)
+        f"{name} {speed(run.net_s for run in runs)}" for name, runs in zip(("mrcore", "peer"), timings, strict=True)
     ]
-    if len(timings) == 2:
-        parts.append(f"ratio {ratios_of(*timings)}")
-    else:
-        parts.append(f"with start-up {speed(run.cpu_s for run in timings[0])}")
+    parts.append(f"ratio {ratios_of(*timings)}")
     print(f"{job:10} {', '.join(parts)}", flush=True)
 
 
@@ -359,25 +295,6 @@ def write_tiny_inputs(work):
         (work / f"tiny-{kind}" / f"tiny.{kind}.gz").write_bytes(warc_record(record_type, 0, url, content.encode()))
 
 
-def write_copies(source, target, copies):
-    """Writes WET files. Within a copy, equal lines stay equal, so each copy has about the same duplicates."""
-
-    @functools.cache
-    def order_of(copy, words):
-        return random.Random(f"{copy} {words}").sample(range(words), words)
-
-    def reordered(line, copy):
-        words = line.split(" ")
-        return " ".join([words[index] for index in order_of(copy, len(words))])
-
-    target.mkdir()
-    for copy, path in itertools.product(range(copies), parts_in(source)):
-        with (target / f"{copy}-{path.stem}.wet.gz").open("wb") as file:
-            for index, document in enumerate(documents_in(path)):
-                text = "\n".join([reordered(line, copy) for line in document["text"].split("\n")])
-                file.write(warc_record("conversion", f"{copy}-{path.stem}-{index}", document["url"], text.encode()))
-
-
 def positive(text):
     if int(text) < 1:
         raise ValueError(text)
@@ -393,11 +310,11 @@ def main(words=None):
     add("--tokenizer", type=Path, help="a folder with a tokenizer.json of 16-bit ids (default: GPT-2 from the Hub)")
     add("--python", default=sys.executable, help="that has datatrove")
     add("--files", type=positive, default=5, help="of the crawl, each with about 19 MB of text (default: 5)")
-    add("--scored", type=positive, default=320, help="documents for score (default: 320)")
     add("--pairs", type=positive, default=5, help="(default: 5)")
     add("--whole-pairs", type=positive, default=1, help="pairs for whole, where datatrove takes minutes (default: 1)")
     add("--workers", default="1", help="of mrcore (default: 1)")
     add("--touch-mib", type=int, default=1024, help="memory to touch before each run (default: 1024)")
+    add("--json", type=Path, metavar="FILE", help="also write the paired runs to this file")
     arguments = parser.parse_intermixed_args(words)
     if unknown := [job for job in arguments.jobs if job not in JOBS]:
         parser.error(f"unknown job {unknown[0]}: choose from {', '.join(JOBS)}")
@@ -411,6 +328,8 @@ def main(words=None):
             except CheckFailed as failure:
                 print(f"{job:10} FAILED: {failure}", flush=True)
                 status = 1
+    if arguments.json:
+        arguments.json.write_text(json.dumps(bench.comparisons))
     return status
 
 

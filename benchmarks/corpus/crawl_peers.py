@@ -6,7 +6,6 @@ own libraries, because datatrove needs an environment with an older ``tokenizers
 
 import collections
 import functools
-import itertools
 import json
 import os
 import sys
@@ -110,17 +109,6 @@ def tokenize(source, target, tokenizer):
         output.write(buffer[:used])
 
 
-def score(source, target, recipe, batch_size, topic):
-    import runpy
-
-    model = runpy.run_path(recipe)["TopicSimilarity"](topic)
-    documents = lines_and_texts(source)
-    with open(target / "scored.jsonl", "wb", BUFFER_BYTES) as output:
-        while batch := list(itertools.islice(documents, int(batch_size))):
-            for (line, _), similarity in zip(batch, model([text for _, text in batch]), strict=True):
-                output.write(b'%b,"score":%r}\n' % (line.removesuffix(b"}\n"), similarity))
-
-
 def wet(source, target):
     write_documents(target, ((record, record.reader.read().decode()) for record in records_in(source, "conversion")))
 
@@ -186,6 +174,6 @@ def write_documents(target, records_and_texts):
 
 
 if __name__ == "__main__":
-    peers = {peer.__name__: peer for peer in (whole, classify, tokenize, score, wet, wet_read, html)}
+    peers = {peer.__name__: peer for peer in (whole, classify, tokenize, wet, wet_read, html)}
     Path(sys.argv[3]).mkdir()
     print(json.dumps(peers[sys.argv[1]](Path(sys.argv[2]), Path(sys.argv[3]), *sys.argv[4:])))

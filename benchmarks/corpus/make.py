@@ -4,7 +4,6 @@
 
 DIR/long has a document for each file, DIR/short one for each paragraph of ten words or more, cut to 1,000 characters,
 and DIR/evals.jsonl 10,000 examples of 30 words, of which a tenth are passages of the corpus.
-DIR/many has ten million generated documents of 24 words, of which a fifth are exact or near copies.
 It needs apt-get and dpkg-deb.
 """
 
@@ -41,14 +40,6 @@ def write(path, rows):
         file.writelines(json.dumps(row, ensure_ascii=False) + "\n" for row in rows)
 
 
-def generated(shard):
-    chance, words = random.Random(shard), [f"{number:x}" for number in range(1 << 16)]
-    for number in range(shard * 1_250_000, (shard + 1) * 1_250_000):
-        origin = number if chance.random() < 0.8 else chance.randrange(10_000_000)
-        picks = memoryview(hashlib.sha384(b"%d" % origin).digest()).cast("H")
-        yield {"id": number, "text": " ".join([words[pick] for pick in picks]) + " too" * (number % 2)}
-
-
 def main(folder):
     folder.mkdir(parents=True, exist_ok=True)
     subprocess.run(["apt-get", "download", *LANGUAGES], cwd=folder, check=True)
@@ -65,8 +56,6 @@ def main(folder):
         some = chance.sample(words, 30) if number % 10 else words[chance.randrange(len(words) - 30) :][:30]
         examples.append({"id": number, "text": " ".join(some)})
     write(folder / "evals.jsonl", examples)
-    for shard in range(8):
-        write(folder / "many" / f"part-{shard}.jsonl", generated(shard))
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@ faster. Output goes to a file, because GNU grep stops at the first match if it i
 
 import argparse
 import gzip
+import json
 import os
 import shutil
 import statistics
@@ -18,6 +19,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Sequence
+from dataclasses import asdict
 from pathlib import Path
 
 from mrcore.bench.measure import Usage, environment, files_in, interleaved, measure, prepare
@@ -26,17 +28,13 @@ TIMEOUT_S = 1800
 CASES = {  # the options and the pattern, which mean the same to all programs
     "rare literal": ("-cF", "ETIMEDOUT"),
     "frequent literal": ("-cF", "struct"),
-    "literal, -i": ("-ciF", "deadlock"),
-    "several literals": ("-cE", "TODO|FIXME|XXX"),
     "pattern, rare literal": ("-cE", "Copyright .*[0-9]{4} Nokia"),
-    "pattern, frequent literal": ("-cE", r"mutex_[a-z]+\(&[a-z]+->"),
-    "pattern, no literal": ("-cE", "[0-9]{4}[-/][0-9]{2}[-/][0-9]{2}"),
     "pattern, common bytes": ("-cE", "([a-z]+[0-9]+){4}[A-Z]"),
     "pattern, by RE2": ("-cE", "lock.{30}[;,].*[A-Z]"),
     "lines, -n": ("-nF", "return"),
-    "matches, -o": ("-oE", "CONFIG_[A-Z0-9_]+"),
 }
-COMPRESSED_CASES = ("rare literal", "pattern, frequent literal", "pattern, common bytes")
+PEERS = {"grep": "GNU grep", "zgrep": "zgrep", "rg": "ripgrep", "rg -z": "ripgrep"}
+COMPRESSED_CASES = ("rare literal", "pattern, common bytes")
 
 
 def main() -> None:
@@ -47,7 +45,9 @@ def main() -> None:
     parser.add_argument("--files", type=int, default=100, help="how many .gz files")
     parser.add_argument("--case", action="append", choices=CASES, help="default: all")
     parser.add_argument("--input", action="append", choices=("plain", "gzip"), help="default: both")
+    parser.add_argument("--json", type=Path, metavar="FILE", help="also write the paired runs to this file")
     options = parser.parse_args()
+    comparisons = []
     for kind in options.input or ("plain", "gzip"):
         files = [options.text] if kind == "plain" else compressed_copies(options.text, options.files)
         print(f"\n{kind}: {len(files)} file(s), {options.text.stat().st_size:,} bytes of text")
@@ -56,7 +56,13 @@ def main() -> None:
         )
         for case in options.case or (CASES if kind == "plain" else COMPRESSED_CASES):
             commands = commands_of(*CASES[case], options.rg, is_compressed=kind == "gzip")
-            report(case, time_commands(commands, files, options.rounds))
+            runs = time_commands(commands, files, options.rounds)
+            report(case, runs)
+            ours, *others = ([asdict(usage) for usage in usages] for usages in runs.values())
+            for peer, theirs in zip([*runs][1:], others, strict=True):
+                comparisons.append({"case": f"{kind}/{case}", "peer": PEERS[peer], "ours": ours, "theirs": theirs})
+    if options.json:
+        options.json.write_text(json.dumps(comparisons))
 
 
 def compressed_copies(text: Path, count: int) -> list[Path]:

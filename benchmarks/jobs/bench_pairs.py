@@ -11,10 +11,12 @@ from __future__ import annotations
 import argparse
 import hashlib
 import importlib.util
+import json
 import random
 import shutil
 import sys
 import tempfile
+from dataclasses import asdict
 from pathlib import Path
 from statistics import median
 
@@ -22,7 +24,8 @@ from mrcore.bench.measure import Usage, environment, interleaved, measure, tail_
 
 PROGRAMS = Path(__file__).resolve().with_name("pair_programs.py")
 JOBS = ("sort", "top", "join", "reduce")
-LIBRARIES = ("mrcore", "python", "multiprocessing", "dask", "pyspark")
+PEERS = {"python": "plain Python", "multiprocessing": "multiprocessing", "dask": "Dask", "pyspark": "PySpark"}
+LIBRARIES = ("mrcore", *PEERS)
 LINE_BYTES = 34  # about
 ORDERS_PER_USER = 10
 
@@ -60,9 +63,11 @@ def main() -> int:
     parser.add_argument("--jobs", nargs="+", choices=JOBS, default=JOBS)
     parser.add_argument("--libraries", nargs="+", choices=LIBRARIES, default=LIBRARIES)
     parser.add_argument("--work", type=Path, help="directory for the files (default: a temporary one)")
+    parser.add_argument("--json", type=Path, metavar="FILE", help="also write the paired runs to this file")
     arguments = parser.parse_args()
     libraries = [name for name in arguments.libraries if name == "python" or importlib.util.find_spec(name)]
     status = 0
+    comparisons = []
     with tempfile.TemporaryDirectory(dir=arguments.work) as folder:
         write_input(Path(folder), int(arguments.mib * 2**20))
         print(f"| job | {' | '.join(libraries)} |\n|---|{'---|' * len(libraries)}")
@@ -80,6 +85,11 @@ def main() -> int:
             differs = len(digests) > 1
             status |= differs
             print(f"| {job} | {' | '.join(cells)} |{' DIFFERS' * differs}", flush=True)
+            runs = {library: [asdict(usage) for usage in usages[library]] for library in libraries}
+            ours = runs.pop("mrcore", [])
+            comparisons += [{"case": job, "peer": PEERS[peer], "ours": ours, "theirs": runs[peer]} for peer in runs]
+    if arguments.json:
+        arguments.json.write_text(json.dumps(comparisons))
     return status
 
 

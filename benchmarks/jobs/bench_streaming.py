@@ -4,8 +4,8 @@
     tests/hadoop/install DIR
     benchmarks/jobs/bench_streaming.py --hadoop DIR/hadoop-streaming [JOB ...]
 
-wordcount  two Python scripts, against `mapper | mrcore sort -s -t TAB -k1,1 | reducer`
-cat        cat as mapper and reducer, against the same pipeline and against Hadoop
+wordcount  two Python scripts, against `mapper | mrcore sort -s -t TAB -k1,1 | reducer` and Hadoop
+cat        cat as mapper and reducer, against the same
 
 The input is Zipf text. Each program is a new process, so start-up counts, and they run in turns. A ratio is the median
 over the rounds of the peer's time divided by mrcore's: above 1, mrcore is faster. Processor time is that of all
@@ -15,6 +15,7 @@ processes. The script exits with 1 if a program fails or the outputs differ. A m
 from __future__ import annotations
 
 import argparse
+import json
 import shlex
 import shutil
 import statistics
@@ -22,8 +23,9 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Sequence
+from dataclasses import asdict
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import xxhash
 
@@ -47,7 +49,7 @@ def script(name: str) -> str:
 
 
 JOBS = {
-    "wordcount": Job(script("streaming_mapper.py"), script("streaming_reducer.py"), ("pipeline",)),
+    "wordcount": Job(script("streaming_mapper.py"), script("streaming_reducer.py"), ("pipeline", "Hadoop")),
     "cat": Job("cat", "cat", ("pipeline", "Hadoop")),
 }
 
@@ -91,8 +93,8 @@ def run(side: str, command: list[str], work: Path, touch_mib: int) -> tuple[Usag
     return usage, digest.hexdigest()
 
 
-def compare(name: str, arguments: argparse.Namespace, work: Path) -> bool:
-    """Prints the times of a job. Returns whether all outputs are equal."""
+def compare(name: str, arguments: argparse.Namespace, work: Path) -> list[dict[str, Any]]:
+    """Prints the times of a job. Returns the runs as ``--json`` has them; none if the outputs differ."""
     job = JOBS[name]
     sides = ["mrcore", *(peer for peer in job.peers if peer != "Hadoop" or arguments.hadoop)]
     usages: dict[str, list[Usage]] = {side: [] for side in sides}
@@ -112,7 +114,10 @@ def compare(name: str, arguments: argparse.Namespace, work: Path) -> bool:
             line += f"   ratios: processor {cpu_ratio:.2f}, wall {wall_ratio:.2f}"
         print(line, flush=True)
     print(f"{name:10} outputs {'are equal' if len(digests) == 1 else 'DIFFER'}: {', '.join(sorted(digests))}")
-    return len(digests) == 1
+    if len(digests) > 1:
+        return []
+    runs = {side: [asdict(usage) for usage in usages[side]] for side in sides}
+    return [{"case": name, "peer": peer, "ours": runs["mrcore"], "theirs": runs[peer]} for peer in sides[1:]]
 
 
 def write_text(path: Path, size_bytes: int) -> None:
@@ -130,13 +135,16 @@ def main(words: Sequence[str] | None = None) -> int:
     parser.add_argument("--workers", type=int, help="of mrcore streaming and mrcore sort (default: cores)")
     parser.add_argument("--hadoop", type=Path, metavar="DIR", help="its jars; without them, Hadoop is left out")
     parser.add_argument("--touch-mib", type=int, default=1024, help="memory to touch before a run (default: 1024)")
+    parser.add_argument("--json", type=Path, metavar="FILE", help="also write the paired runs to this file")
     arguments = parser.parse_args(words)
     if unknown := [name for name in arguments.jobs if name not in JOBS]:
         parser.error(f"no job is called {', '.join(unknown)}: choose among {', '.join(JOBS)}")
     with tempfile.TemporaryDirectory() as folder:
         write_text(Path(folder, "in"), int(arguments.mib * MIB))
-        agreements = [compare(name, arguments, Path(folder)) for name in arguments.jobs or JOBS]
-    return 0 if all(agreements) else 1
+        by_job = [compare(name, arguments, Path(folder)) for name in arguments.jobs or JOBS]
+    if arguments.json:
+        arguments.json.write_text(json.dumps([comparison for of_job in by_job for comparison in of_job]))
+    return 0 if all(by_job) else 1
 
 
 if __name__ == "__main__":

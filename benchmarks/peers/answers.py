@@ -8,7 +8,6 @@ of the input.
 
 import subprocess
 import tempfile
-from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -84,31 +83,6 @@ def read_groups_of_rows(sum_lines: Path, output: Path, source: Path) -> Answer:
                 subprocess.run(["gzip", "-dc", source], stdout=text, check=True)
         groups, rows, error = run_program([sum_lines.with_name("check_groups"), plain, *parts(output)])
     return Answer(int(groups), "as in the input", int(rows), ("keys", "rows"), error)
-
-
-def read_lengths(sum_lines: Path, output: Path, _: Path) -> Answer:
-    """``length of a word TAB count``."""
-    return sum_up(("lengths", "tokens"), [sum_lines, "counts", *parts(output)])
-
-
-def read_counts_as_lengths(sum_lines: Path, output: Path, source: Path) -> Answer:
-    """``word TAB count``, of which the lengths of words are made: an answer like that of ``read_lengths``."""
-    tokens: Counter[int] = Counter()
-    for part in parts(output):
-        for line in part.read_bytes().splitlines():
-            word, _, count = line.rpartition(b"\t")
-            tokens[len(word)] += int(count)
-    made = sum_lines.with_name("lengths")
-    made.write_text("".join(f"{length}\t{count}\n" for length, count in tokens.items()))
-    return read_lengths(sum_lines, made, source)
-
-
-def read_number(_: Path, output: Path, __: Path) -> Answer:
-    """One line with a decimal number."""
-    text = output.read_bytes().strip()
-    if not text.isdigit():
-        raise AnswerError(f"not a number: {text[:40]!r}")
-    return Answer(1, xxhash.xxh3_64_hexdigest(text), int(text), ("line", "distinct tokens"))
 
 
 def read_top(_: Path, output: Path, __: Path) -> Answer:

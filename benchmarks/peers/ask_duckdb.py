@@ -1,6 +1,6 @@
 """Answers a question about tables in DuckDB: ask_duckdb.py SET QUESTION OUTPUT THREADS NAME=PATH...
 
-SET is a module of questions without `_sql`. Tables are files of CSV or Parquet. The ending of OUTPUT is its format.
+SET is a module of questions without `_sql`. Tables are files of CSV or Parquet. OUTPUT is a file of CSV.
 MEMORY in the environment, such as 300MB, is the limit of its memory.
 """
 
@@ -11,8 +11,6 @@ from pathlib import Path
 
 import duckdb
 from started import answer_as_asked
-
-FORMATS = {".csv": "csv", ".jsonl": "json", ".parquet": "parquet, compression zstd"}
 
 
 def main() -> None:
@@ -33,7 +31,7 @@ def main() -> None:
         connection.begin()
         for statement in before:
             connection.execute(statement)
-        connection.execute(f"copy ({query}) to '{path}' (format {FORMATS[Path(path).suffix]})")
+        connection.execute(f"copy ({query}) to '{path}' (format csv)")
         connection.rollback()  # drops the tables that the statements have made
 
     answer_as_asked(write_answer, output)

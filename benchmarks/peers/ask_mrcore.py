@@ -1,7 +1,7 @@
 """Answers a question about tables in mrcore: ask_mrcore.py SET QUESTION OUTPUT WORKERS NAME=PATH...
 
-SET is a module of questions without `_mrcore`. Tables are files of CSV or Parquet. The ending of OUTPUT, a folder, is
-the format of the files in it; for questions in SINGLE it is one file. MEMORY in the environment, such as 300MB, is the
+SET is a module of questions without `_mrcore`. Tables are files of CSV or Parquet. OUTPUT is a folder of CSV
+files; for questions in SINGLE it is one file. MEMORY in the environment, such as 300MB, is the
 job's budget. The exit status is 3 if mrcore cannot express the question yet.
 """
 
@@ -36,12 +36,10 @@ def main() -> None:
         except (AttributeError, TypeError, mr.UsageError) as error:
             print(f"{type(error).__name__}: {error}", file=sys.stderr)
             sys.exit(NOT_THERE_YET)
-        write = {"csv": answer.write_csv, "jsonl": answer.write_jsonl, "parquet": answer.write_parquet}
-        write_to = write[path.rpartition(".")[2]]
         if question in getattr(asked, "SINGLE", ()):
-            write_to(path, single=True, executor=executor)
+            answer.write_csv(path, single=True, executor=executor)
         else:
-            write_to(f"{path}/", executor=executor)
+            answer.write_csv(f"{path}/", executor=executor)
 
     answer_as_asked(write_answer, output)
 

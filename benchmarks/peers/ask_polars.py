@@ -1,6 +1,6 @@
 """Answers a question about tables in Polars: ask_polars.py SET QUESTION OUTPUT THREADS NAME=PATH...
 
-SET is a module of questions without `_polars`. Tables are files of CSV or Parquet. The ending of OUTPUT is its format.
+SET is a module of questions without `_polars`. Tables are files of CSV or Parquet. OUTPUT is a file of CSV.
 """
 
 import os
@@ -24,13 +24,7 @@ def main() -> None:
     asked = import_module(f"questions.{chosen}_polars").QUESTIONS[question]
 
     def write_answer(path: str) -> None:
-        answer = asked(read)
-        if path.endswith(".jsonl"):
-            answer.sink_ndjson(path, engine="streaming")
-        elif path.endswith(".parquet"):
-            answer.sink_parquet(path, compression="zstd", engine="streaming")
-        else:
-            answer.sink_csv(path, datetime_format="%Y-%m-%d %H:%M:%S", engine="streaming")
+        asked(read).sink_csv(path, datetime_format="%Y-%m-%d %H:%M:%S", engine="streaming")
 
     answer_as_asked(write_answer, output)
 

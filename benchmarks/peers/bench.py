@@ -2,13 +2,15 @@
 
 import argparse
 import statistics
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import subjects
-from measure import Laboratory
+from measure import Laboratory, Run
+
+Comparison = dict[str, Any]  # see ../published/results.py
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +28,6 @@ class Bench:
     options: argparse.Namespace
     laboratory: Laboratory
     versions: dict[str, str]
-    results: list[dict[str, Any]] = field(default_factory=list)
     failed: bool = False
 
     def peers(self) -> list[subjects.Peer]:
@@ -35,11 +36,21 @@ class Bench:
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """What run.py knows by a name: it is played once for each corpus, or once with a text of a kilobyte."""
+    """What run.py knows by a name. Without a corpus, it gets a text of a kilobyte."""
 
     about: str
-    corpora: tuple[str, ...]
-    play: Callable[[Bench, Corpus], dict[str, Any]]
+    corpus: str | None
+    play: Callable[[Bench, Corpus], list[Comparison]]
+
+
+def comparison(case: str, ours: Sequence[Run], peer: str | None = None, theirs: Sequence[Run] = ()) -> Comparison:
+    """Returns runs as ``--json`` has them. run.py puts the name of the job before the case."""
+
+    def costs(runs: Sequence[Run]) -> list[dict[str, float]]:
+        return [{"seconds": run.seconds, "cpu_s": run.cpu_s, "memory_bytes": run.memory_bytes} for run in runs]
+
+    title = peer and subjects.PEER_TITLES.get(peer, peer)
+    return {"case": case, "peer": title, "ours": costs(ours), "theirs": costs(theirs)}
 
 
 def print_header(*titles: str) -> None:

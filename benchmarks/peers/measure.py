@@ -9,12 +9,10 @@ import signal
 import statistics
 import subprocess
 import tempfile
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
-from typing import IO
 
 from answers import Answer, AnswerError, Reader
 
@@ -48,7 +46,6 @@ class Subject:
     read: Reader | None
     to_stdout: bool = False
     folder: Path | None = None  # where it runs, instead of an empty directory
-    feed: Sequence[str] | None = None  # the program whose output is its standard input
     is_watched: bool = False  # for its memory: this takes a little time from it
     output: str = "output"  # the name of what it writes, for a program that looks at the ending
 
@@ -57,7 +54,6 @@ class Subject:
 class Run(Usage):
     answer: Answer | None = None
     is_watched: bool = False
-    feed_cpu_s: float = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,16 +83,15 @@ class Laboratory:
     touch_mib: int
     timeout_s: float
 
-    def run(self, subject: Subject, idle_s: float = 0) -> Run:
-        """One run after the preparations. After ``idle_s`` of idling no memory is touched: idling is to be seen."""
-        prepare(files_in(subject.source) if subject.source else [], 0 if idle_s else self.touch_mib << 20)
-        time.sleep(idle_s)
+    def run(self, subject: Subject) -> Run:
+        """One run after the preparations."""
+        prepare(files_in(subject.source) if subject.source else [], self.touch_mib << 20)
         return self.time(subject)
 
-    def pairs(self, a: Subject, b: Subject, count: int, idle_s: float = 0) -> Pairs:
+    def pairs(self, a: Subject, b: Subject, count: int) -> Pairs:
         pairs = Pairs()
         for subject, runs in interleaved([(a, pairs.a), (b, pairs.b)], count):
-            runs.append(self.run(subject, idle_s))
+            runs.append(self.run(subject))
         return pairs
 
     def time(self, subject: Subject) -> Run:
@@ -117,56 +112,22 @@ class Laboratory:
         with (
             open(output if subject.to_stdout else os.devnull, "wb") as stdout,
             errors.open("wb") as stderr,
-            fed(subject) as feed,
         ):
             used = measure(
                 subject.command(output),
-                stdin=feed.stdin,
+                stdin=subprocess.DEVNULL,
                 stdout=stdout,
                 stderr=stderr,
                 cwd=subject.folder or folder,
                 env=environment(folder),
                 timeout_s=self.timeout_s,
                 sampling=CLOSE_SAMPLING if subject.is_watched else 0,
-                folders=[folder],
             )
         if used.status == -signal.SIGKILL and used.seconds >= self.timeout_s:
             raise SubjectError(f"{subject.name}: took more than {self.timeout_s:g} s", is_timeout=True)
         if used.status:
             raise SubjectError(f"{subject.name}: exit status {used.status}: {tail_of(errors)}", status=used.status)
-        if feed.exit_status:
-            raise SubjectError(f"{subject.name}: did not read to the end: {subject.feed} ended with {feed.exit_status}")
-        return Run(**asdict(used), is_watched=subject.is_watched, feed_cpu_s=feed.cpu_s)
-
-
-@dataclass(slots=True)
-class Feed:
-    """The program at the other end of a subject's standard input, if there is one."""
-
-    process: subprocess.Popen[bytes] | None = None
-    cpu_s: float = 0
-    exit_status: int = 0
-
-    @property
-    def stdin(self) -> IO[bytes] | int:
-        return subprocess.DEVNULL if self.process is None else self.process.stdout or subprocess.DEVNULL
-
-
-@contextmanager
-def fed(subject: Subject) -> Iterator[Feed]:
-    """Starts the feeding program; after the block it has ended, for nobody reads from it any more."""
-    if subject.feed is None:
-        yield Feed()
-        return
-    feed = Feed(subprocess.Popen(subject.feed, stdout=subprocess.PIPE, stdin=subprocess.DEVNULL))
-    assert feed.process is not None and feed.process.stdout is not None
-    try:
-        yield feed
-    finally:
-        feed.process.stdout.close()
-        _, status, usage = os.wait4(feed.process.pid, 0)
-        feed.process.returncode = feed.exit_status = os.waitstatus_to_exitcode(status)
-        feed.cpu_s = usage.ru_utime + usage.ru_stime
+        return Run(**asdict(used), is_watched=subject.is_watched)
 
 
 @contextmanager

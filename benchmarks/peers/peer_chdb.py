@@ -14,8 +14,6 @@ SMALL = " settings max_block_size = 16384"
 WHITESPACE, CHAR = "splitByWhitespace(line)", "splitByChar(' ', line)"
 
 COUNT = f"select arrayJoin({{}}) as w, count() as n from {LINES} group by w"
-TOP = COUNT + "{} order by n desc, w limit 100"
-GROUPS = f"select count() from (select arrayJoin({{}}) as w from {LINES} group by w{{}})"
 
 # Neighbours in a line, as pairs or already joined.
 PAIRS = "arrayZip(arrayPopBack({0} as t), arrayPopFront(t))"
@@ -39,18 +37,6 @@ FORMULATIONS = {
         # One separator byte, and the empty strings filtered after the grouping, where there is only one left.
         "char": COUNT.format(CHAR, input="{input}") + " having w != ''",
         "small-blocks": COUNT.format(WHITESPACE, input="{input}") + SMALL,
-    },
-    "distinct": {
-        "uniq-exact": f"select uniqExact(arrayJoin({WHITESPACE})) from {LINES}",
-        "uniq-exact-array": f"select uniqExactArray({WHITESPACE}) from {LINES}",
-        "groups": GROUPS.format(WHITESPACE, "", input="{input}"),
-        "groups-char": GROUPS.format(CHAR, " having w != ''", input="{input}"),
-        "groups-small-blocks": GROUPS.format(WHITESPACE, "", input="{input}") + SMALL,
-    },
-    "top": {
-        "whitespace": TOP.format(WHITESPACE, "", input="{input}"),
-        "char": TOP.format(CHAR, " having w != ''", input="{input}"),
-        "small-blocks": TOP.format(WHITESPACE, "", input="{input}") + SMALL,
     },
     "bigrams": {
         "pairs": COUNT_PAIRS.format(WHITESPACE, input="{input}"),

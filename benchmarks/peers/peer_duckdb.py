@@ -50,14 +50,6 @@ FORMULATIONS = {
     "sort": SORT,
     "sort-in-1g": SORT,
     "wordcount": {"split": COUNT, "filter-late": COUNT_LATE, "regex": COUNT_REGEX},
-    "distinct": {
-        "groups": f"select count(*) from (select w from ({WORDS}) group by w) where w <> ''",
-        "count-distinct": f"select count(distinct w) from ({WORDS}) where w <> ''",
-    },
-    "top": {
-        "split": COUNT + " order by n desc, w limit 100",
-        "filter-late": COUNT_LATE + " order by n desc, w limit 100",
-    },
     "bigrams": {
         # Two lists unnested side by side, grouped by both columns.
         "two-lists": f"select a || ' ' || b, n from (select a, b, count(*) as n from ({NEIGHBOURS}) group by a, b)",
@@ -82,10 +74,6 @@ FORMULATIONS = {
     "group-jsonl": {
         "inferred": GROUP.format("read_json('{input}')"),
         "typed": GROUP_DIVIDED.format(f"read_json('{{input}}', format = 'newline_delimited', columns = {TYPES})"),
-    },
-    "wordcount-parquet": {
-        "split": COUNT.replace(LINES, "read_parquet('{input}')"),
-        "filter-late": COUNT_LATE.replace(LINES, "read_parquet('{input}')"),
     },
     "top-field": {
         "inferred": TOP_OF_FIELD.format("read_json('{input}')"),

@@ -17,21 +17,17 @@ import polars as pl
 WORDS = pl.col("line").str.split(" ")
 
 
-# Word count, and what is made of it.
-
-
-def lines_of(source: str) -> pl.LazyFrame:
-    return pl.scan_parquet(source) if source.endswith(".parquet") else pl.scan_lines(source, name="line")
+# Word count.
 
 
 def explode(source: str) -> pl.LazyFrame:
-    words = lines_of(source).select(WORDS.alias("w")).explode("w")
+    words = pl.scan_lines(source, name="line").select(WORDS.alias("w")).explode("w")
     return words.filter(pl.col("w") != "").group_by("w").agg(pl.len())
 
 
 def filter_late(source: str) -> pl.LazyFrame:
     """Empty strings are filtered after the grouping, where there is only one left."""
-    words = lines_of(source).select(WORDS.list.explode().alias("w"))
+    words = pl.scan_lines(source, name="line").select(WORDS.list.explode().alias("w"))
     return words.group_by("w").agg(pl.len()).filter(pl.col("w") != "")
 
 
@@ -42,23 +38,6 @@ def spaces_end_rows(source: str) -> pl.LazyFrame:
     )
     words = rows.group_by("w").agg(pl.len()).with_columns(pl.col("w").str.split("\n")).explode("w")
     return words.filter(pl.col("w") != "").group_by("w").agg(pl.col("len").sum())
-
-
-def distinct_groups(source: str) -> pl.LazyFrame:
-    return filter_late(source).select(pl.len())
-
-
-def distinct_n_unique(source: str) -> pl.LazyFrame:
-    words = pl.scan_lines(source, name="line").select(WORDS.list.explode().alias("w"))
-    return words.filter(pl.col("w") != "").select(pl.col("w").n_unique())
-
-
-def top_sorted(source: str) -> pl.LazyFrame:
-    return filter_late(source).sort(["len", "w"], descending=[True, False]).head(100)
-
-
-def top_k(source: str) -> pl.LazyFrame:
-    return filter_late(source).top_k(100, by=["len", "w"], reverse=[False, True])
 
 
 # Bigrams: neighbours in a line.
@@ -171,9 +150,6 @@ def field_typed(source: str) -> pl.LazyFrame:
 
 FORMULATIONS: dict[str, dict[str, Callable[[str], pl.LazyFrame]]] = {
     "wordcount": {"explode": explode, "filter-late": filter_late, "spaces-end-rows": spaces_end_rows},
-    "wordcount-parquet": {"explode": explode, "filter-late": filter_late},
-    "distinct": {"groups": distinct_groups, "n-unique": distinct_n_unique},
-    "top": {"sorted": top_sorted, "top-k": top_k},
     "bigrams": {"two-lists": two_lists, "two-lists-joined": two_lists_joined},
     "index": {"names": index_names, "numbers": index_numbers, "in-order-in-memory": index_in_order},
     "sort": {"lines": sort_lines, "csv": sort_csv, "lines-in-memory": sort_lines},

@@ -6,46 +6,37 @@ from another.
 """
 
 import statistics
-from dataclasses import asdict, dataclass
-from typing import Any
+from dataclasses import dataclass
 
 from answers import Answer
-from bench import Bench, Corpus, print_header, print_row, spread
-from measure import Pairs, Run, Subject, SubjectError
+from bench import Bench, Comparison, Corpus, comparison, print_header, print_row, spread
+from measure import Run, Subject, SubjectError
 from subjects import Ours, Peer, Task
 
-IDLE_PAIRS = 2  # A B B A
+THREADS = 2  # of the peers; mrcore has as many workers in its commands
 
 
 @dataclass(frozen=True, slots=True)
 class Race:
     task: Task
-    ours: tuple[Ours, ...]
-    workers: int = 2  # of the peers; ours have them in their commands
+    ours: Ours
     against: tuple[str, ...] | None = None  # these peers only
 
-    def play(self, bench: Bench, corpus: Corpus) -> dict[str, Any]:
+    def play(self, bench: Bench, corpus: Corpus) -> list[Comparison]:
         if not self.rivals(bench) and not bench.options.alone:
             raise SubjectError("no installed peer can do this job: see what was skipped, or time it with --alone")
-        ours = [make(bench.options.mrcore, corpus.path) for make in self.ours]
-        ours = ours[:1] if bench.options.first_only else ours
+        ours = self.ours(bench.options.mrcore, corpus.path)
         named = self.named(bench, corpus)
         print_header("first run, or the faster of two", "seconds", "MB/s", "CPU s", "peak MiB of a process", "answer")
-        first: dict[str, Run] = {}
-        for subject in ours:
-            first[subject.name] = bench.laboratory.run(subject)
-            print_first(bench, subject.name, first, corpus)
+        first = {ours.name: bench.laboratory.run(ours)}
+        print_first(bench, ours.name, first, corpus)
         best = self.scout(bench, corpus, first)
-        print(f"\nOur answer: {first[ours[0].name].answer}\n")
+        print(f"\nOur answer: {first[ours.name].answer}\n")
 
         paired = [subject for subject in best if is_promising(bench, first[subject.name], first)] + named
-        print_comparison_header(bench)
-        comparisons = []
-        for theirs in paired:
-            for subject in ours:
-                idle_s = bench.options.idle if theirs is paired[0] else 0
-                comparisons.append(compare(bench, subject, theirs, idle_s))
-        return {"first_runs": {name: asdict(run) for name, run in first.items()}, "comparisons": comparisons}
+        times = ("A s, median (range)", "B s, median (range)", "B / A, median (range)")
+        print_header("A", "B", *times, "A uses", "B uses")
+        return [compare(bench, ours, theirs) for theirs in paired]
 
     def rivals(self, bench: Bench) -> list[Peer]:
         """The peers that are installed and can do it."""
@@ -57,7 +48,7 @@ class Race:
         named = []
         for peer in self.rivals(bench):
             if formulation := bench.options.peers[peer.name]:
-                known = peer.subjects(self.task, bench.options.peer_python, corpus.path, self.workers)
+                known = peer.subjects(self.task, bench.options.peer_python, corpus.path, THREADS)
                 if formulation not in known:
                     raise SubjectError(f"{peer.name} has no formulation {formulation} of this job: {', '.join(known)}")
                 named.append(known[formulation])
@@ -75,7 +66,7 @@ class Race:
             if bench.options.peers[peer.name]:
                 continue
             right = []
-            for subject in peer.subjects(self.task, bench.options.peer_python, corpus.path, self.workers).values():
+            for subject in peer.subjects(self.task, bench.options.peer_python, corpus.path, THREADS).values():
                 try:
                     first[subject.name] = bench.laboratory.run(subject)
                     if is_promising(bench, first[subject.name], first):
@@ -120,26 +111,17 @@ def verdict(run: Run, answer: Answer | None) -> str:
     return f"as ours, fractions off by {run.answer.error}" if run.answer.error else "as ours"
 
 
-def print_comparison_header(bench: Bench) -> None:
-    idle = f"after {bench.options.idle:.0f} s of idling" if bench.options.idle else "after idling"
-    times = ("A s, median (range)", "B s, median (range)", "B / A, median (range)")
-    print_header("A", "B", *times, idle, "A uses", "B uses")
-
-
-def compare(bench: Bench, a: Subject, b: Subject, idle_s: float = 0) -> dict[str, Any]:
-    """Pairs of A and B, and a line of the table about them; no ratio when any answer differs from another."""
-    pairs = bench.laboratory.pairs(a, b, bench.options.pairs)
-    idle = bench.laboratory.pairs(a, b, IDLE_PAIRS, idle_s) if idle_s else Pairs()
-    found = {"a": a.name, "b": b.name, "pairs": asdict(pairs), "idle_pairs": asdict(idle)}
+def compare(bench: Bench, ours: Subject, theirs: Subject) -> Comparison:
+    """Runs pairs, and prints a line of the table about them; no ratio when any answer differs from another."""
+    pairs = bench.laboratory.pairs(ours, theirs, bench.options.pairs)
     seconds = [spread([run.seconds for run in runs]) for runs in (pairs.a, pairs.b)]
-    if len(pairs.answers() | idle.answers()) > 1:
+    if len(pairs.answers()) > 1:
         bench.failed = True
-        print_row(a.name, b.name, *seconds, "no ratio: answers differ", "", "", "")
-        return {**found, "ratio": None, "ratio_idle": None}
-    ratio_idle = idle.ratio() if idle_s else None
-    ratios = (f"**{spread(pairs.ratios())}**", "-" if ratio_idle is None else f"{ratio_idle:.2f}")
-    print_row(a.name, b.name, *seconds, *ratios, usage(pairs.a), usage(pairs.b))
-    return {**found, "ratio": pairs.ratio(), "ratio_idle": ratio_idle}
+        print_row(ours.name, theirs.name, *seconds, "no ratio: answers differ", "", "")
+    else:
+        print_row(ours.name, theirs.name, *seconds, f"**{spread(pairs.ratios())}**", usage(pairs.a), usage(pairs.b))
+    peer = theirs.name.partition(" ")[0]  # the formulation follows
+    return comparison("", pairs.a, peer, pairs.b)
 
 
 def usage(runs: list[Run]) -> str:

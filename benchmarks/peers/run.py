@@ -13,23 +13,19 @@ import argparse
 import json
 import os
 import shutil
-import statistics
 import subprocess
 import sys
-from dataclasses import asdict
 from pathlib import Path
-from typing import Any
 
 import environment
 from alone import python_of
-from bench import Bench, Corpus, Job
+from bench import Bench, Comparison, Corpus, Job
 from jobs import JOBS
 from measure import SubjectError, laboratory
-from race import IDLE_PAIRS
 from subjects import PEERS
 
 from mrcore.bench import machine
-from mrcore.bench.measure import measure, prepare, touchable
+from mrcore.bench.measure import touchable
 
 ROOT = Path(__file__).resolve().parents[2]
 MAKE_CORPUS = ROOT / "benchmarks" / "corpora" / "make.py"
@@ -47,8 +43,6 @@ def main() -> int:
     settings = {
         "pairs": options.pairs,
         "touch_mib": touch_mib,
-        "idle_s": options.idle,
-        "idle_pairs": IDLE_PAIRS if options.idle else 0,
         "pair_below": options.pair_below,
         "timeout_s": options.timeout,
     }
@@ -65,11 +59,9 @@ def main() -> int:
     print(f"- versions: {'; '.join(versions.values())}")
     with laboratory(options.work, touch_mib, options.timeout) as room:
         bench = Bench(options, room, versions)
-        for name in options.jobs:
-            play(bench, name, JOBS[name])
+        comparisons = [comparison for name in options.jobs for comparison in play(bench, name, JOBS[name])]
     if options.json:
-        report = {"machine": asdict(here), "versions": bench.versions, "settings": settings, "jobs": bench.results}
-        options.json.write_text(json.dumps(report, indent=1, default=str) + "\n")
+        options.json.write_text(json.dumps(comparisons))
     return int(bench.failed)
 
 
@@ -85,16 +77,14 @@ def parse_options() -> argparse.Namespace:
     add("--install", action="store_true", help="first make an environment with DuckDB and Polars beside the corpora")
     add("--peer-python", metavar="PATH", help="the Python that has the peers (that of --install, else this one)")
     add("--peers", metavar="LIST", default=",".join(names), help="each NAME or NAME:FORMULATION (%(default)s)")
-    add("--first-only", action="store_true", help="of mrcore's commands for a job, time only the first")
     add("--questions", metavar="LIST", help="of suites, such as q1,q5 (all)")
     add("--alone", action="store_true", help="time mrcore by itself where no peer is installed")
     add("--pairs", type=int, metavar="N", default=5, help="timed pairs a comparison (%(default)s)")
     add("--started", type=int, metavar="N", default=0, help="of suites, also time N answers in a started process")
-    add("--touch", type=float, metavar="GIB", default=10, help="memory touched before every run (%(default)s)")
-    add("--idle", type=float, metavar="S", default=0, help="also time the best peer after idling so long (off)")
+    add("--touch", type=float, metavar="GIB", default=4, help="memory touched before every run (%(default)s)")
     add("--pair-below", type=float, metavar="X", default=3, help="pair peers within X times the best (%(default)s)")
     add("--timeout", type=float, metavar="S", default=600, help="seconds that a run may take (%(default)s)")
-    add("--json", type=Path, metavar="FILE", help="also write every run to this file")
+    add("--json", type=Path, metavar="FILE", help="also write the paired runs to this file")
     options = parser.parse_args()
     if options.list:
         return options
@@ -141,32 +131,19 @@ def find_versions(options: argparse.Namespace) -> tuple[dict[str, str], list[str
     return versions, missing
 
 
-def play(bench: Bench, name: str, job: Job) -> None:
+def play(bench: Bench, name: str, job: Job) -> list[Comparison]:
+    """Runs a job, and returns its comparisons. Their cases are called JOB, or JOB/CASE."""
     print(f"\n### {name}: {job.about}\n", flush=True)
-    for wanted in job.corpora or [None]:
-        try:
-            corpus = find_corpus(bench.options.corpora, wanted) if wanted else small_text(bench.laboratory.work)
-            found: dict[str, Any] = {"job": name, "corpus": asdict(corpus)}
-            if wanted:
-                found["line_count_bytes_per_s"] = describe(corpus)
-            bench.results.append({**found, **job.play(bench, corpus)})
-        except (SubjectError, subprocess.CalledProcessError) as error:
-            bench.failed = True
-            print(f"\n**{error}**", flush=True)
-        print()
-
-
-def describe(corpus: Corpus) -> float | None:
-    """Prints a line about the corpus; bytes a second of ``wc -l`` if it is one file."""
-    print(f"Corpus {corpus.name}, {corpus.size_bytes:,} bytes, XXH3 {corpus.digest}", end="")
-    if corpus.path.is_dir():
-        print(".\n", flush=True)
-        return None
-    prepare([corpus.path])
-    runs = [measure(["wc", "-l", corpus.path], stdout=subprocess.DEVNULL) for _ in range(3)]
-    speed = corpus.size_bytes / statistics.median(run.seconds for run in runs)
-    print(f", which `wc -l` reads at {speed / 1e9:.2f} GB/s.\n", flush=True)
-    return speed
+    try:
+        corpus = find_corpus(bench.options.corpora, job.corpus) if job.corpus else small_text(bench.laboratory.work)
+        if job.corpus:
+            print(f"Corpus {corpus.name}, {corpus.size_bytes:,} bytes, XXH3 {corpus.digest}.\n", flush=True)
+        comparisons = job.play(bench, corpus)
+    except (SubjectError, subprocess.CalledProcessError) as error:
+        bench.failed = True
+        print(f"\n**{error}**", flush=True)
+        return []
+    return [comparison | {"case": f"{name}/{comparison['case']}".rstrip("/")} for comparison in comparisons]
 
 
 def find_corpus(folder: Path, wanted: str) -> Corpus:

@@ -14,19 +14,20 @@ import os
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 import answers
-from alone import MIB, python_of
-from bench import print_header, print_row
+from alone import python_of
+from bench import Comparison, print_header, print_row
 from measure import HERE, compile_c
 from run import default_mrcore
 from subjects import GROUP
 
 from mrcore.bench import machine
 from mrcore.bench.measure import environment, measure, prepare
+from mrcore.config import MIB
 
 CSV_ROW_BYTES = 20.16  # the mean of rows.c
 
@@ -49,6 +50,9 @@ class Profile:
     one_task_phases_s: float
     phases: list[tuple[str, int]]  # names, and numbers of tasks
     digest: str
+
+
+Profiles = dict[tuple[int, int], Profile]  # by MiB of input and number of workers
 
 
 def count_words(mrcore: str, source: Path, workers: str) -> list[str | Path]:
@@ -83,7 +87,10 @@ def main() -> int:
         "workload", "MiB", "workers", "tasks by phase", "seconds", "CPU s", "driver, CPU s", "phases of one task, s",
         "serial share", "CPU / that of the first workers", "seconds / those of the first size",
     )  # fmt: skip
-    differ = [name for name in options.workloads or WORKLOADS if not play(name, options)]
+    profiles = {name: play(name, options) for name in options.workloads or WORKLOADS}
+    if options.json:
+        options.json.write_text(json.dumps([entry for name in profiles for entry in figures_of(name, profiles[name])]))
+    differ = [name for name in profiles if depends_on_workers(profiles[name])]
     if differ:
         print(f"scaling.py: the output depends on the number of workers: {', '.join(differ)}", file=sys.stderr)
     return int(bool(differ))
@@ -102,14 +109,15 @@ def parse_options() -> argparse.Namespace:
     add("--touch", type=int, metavar="GIB", default=0, help="memory to touch before each run, as in run.py (0)")
     add("--work", type=Path, metavar="DIR", help="for inputs and outputs (the temporary directory)")
     add("--mrcore", type=os.path.abspath, metavar="PATH", default=default_mrcore(), help="the program (%(default)s)")
+    add("--json", type=Path, metavar="FILE", help="also write the figures to this file")
     options = parser.parse_args()
     if unknown := sorted({*options.workloads} - {*WORKLOADS}):
         parser.error(f"no workload is called {', '.join(unknown)}")
     return options
 
 
-def play(name: str, options: argparse.Namespace) -> bool:
-    """Prints the rows of a workload. Returns whether each input gave the same output with all numbers of workers."""
+def play(name: str, options: argparse.Namespace) -> Profiles:
+    """Prints the rows of a workload, and returns its runs of median time."""
     workload, found = WORKLOADS[name], dict[tuple[int, int], Profile]()
     for mib in options.mib:
         with tempfile.TemporaryDirectory(prefix="mrcore-scaling-", dir=options.work) as work:
@@ -124,7 +132,20 @@ def play(name: str, options: argparse.Namespace) -> bool:
                     f"{run.cpu_s / found[mib, options.workers[0]].cpu_s:.2f}",
                     f"{run.seconds / found[options.mib[0], workers].seconds:.2f}",
                 )  # fmt: skip
-    return all(run.digest == found[mib, options.workers[0]].digest for (mib, _), run in found.items())
+    return found
+
+
+def depends_on_workers(profiles: Profiles) -> bool:
+    """Returns whether an input gave different outputs."""
+    return len({(mib, run.digest) for (mib, _), run in profiles.items()}) > len({mib for mib, _ in profiles})
+
+
+def figures_of(name: str, profiles: Profiles) -> Iterator[Comparison]:
+    """Yields each run, with its processor time as a multiple of that with the fewest workers."""
+    fewest = min(workers for _, workers in profiles)
+    for (mib, workers), run in profiles.items():
+        figures = {"seconds": run.seconds, "cpu_s": run.cpu_s, "cpu_factor": run.cpu_s / profiles[mib, fewest].cpu_s}
+        yield {"case": f"{name}/{mib}/{workers}", "peer": None, "ours": [figures], "theirs": []}
 
 
 def generate(workload: Workload, mib: int, work: Path) -> Path:

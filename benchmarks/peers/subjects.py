@@ -33,9 +33,6 @@ class Task:
 
 
 WORD_COUNT = Task("wordcount", ("wordcount",), answers.read_counts)
-PARQUET_WORD_COUNT = Task("wordcount-parquet", ("wordcount", "--field", "line"), answers.read_counts)
-DISTINCT = Task("distinct", ("distinct",), answers.read_number)
-TOP = Task("top", ("top", "100"), answers.read_top)
 BIGRAMS = Task("bigrams", ("ngrams", "-n", "2"), answers.read_bigrams)
 INDEX = Task("index", ("index",), answers.read_index, is_named_from_parent=True)
 GROUP = ("aggregate", "--by", "k", "--agg", "n=count,s=sum:n,t=sum:v,m=mean:v")
@@ -55,8 +52,6 @@ def python_task(name: str, file: str, read: answers.Reader, is_named_from_parent
 PYTHON_WORD_COUNT = python_task("wordcount", "python_wordcount.py", answers.read_counts)
 PYTHON_INDEX = python_task("index", "python_index.py:Lists", answers.read_index_of_lists, is_named_from_parent=True)
 PYTHON_GROUPS = python_task("groupby", "python_groupby.py", answers.read_groups)
-PYTHON_LENGTHS = python_task("lengths", "python_batches.py:word_lengths", answers.read_lengths)
-NATIVE_LENGTHS = Task("lengths", ("wordcount",), answers.read_counts_as_lengths)
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +87,12 @@ class Peer:
         return {formulation: subject(formulation) for formulation in self.formulations.get(task, ())}
 
 
+PEER_TITLES = {
+    "duckdb": "DuckDB", "polars": "Polars", "gnu": "GNU tools", "records": "multiprocessing", "dask": "Dask",
+    "pyspark": "PySpark",
+}  # fmt: skip
+"""What results call the peers whose names here are others."""
+
 BENCH_EXTRA = "pip install '.[bench]' in the clone"
 PEERS = (
     Peer(
@@ -99,8 +100,6 @@ PEERS = (
         "peer_chdb.py",
         {
             WORD_COUNT: ("whitespace", "char", "small-blocks"),
-            DISTINCT: ("uniq-exact", "uniq-exact-array", "groups", "groups-char", "groups-small-blocks"),
-            TOP: ("whitespace", "char", "small-blocks"),
             BIGRAMS: ("pairs", "joined", "joined-small-blocks"),
             INDEX: ("whole-files", "unique-of-whole-files"),
             SORT: ("lines", "large-blocks"),
@@ -112,9 +111,6 @@ PEERS = (
         "peer_duckdb.py",
         {
             WORD_COUNT: ("split", "filter-late", "regex"),
-            PARQUET_WORD_COUNT: ("split", "filter-late"),
-            DISTINCT: ("groups", "count-distinct"),
-            TOP: ("split", "filter-late"),
             BIGRAMS: ("two-lists", "two-lists-joined", "zip", "lead"),
             INDEX: ("list-sort", "distinct-of-lines"),
             SORT: ("ordered", "insertion-order"),
@@ -130,9 +126,6 @@ PEERS = (
         "peer_polars.py",
         {
             WORD_COUNT: ("explode", "filter-late", "spaces-end-rows"),
-            PARQUET_WORD_COUNT: ("explode", "filter-late"),
-            DISTINCT: ("groups", "n-unique"),
-            TOP: ("sorted", "top-k"),
             BIGRAMS: ("two-lists", "two-lists-joined"),
             INDEX: ("names", "numbers", "in-order-in-memory"),
             SORT: ("lines", "csv", "lines-in-memory"),
@@ -182,7 +175,6 @@ PEERS = (
         {PYTHON_WORD_COUNT: ("coarse", "fine"), PYTHON_GROUPS: ("coarse", "fine")},
         "pip install pyspark, and Java 17",
     ),
-    Peer("mrjob", "peer_mrjob.py", {PYTHON_WORD_COUNT: ("json", "text")}, "pip install mrjob"),
 )
 
 Ours = Callable[[str, Path], Subject]  # the program and the input

@@ -14,12 +14,11 @@ import statistics
 import subprocess
 import tempfile
 from collections.abc import Callable, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
 from answers import Answer, parts, run_program
-from bench import Bench, Corpus, print_header, print_row
+from bench import Bench, Comparison, Corpus, comparison, print_header, print_row
 from measure import HERE, Run, Subject, SubjectError
 from turns import time_in_turns
 
@@ -40,20 +39,16 @@ class Question:
         keys: how many columns say which row it is; "all" where nothing is computed.
         exact: what exact_answers.py takes behind the first table to make the right answer. Without it, that of the
             first peer is taken for right.
-        copies: the answer has the rows of the first table.
         sorted: how many columns the rows are sorted by, from the first one on.
         least: numbers below it may be off as this one may.
-        ending: of the answer's file, which is its format.
     """
 
     name: str
     about: str
     keys: int | str
     exact: tuple[str, ...] = ()
-    copies: bool = False
     sorted: int = 0
     least: float = 0
-    ending: str = ".csv"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +59,7 @@ class Suite:
     questions: tuple[Question, ...]
     find: Callable[[Bench, Corpus], Tables]
 
-    def play(self, bench: Bench, corpus: Corpus) -> dict[str, Any]:
+    def play(self, bench: Bench, corpus: Corpus) -> list[Comparison]:
         peers = [peer.name for peer in bench.peers() if peer.name in SCRIPTS]
         if not (HERE / "questions" / f"{self.name}_pyspark.py").exists():
             peers = [name for name in peers if name != "pyspark"]
@@ -86,7 +81,7 @@ class Suite:
         for one in found:
             for name, error in one.errors.items():
                 print(f"\n{one.question.name}, {name}: {error}", flush=True)
-        return {"suite": self.name, "questions": [one.report() for one in found]}
+        return [entry for contest in found for entry in contest.comparisons()]
 
 
 @dataclass(slots=True)
@@ -143,14 +138,23 @@ class Contest:
         theirs = [seconds for name, seconds in self.started_cpu_s.items() if name != OURS]
         return (*ratios, min(theirs) / self.started_cpu_s[OURS]) if theirs else ratios
 
-    def report(self) -> dict[str, Any]:
-        runs = {name: [asdict(run) for run in runs] for name, runs in self.runs.items()}
-        measured = {"ratios": self.ratios(), "runs": runs, "started_cpu_s": self.started_cpu_s}
-        return {"question": self.question.name, **measured, "errors": self.errors}
+    def comparisons(self) -> list[Comparison]:
+        """Returns the runs beside those of the fastest peer, and the started times beside the most frugal peer's."""
+        if not self.ratios():
+            return []
+        name = self.question.name
+        best = self._best()
+        comparisons = [comparison(name, self.runs[OURS], best, self.runs[best])]
+        if peers := [peer for peer in self.started_cpu_s if peer != OURS]:
+            frugal = min(peers, key=self.started_cpu_s.__getitem__)
+            ours = [{"cpu_s": self.started_cpu_s[OURS]}]
+            theirs = [{"cpu_s": self.started_cpu_s[frugal]}]
+            comparisons.append(comparison(f"started/{name}", [], frugal) | {"ours": ours, "theirs": theirs})
+        return comparisons
 
     def _time_started(self) -> dict[str, float]:
         with tempfile.TemporaryDirectory(dir=self.bench.laboratory.work) as folder:
-            outputs = {name: Path(folder, name + self.question.ending) for name in self.runs if name != "pyspark"}
+            outputs = {name: Path(folder, f"{name}.csv") for name in self.runs if name != "pyspark"}
             commands = {name: self._subject(name).command(output) for name, output in outputs.items()}
             return time_in_turns(commands, self.bench.options.started)
 
@@ -173,7 +177,7 @@ class Contest:
             words = (self.suite, self.question.name, str(output), str(THREADS))
             return [python, str(HERE / SCRIPTS[name]), *words, *tables]
 
-        return Subject(name, command, None, self._read, output=f"output{self.question.ending}")
+        return Subject(name, command, None, self._read, output="output.csv")
 
     # Answers.
 
@@ -184,19 +188,13 @@ class Contest:
     def _prepare(self) -> None:
         """Makes the right answer, if there is another way than to ask a peer."""
         first = next(iter(self.tables.values()))
-        if self.question.copies:
-            self._right.symlink_to(first.resolve())
-        elif self.question.exact and self.peers:
+        if self.question.exact and self.peers:
             python, script = self.bench.options.peer_python, HERE / "exact_answers.py"
             subprocess.run([python, script, self._right, first, *self.question.exact], check=True)
 
     def _read(self, sum_lines: Path, output: Path, _: Path) -> Answer:
         """Compares an answer with the right one, which it is itself if there is none."""
         files = parts(output)
-        if self.question.ending == ".parquet":
-            plain = output.with_name("plain.csv")
-            subprocess.run([self.bench.options.peer_python, HERE / "as_csv.py", plain, *files], check=True)
-            files = [plain]
         if not self._right.exists():
             join_files(files, self._right)
         known = [str(self.question.keys), str(self.question.sorted), str(self.question.least)]
@@ -205,11 +203,11 @@ class Contest:
 
 
 def join_files(files: Sequence[Path], target: Path) -> None:
-    """Makes one file of CSV of several, each with names in its first line, or one of lines of JSON."""
+    """Makes one file of CSV of several, each with names in its first line."""
     with target.open("wb") as out:
         for index, file in enumerate(files):
             with file.open("rb") as text:
-                if index and file.suffix != ".jsonl":
+                if index:
                     text.readline()
                 shutil.copyfileobj(text, out, 1 << 20)
 

@@ -103,16 +103,10 @@ CLICKBENCH = (
     Question("q43", "one site: views by minute", 1),
 )
 RANKS = (Question("pagerank", "ten rounds", 1, ("pagerank",)),)
-ROWS = (
-    Question("to-jsonl", "CSV to lines of JSON", "all", copies=True, ending=".jsonl"),
-    Question("to-parquet", "CSV to Parquet", "all", copies=True, ending=".parquet"),
-    Question("sort", "by two columns", "all", copies=True, sorted=2),
-    Question("join", "with 100,000 rows, then sums by 1,000 texts", 1),
-)
 MIXED = (
     Question("filter", "one row in a hundred", "all"),
     Question("million", "count and sum by a million ints", 1),
-    ROWS[3],
+    Question("join", "with 100,000 rows, then sums by 1,000 texts", 1),
     Question("medians", "by 100,000 ints", 1),
     Question("sort", "by two columns", "all", sorted=2),
     Question("labels", "three rounds of label propagation", 1),
@@ -197,32 +191,25 @@ def parquet_and_names(bench: Bench, corpus: Corpus) -> Tables:
 GROUP_CSV = Suite("db_benchmark", GROUPS, csv_tables("groups")).play
 GROUP_PARQUET = Suite("db_benchmark", GROUPS, parquet_tables("groups")).play
 JOIN_CSV = Suite("db_benchmark", JOINS, csv_tables("x", "small", "medium", "big")).play
-JOIN_PARQUET = Suite("db_benchmark", JOINS, parquet_tables("x", "small", "medium", "big")).play
 PAGERANK = Suite("pagerank", RANKS, edges).play
 KEY_GROUPS_PARQUET = Suite("rows", KEY_GROUPS, rows_of_parquet).play
-ROW_STEPS = Suite("rows", ROWS, rows_and_names).play
 MIXED_PARQUET = Suite("rows", MIXED, parquet_and_names).play
-TPCH_SCANS = Suite("tpch", tuple([one for one in TPCH if one.name in ("q1", "q6")]), tpch_tables("10")).play
 
 SUITES = {
-    "db-benchmark-1m": Job("the next one with a million rows, a rehearsal", ("db-benchmark-1m",), GROUP_CSV),
-    "db-benchmark": Job("db-benchmark: groups of 10 million rows of CSV", ("db-benchmark-10m",), GROUP_CSV),
-    "db-benchmark-parquet-1m": Job("the next one, a rehearsal", ("db-benchmark-1m",), GROUP_PARQUET),
-    "db-benchmark-parquet": Job("the same groups, from Parquet", ("db-benchmark-10m",), GROUP_PARQUET),
-    "group-parquet": Job("the groups of group-csv, from Parquet", ("rows-20m",), KEY_GROUPS_PARQUET),
-    "group-parquet-100m": Job("the same of 100 million rows", ("rows-100m",), KEY_GROUPS_PARQUET),
-    "db-joins-1m": Job("the next one with a million rows, a rehearsal", ("db-benchmark-1m",), JOIN_CSV),
-    "db-joins": Job("db-benchmark: five joins of 10 million rows of CSV", ("db-benchmark-10m",), JOIN_CSV),
-    "db-joins-parquet": Job("the same joins, from Parquet", ("db-benchmark-10m",), JOIN_PARQUET),
-    "tpch-small": Job("the next one at scale 0.1, a rehearsal", (), Suite("tpch", TPCH, tpch_tables("0.1")).play),
-    "tpch": Job("the 22 queries of TPC-H at scale 1, from Parquet", (), Suite("tpch", TPCH, tpch_tables("1")).play),
-    "tpch-10": Job("queries 1 and 6 at scale 10", (), TPCH_SCANS),
-    "clickbench-2m": Job("the next one with 2 million rows, a rehearsal", (), clickbench(2).play),
-    "clickbench": Job("43 queries derived from ClickBench, on 10 million generated rows", (), clickbench(10).play),
-    "pagerank-1m": Job("the next one with a million edges, a rehearsal", ("edges-1m",), PAGERANK),
-    "pagerank": Job("ranks of a million nodes with 10 million edges, ten rounds", ("edges-10m",), PAGERANK),
-    "rows-1m": Job("the next one with a million rows, a rehearsal", ("rows-1m",), ROW_STEPS),
-    "rows": Job("20 million rows of CSV converted, sorted and joined", ("rows-20m",), ROW_STEPS),
-    "rows-parquet-1m": Job("the next one with a million rows, a rehearsal", ("rows-1m",), MIXED_PARQUET),
-    "rows-parquet": Job("a filter, groups, a join, a sort and a loop, from Parquet", ("rows-20m",), MIXED_PARQUET),
+    "db-benchmark-1m": Job("the next one with a million rows, a rehearsal", "db-benchmark-1m", GROUP_CSV),
+    "db-benchmark": Job("db-benchmark: groups of 10 million rows of CSV", "db-benchmark-10m", GROUP_CSV),
+    "db-benchmark-parquet-1m": Job("the next one, a rehearsal", "db-benchmark-1m", GROUP_PARQUET),
+    "db-benchmark-parquet": Job("the same groups, from Parquet", "db-benchmark-10m", GROUP_PARQUET),
+    "group-parquet-100m": Job("the groups of group-csv-100m, from Parquet", "rows-100m", KEY_GROUPS_PARQUET),
+    "db-joins-1m": Job("the next one with a million rows, a rehearsal", "db-benchmark-1m", JOIN_CSV),
+    "db-joins": Job("db-benchmark: five joins of 10 million rows of CSV", "db-benchmark-10m", JOIN_CSV),
+    "tpch-small": Job("the next one at scale 0.1, a rehearsal", None, Suite("tpch", TPCH, tpch_tables("0.1")).play),
+    "tpch": Job("the 22 queries of TPC-H at scale 1, from Parquet", None, Suite("tpch", TPCH, tpch_tables("1")).play),
+    "tpch-10": Job("the same at scale 10", None, Suite("tpch", TPCH, tpch_tables("10")).play),
+    "clickbench-2m": Job("the next one with 2 million rows, a rehearsal", None, clickbench(2).play),
+    "clickbench": Job("43 queries derived from ClickBench, on 10 million generated rows", None, clickbench(10).play),
+    "pagerank-1m": Job("the next one with a million edges, a rehearsal", "edges-1m", PAGERANK),
+    "pagerank": Job("ranks of a million nodes with 10 million edges, ten rounds", "edges-10m", PAGERANK),
+    "rows-parquet-1m": Job("the next one with a million rows, a rehearsal", "rows-1m", MIXED_PARQUET),
+    "rows-parquet": Job("a filter, groups, a join, a sort and a loop, from Parquet", "rows-20m", MIXED_PARQUET),
 }

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from published import batch, streams
+from published import batch, headline, streams
 from published.rows import Measurement, Row
 
 Tables = Mapping[str, Sequence[Row]]
 
-TABLES: Tables = batch.TABLES | streams.TABLES
+TABLES: Tables = headline.TABLES | batch.TABLES | streams.TABLES
+CHARTS = headline.CHARTS
 
 
 def measurements_of(tables: Tables) -> dict[str, Measurement]:

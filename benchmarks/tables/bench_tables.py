@@ -7,7 +7,7 @@ plain, and with a list of structs carried along. Both engines run in turns in th
 workers before, and use all cores. The figures are the least seconds of wall time, and their ratio. The script exits
 with 1 if a result differs.
 
-The cases are those of ``table_cases.py``, and the expressions of ``../expressions/cases_*.py``.
+The cases are those of ``table_cases.py``, and the expressions of ``cases_*.py``.
 """
 
 from __future__ import annotations
@@ -17,7 +17,6 @@ import json
 import math
 import os
 import runpy
-import statistics
 import sys
 import tempfile
 import time
@@ -63,7 +62,7 @@ def case_groups() -> Iterator[tuple[str, Callable[[int, Any], pl.DataFrame], dic
     """Yields the name, the maker of the input and the cases of each group."""
     for group, cases in CASES.items():
         yield group, columns, cases
-    for path in sorted(Path(__file__).parent.parent.glob("expressions/cases_*.py")):
+    for path in sorted(Path(__file__).parent.glob("cases_*.py")):
         definitions = runpy.run_path(str(path))
         cases = {name: expression_case(expression) for name, expression in definitions["CASES"].items()}
         yield path.stem.removeprefix("cases_"), definitions["columns"], cases
@@ -109,30 +108,6 @@ def measure(case: Case, path: Path, carried: list[str], arguments: argparse.Name
     return seconds[0], seconds[1], difference(case, *results)
 
 
-def summary_of(figures: list[dict[str, Any]]) -> Iterator[str]:
-    """Yields the lines of a table with the median times of each group, and the factors of its slow cases."""
-    yield f"| Group | Cases | mrcore, ms | Polars, ms | Over {SLOW_RATIO} times as long: plain / nested |"
-    yield "|---|---|---|---|---|"
-    for group in dict.fromkeys(figure["group"] for figure in figures):
-        of_group = [figure for figure in figures if figure["group"] == group and not figure["difference"]]
-        variants = dict.fromkeys(figure["variant"] for figure in of_group)
-        medians = [
-            " / ".join(
-                f"{1000 * statistics.median(one[engine] for one in of_group if one['variant'] == variant):.0f}"
-                for variant in variants
-            )
-            for engine in ("mrcore_s", "polars_s")
-        ]
-        factors: dict[str, list[float]] = {}
-        for figure in of_group:
-            factors.setdefault(figure["case"], []).append(figure["mrcore_s"] / figure["polars_s"])
-        slow = [
-            f"`{name}` {'/'.join(f'{factor:.{int(factor < 1)}f}' for factor in of_case)}"
-            for name, of_case in sorted(factors.items(), key=lambda item: -max(item[1])) if max(of_case) > SLOW_RATIO
-        ]  # fmt: skip
-        yield f"| {group} | {len(factors)} | {' | '.join(medians)} | {', '.join(slow)} |"
-
-
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("cases", nargs="*", help="names of cases or of their groups, such as windows; by default all")
@@ -141,7 +116,6 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--only", choices=("plain", "nested"), help="leave out the other variant")
     parser.add_argument("--one-thread", action="store_true", help="time the processor, on one thread of this process")
     parser.add_argument("--work", help="the directory for the input")
-    parser.add_argument("--summary", action="store_true", help="end with a Markdown table of the groups")
     parser.add_argument("--json", help="a file for the figures")
     arguments = parser.parse_args()
     known = {name for group, _, cases in case_groups() for name in (group, *cases)}
@@ -160,7 +134,8 @@ def main() -> int:
     variants = {"plain": [], "nested": [CARRIED]}
     print(f"{arguments.rows:,} rows, mrcore {mr.__version__}, Polars {pl.__version__}")
     print(f"{'case':32} {'variant':7} {'mrcore':>7} {'Polars':>7} {'ratio':>6}")
-    figures = []
+    comparisons = []
+    differences = []
     with tempfile.TemporaryDirectory(dir=arguments.work) as folder:
         inputs: dict[object, Path] = {}
         for group, make_columns, cases in case_groups():
@@ -175,17 +150,16 @@ def main() -> int:
                     if arguments.only not in (None, variant) or (carried and not case.carries):
                         continue
                     ours, theirs, differs = measure(case, inputs[make_columns], carried, arguments)
-                    figures.append({
-                        "group": group, "case": name, "variant": variant, "mrcore_s": ours, "polars_s": theirs,
-                        "difference": differs,
+                    differences.append(differs)
+                    comparisons.append({
+                        "case": f"{variant}/{group}/{name}", "peer": "Polars", "ours": [{"seconds": ours}],
+                        "theirs": [{"seconds": theirs}],
                     })  # fmt: skip
                     remark = f" DIFFERS: {differs}" if differs else " slow" if ours > SLOW_RATIO * theirs else ""
                     print(f"{name:32} {variant:7} {ours:7.3f} {theirs:7.3f} {ours / theirs:6.2f}{remark}", flush=True)
-    if arguments.summary:
-        print(*summary_of(figures), sep="\n")
     if arguments.json:
-        Path(arguments.json).write_text(json.dumps(figures, indent=1))
-    return int(any(figure["difference"] for figure in figures))
+        Path(arguments.json).write_text(json.dumps(comparisons))
+    return int(any(differences))
 
 
 if __name__ == "__main__":

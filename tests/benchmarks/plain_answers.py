@@ -140,8 +140,7 @@ def labels(tables: Tables) -> Answer:
 
 
 ROWS = {
-    "to-jsonl": copied, "to-parquet": copied, "sort": copied, "join": named_sums, "filter": kept, "million": million,
-    "medians": medians, "labels": labels,
+    "sort": copied, "join": named_sums, "filter": kept, "million": million, "medians": medians, "labels": labels,
 }  # fmt: skip
 
 

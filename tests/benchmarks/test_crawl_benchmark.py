@@ -1,6 +1,6 @@
 """The benchmark of the steps from a crawl to shards, small: its jobs run, and it notices a peer that does less.
 
-The jobs ``whole`` and ``score`` need datatrove and a model from the Hub, so only mrcore's side of ``whole`` runs here.
+The job ``whole`` needs datatrove, so only mrcore's side of it runs here.
 """
 
 import importlib
@@ -30,7 +30,6 @@ def bench(monkeypatch, tmp_path):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     monkeypatch.setattr(os, "sync", lambda: None)  # it would wait for the writes of all other tests
     module = importlib.import_module("bench_crawl")
-    monkeypatch.setattr(module, "DOMAINS", 100)
     chance = random.Random(1)
     labelled = []
     for kind in "wet", "warc":
@@ -38,7 +37,7 @@ def bench(monkeypatch, tmp_path):
     with open("crawl/wet/a.wet.gz", "wb") as wet, open("crawl/warc/a.warc.gz", "wb") as warc:
         for number in range(30):
             label, words = ("en", ENGLISH) if number % 3 else ("de", GERMAN)
-            text = " ".join(chance.choices(words.split(), k=120)) + " ann@mail.example"
+            text = " ".join(chance.choices(words.split(), k=120))
             labelled.append(f"__label__{label} {text}\n")
             url = f"https://host-{number % 5}.example/{number}"
             page = f"HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n\r\n<html><body><p>{text}</p></body></html>"
@@ -54,9 +53,10 @@ def run(bench, *words):
 
 def test_the_jobs_without_a_model(bench, capsys):
     pytest.importorskip("resiliparse")
-    assert run(bench, "wet", "wet-read", "html", "block", "mask") == 0
+    assert run(bench, "wet", "wet-read", "html", "--json=runs.json") == 0
+    assert [entry["case"] for entry in json.loads(Path("runs.json").read_text())] == ["wet", "wet-read", "html"]
     printed = capsys.readouterr().out
-    for detail in "the same 30 documents", "both read 30", "30 are the same", "removed 6 of 30", "30 addresses":
+    for detail in "the same 30 documents", "both read 30", "30 are the same":
         assert detail in printed
 
 
@@ -73,10 +73,13 @@ def test_the_jobs_with_models(bench, capsys):
     }  # fmt: skip
     Path("tokenizer").mkdir()
     Path("tokenizer/tokenizer.json").write_text(json.dumps(definition))
-    assert run(bench, "classify", "tokenize", "scaling", "--model=model.bin", "--tokenizer=tokenizer") == 0
+    assert run(bench, "classify", "tokenize", "--model=model.bin", "--tokenizer=tokenizer") == 0
     printed = capsys.readouterr().out
-    for detail in "the same 20 of 30 documents", f"the same {30 * 122:,} ids", "300 read":
+    for detail in "the same 20 of 30 documents", f"the same {30 * 121:,} ids":
         assert detail in printed
+    job = Path(bench.__file__).with_name("crawl_job.py")
+    subprocess.run([sys.executable, "-P", job, "crawl/wet", "shards", "model.bin", "tokenizer", "1"], check=True)
+    assert json.loads(Path("shards/_report.json").read_text())["input"]["documents"] == 30
 
 
 def test_a_peer_that_does_less_is_a_failure(bench, monkeypatch, capsys):

@@ -1,4 +1,4 @@
-"""What the benchmarks conclude from: whether two answers are equal, and how much memory a tree of processes takes."""
+"""What the benchmarks conclude from: whether two answers are equal."""
 
 from __future__ import annotations
 
@@ -141,22 +141,6 @@ def test_a_missing_group_is_found(programs: Path, rows: Path, groups: list[str],
     (tmp_path / "answer").write_text("".join(groups[1:]))
     done = subprocess.run([programs / "check_groups", rows, tmp_path / "answer"], capture_output=True, text=True)
     assert "a key is missing" in done.stderr
-
-
-@pytest.mark.slow
-def test_memory_is_that_of_all_processes_together() -> None:
-    take = "x = bytearray({} << 20); import time"
-    child = take.format(60) + "; time.sleep(0.5)"
-    parent = (
-        take.format(40) + f"; import subprocess, sys; subprocess.run([sys.executable, '-c', {child!r}]); sys.exit(3)"
-    )
-    command = [sys.executable, PEERS / "memory.py", sys.executable, "-c", parent]
-    done = subprocess.run(command, capture_output=True, text=True)
-    assert done.returncode == 3, "the exit status is the command's"
-    words = done.stderr.split()
-    assert words[0] == "memory.py:"
-    assert 100 <= float(words[1]) < 160
-    assert words[4:6] == ["2", "processes"]
 
 
 def test_without_peers_nothing_is_timed_and_what_installs_them_is_said(tmp_path: Path) -> None:

@@ -11,6 +11,7 @@ import importlib
 import math
 import os
 import random
+import re
 import shutil
 import subprocess
 import sys
@@ -185,10 +186,11 @@ def test_a_suite_compares_answers_and_names_what_is_not_there_yet(
     with measure.laboratory(tmp_path, 1, 60) as room:
         session = bench.Bench(options, room, {"mrcore": "this one"})
         played = suite.Suite("db_benchmark", questions, lambda *_: {name: folder / f"{name}.csv" for name in names})
-        report = played.play(session, bench.Corpus("small", "", 0, folder))
+        comparisons = played.play(session, bench.Corpus("small", "", 0, folder))
     printed = capsys.readouterr().out
-    assert [sorted(one["runs"]) for one in report["questions"]] == [["mrcore"], ["mrcore"], []]
-    assert report["questions"][0]["started_cpu_s"]["mrcore"] > 0
+    assert comparisons == []  # without a peer
+    answered = re.findall(r"^\| (\w+): [^|]*\| [\d.]+ \([\d.]+; [\d.]+\)", printed, re.MULTILINE)
+    assert answered == ["q1", "j2"]  # also in a started process
     assert "not there yet" in printed
     assert "KeyError: 'q99'" in printed
     assert session.failed  # because of a question that nobody knows

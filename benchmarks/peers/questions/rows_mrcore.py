@@ -1,4 +1,4 @@
-"""Rows converted, sorted, joined and grouped in mrcore."""
+"""Rows sorted, joined and grouped in mrcore."""
 
 from collections.abc import Callable
 from typing import Any
@@ -8,10 +8,6 @@ import mrcore as mr
 Read = Callable[[str], mr.Dataset[Any]]  # takes the name of a table
 
 ROUNDS = 3
-
-
-def convert(read: Read) -> mr.Dataset[Any]:
-    return read("rows")
 
 
 def sort(read: Read) -> mr.Dataset[Any]:
@@ -51,6 +47,6 @@ def labels(read: Read) -> mr.Dataset[Any]:
 
 SINGLE = ("sort",)  # since part files are sorted each by itself
 QUESTIONS = {
-    "to-jsonl": convert, "to-parquet": convert, "sort": sort, "join": join, "group": group, "filter": keep,
-    "million": million, "medians": medians, "labels": labels,
+    "sort": sort, "join": join, "group": group, "filter": keep, "million": million, "medians": medians,
+    "labels": labels,
 }  # fmt: skip

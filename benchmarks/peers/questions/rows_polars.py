@@ -1,4 +1,4 @@
-"""Rows converted, sorted, joined and grouped in Polars."""
+"""Rows sorted, joined and grouped in Polars."""
 
 from collections.abc import Callable
 
@@ -8,10 +8,6 @@ from polars import col
 Read = Callable[[str], pl.LazyFrame]  # takes the name of a table
 
 ROUNDS = 3
-
-
-def convert(read: Read) -> pl.LazyFrame:
-    return read("rows")
 
 
 def sort(read: Read) -> pl.LazyFrame:
@@ -51,6 +47,6 @@ def labels(read: Read) -> pl.LazyFrame:
 
 
 QUESTIONS = {
-    "to-jsonl": convert, "to-parquet": convert, "sort": sort, "join": join, "group": group, "filter": keep,
-    "million": million, "medians": medians, "labels": labels,
+    "sort": sort, "join": join, "group": group, "filter": keep, "million": million, "medians": medians,
+    "labels": labels,
 }  # fmt: skip

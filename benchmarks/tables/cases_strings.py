@@ -1,4 +1,4 @@
-"""The cases of ``.str`` that need no regular expression; see bench_expressions.py."""
+"""The cases of ``.str`` that need no regular expression; see bench_tables.py."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The cases of regular expressions; see bench_expressions.py."""
+"""The cases of regular expressions; see bench_tables.py."""
 
 from __future__ import annotations
 

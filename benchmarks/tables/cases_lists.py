@@ -1,4 +1,4 @@
-"""The cases of splitting and of lists; see bench_expressions.py. bench_explode.py has those that make more rows."""
+"""The cases of splitting and of lists; see bench_tables.py."""
 
 from __future__ import annotations
 

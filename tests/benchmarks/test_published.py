@@ -1,0 +1,143 @@
+"""The command that measures everything keeps what scripts report, and the manual shows exactly what it has kept."""
+
+import importlib
+import json
+import re
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+SETTING = {"mrcore": "1.0", "cpu": "any"}
+SCRIPT = """\
+import json, os, sys
+ours = [{"seconds": 1.00001, "status": 0}, {"seconds": 2.0}, {"seconds": 4.0}]
+peers = {"slow": [9.0, 9.0, 9.0], "fast": [0.5, 1.5, 8.0]}
+entries = [
+    {"case": os.environ["CASE"], "peer": peer, "ours": ours, "theirs": [{"seconds": time} for time in times]}
+    for peer, times in peers.items()
+]
+with open(sys.argv[-1], "w") as file:
+    json.dump(entries, file)
+sys.exit(int(sys.argv[1]))
+"""
+
+
+@pytest.fixture
+def load(monkeypatch):
+    monkeypatch.syspath_prepend(str(ROOT / "benchmarks"))
+    return lambda name: importlib.import_module(name if name == "measure_all" else f"published.{name}")
+
+
+@pytest.fixture
+def measured(load, tmp_path, monkeypatch):
+    """The tables, the names that have failed and the file, after a good script and one that reports a wrong answer."""
+    rows = load("rows")
+    (tmp_path / "script.py").write_text(SCRIPT)
+    good = rows.Measurement("good", str(tmp_path / "script.py"), ["0"], {"CASE": "count"})
+    wrong = rows.Measurement("wrong", str(tmp_path / "script.py"), ["1"], {"CASE": "count"})
+    tables = {
+        "good": [rows.Compared("best", good, "count"), rows.Compared("named", good, "count", "slow")],
+        "wrong": [rows.Compared("never", wrong)],
+    }
+    workspace = load("workspace").Workspace(tmp_path)
+    monkeypatch.setattr(workspace, "output_of", lambda *_: "commit\n")  # the tree need not be a repository
+    results = load("results").Results(SETTING)
+    path = tmp_path / "results.json"
+    failed = load("measure_all").measure_each([wrong, good], tables, workspace, sys.executable, results, path)
+    return tables, failed, path
+
+
+def test_a_table_shows_the_best_peer_and_marks_a_loss(load, measured):
+    tables, _, path = measured
+    page = "before\n<!-- table: good -->\nstale\n<!-- end -->\nafter\n"
+    assert load("pages").filled(page, tables, load("results").load(path)).splitlines() == [
+        "before", "<!-- table: good -->", "",
+        "| Workload | mrcore | Compared with | Ratio |",
+        "|---|---|---|---|",
+        "| best | 2.00 s | fast, 1.50 s | **0.75** (0.50-2.0) |",
+        "| named | 2.00 s | slow, 9.00 s | 4.5 (2.2-9.0) |",
+        "", "<!-- end -->", "after",
+    ]  # fmt: skip
+    assert json.loads(path.read_text())["comparisons"]["good"][0]["ours"][0] == {"seconds": 1.0}
+
+
+def test_nothing_of_a_failed_script_is_kept_or_shown(load, measured):
+    tables, failed, path = measured
+    results = load("results").load(path)
+    assert failed == ["wrong"]
+    assert list(results.comparisons) == list(results.measured) == ["good"]
+    with pytest.raises(load("results").MissingResultError, match=r"run benchmarks/measure_all\.py wrong"):
+        load("pages").table_of(tables["wrong"], results)
+
+
+def test_results_of_two_machines_are_not_mixed(load, measured):
+    _, _, path = measured
+    assert list(load("measure_all").earlier_results(path, SETTING).comparisons) == ["good"]
+    with pytest.raises(SystemExit, match="measure everything"):
+        load("measure_all").earlier_results(path, SETTING | {"cpu": "another"})
+
+
+def test_a_suite_is_the_geometric_mean_of_its_cases(load):
+    rows = load("rows")
+    comparisons = [
+        load("results").Comparison(case, "peer", [{"seconds": 1.0}], [{"seconds": seconds}])
+        for case, seconds in {"q1": 0.5, "q2": 8.0, "started/q1": 100.0}.items()
+    ]
+    results = load("results").Results(SETTING, comparisons={"suite": comparisons})
+    suite = rows.Suite("all", rows.Measurement("suite", "none"), "peer", "q")
+    assert suite.cells(results) == ["all", "2", "1", "2.0 (0.50-8.0)"]
+
+
+def test_a_resource_is_made_once_and_again_after_a_failure(load, tmp_path):
+    workspace = load("workspace")
+    calls = []
+
+    def make(_, folder):
+        calls.append(sorted(path.name for path in folder.iterdir()))
+        (folder / "file").touch()
+        if len(calls) == 1:
+            raise OSError("interrupted")
+
+    resource = workspace.Resource("input", make) / "file"
+    with pytest.raises(OSError, match="interrupted"):
+        workspace.Workspace(tmp_path).provide(resource)
+    for _ in range(2):
+        assert workspace.Workspace(tmp_path).resolve(["cat", resource]) == ["cat", str(tmp_path / "input/file")]
+    assert calls == [[], []]
+
+
+def test_a_folder_of_somebody_else_is_not_taken_for_a_resource(load, tmp_path):
+    workspace = load("workspace")
+    (tmp_path / "input").mkdir()
+    (tmp_path / "input/mine").touch()
+    with pytest.raises(FileExistsError):
+        workspace.Workspace(tmp_path).provide(workspace.Resource("input", lambda *_: None))
+    assert (tmp_path / "input/mine").exists()
+
+
+def test_each_measurement_has_one_definition_and_a_script(load):
+    catalog = load("catalog")
+    known = catalog.measurements_of(catalog.TABLES)
+    for row in (row for rows in catalog.TABLES.values() for row in rows):
+        assert row.measurement == known[row.measurement.name], row.title
+        assert (ROOT / "benchmarks" / row.measurement.script).is_file()
+
+
+def test_the_pages_show_every_table(load):
+    pages = load("pages")
+    shown = [name for page in pages.PAGES for name in pages.GENERATED.findall(page.read_text())]
+    assert sorted(shown) == sorted([*load("catalog").TABLES, "setting"])
+
+
+def test_the_pages_and_charts_are_those_of_the_results(load):
+    catalog = load("catalog")
+    results = load("results").load(load("results").RESULTS_FILE)
+    assert results.comparisons.keys() == catalog.measurements_of(catalog.TABLES).keys()
+    for page in load("pages").PAGES:
+        is_current = load("pages").filled(page.read_text(), catalog.TABLES, results) == page.read_text()
+        assert is_current, f"{page.name} is out of date: run benchmarks/report.py"
+    for name, chart in catalog.CHARTS.items():
+        drawn = re.search(r"<dc:identifier>(\w+)<", (ROOT / f"docs/images/{name}.svg").read_text())[1]
+        assert drawn == chart.digest(results), f"{name}.svg is out of date: run benchmarks/report.py"
