@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from state_diagrams import KINDS, draw_kind, draw_page, draw_picture
+from state_diagrams import KINDS, draw_graph, draw_graph_of_kind, draw_kind, draw_page, graph_of
 
 from mrcore.states import Row, Table
 
@@ -29,19 +29,24 @@ def test_the_page_is_drawn_from_the_table(kind: str) -> None:
     assert page == draw_kind(kind), "run docs/internals/states/make.py"
 
 
-def test_there_is_no_page_without_a_table() -> None:
-    assert sorted(path.stem for path in PAGES.glob("*.md")) == sorted(KINDS)
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_picture_is_drawn_from_the_table(kind: str) -> None:
+    picture = (PAGES / f"{kind}.svg").read_text(encoding="utf-8")
+    assert graph_of(picture) == draw_graph_of_kind(kind), "run docs/internals/states/make.py"
 
 
-def test_events_between_two_states_share_an_arrow() -> None:
-    assert draw_picture(DOOR) == [
-        "stateDiagram-v2",
-        "    [*] --> open",
-        "    open --> shut: pushed, blown",
-        "    shut --> shut: pushed",
-        "    shut --> bricked_up: walled",
-        "    bricked_up --> [*]",
-        "    bricked_up: bricked up",
+@pytest.mark.parametrize("pattern", ["*.md", "*.svg"])
+def test_there_is_no_page_or_picture_without_a_table(pattern: str) -> None:
+    assert sorted(path.stem for path in PAGES.glob(pattern)) == sorted(KINDS)
+
+
+def test_events_between_two_states_share_an_arrow_and_loops_are_left_out() -> None:
+    assert draw_graph(DOOR).splitlines()[-5:] == [
+        '  start -> "open"',
+        '  "bricked up" [class=final]',
+        '  "open" -> "shut" [label=" pushed, blown  "]',
+        '  "shut" -> "bricked up" [label=" walled  "]',
+        "}",
     ]
 
 
