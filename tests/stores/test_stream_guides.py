@@ -74,7 +74,7 @@ def rows_of(database, table, columns):
     return sorted(database.run(f"select {columns} from {table}")) if exists else []
 
 
-def test_the_pipeline_of_the_readme(kafka, new_topic, database, minio, reader):
+def test_from_kafka_to_a_database(kafka, new_topic, database, minio, reader):
     store = minio.fresh()
     reader.env |= store.env
     (reader.here / "shops.csv").write_text("shop,city\n1,Bonn\n2,Bonn\n3,Lyon\n")
@@ -82,7 +82,7 @@ def test_the_pipeline_of_the_readme(kafka, new_topic, database, minio, reader):
     new_topic("orders", [{"ts": f"2026-03-02T10:{time}", "shop": shop} for time, shop in orders])
     new_topic("sales")
     addresses = {BROKER: kafka.brokers, DATABASE: without_password(database), BUCKET: store.url}
-    (block,) = [block for block in blocks_at("README.md", addresses) if "read_kafka" in block.text]
+    (block,) = [block for block in blocks_at("docs/guides/kafka.md", addresses) if "write_postgres" in block.text]
     assert len(block.text.removeprefix("import mrcore as mr\n\n").splitlines()) == 5
     with running(reader, block) as process:
         wait_while_running(process, lambda: rows_of(database, "sales", "n"))
@@ -122,7 +122,7 @@ def test_the_recipes_and_the_settings_of_the_kafka_guide(kafka, new_topic, reade
         new_topic("visits", [serialize(module["Visit"](seconds=40), SerializationContext("visits", "value"))])
         new_topic("items", [*serialized(registry, "items", envelope, events), None])
         addresses = {BROKER: kafka.secure_brokers, REGISTRY: registry.url}
-        _, protobuf, visits, debezium, prices, settings, _ = blocks_at("docs/guides/kafka.md", addresses)
+        _, _, protobuf, visits, debezium, prices, settings, _ = blocks_at("docs/guides/kafka.md", addresses)
 
         user = kafka.secure_config["sasl.username"]
         password = kafka.secure_config["sasl.password"]

@@ -7,7 +7,7 @@ PAGES: dict[str, dict[str, How]] = {
         "mrcore stream stop": How(NOT, "needs a running stream: the tests of upgrades have one")
     },
     "docs/guides/logs.md": {},
-    "docs/guides/windows.md": {" time ─": How(NOT, "a picture")},
+    "docs/guides/windows.md": {},
     "docs/guides/streams.md": {},
     "docs/guides/pipelines.md": {f"# {name}": How("save", name) for name in ("carts.py", "heartbeats.py")},
     "docs/guides/views.md": {},
