@@ -22,7 +22,16 @@ if TYPE_CHECKING:
 
 
 class MrcoreError(Exception):
-    """Base class of all errors of mrcore. An error of this class itself means that the job failed."""
+    """Base class of all errors of mrcore. An error of this class itself means that the job failed.
+
+    Example:
+        >>> try:
+        ...     mr.read_csv("missing.csv")
+        ... except mr.MrcoreError as error:
+        ...     print(type(error).__name__, error.exit_code)
+        ...
+        InputError 3
+    """
 
     exit_code = 1
     _is_local = False  # another machine may not meet it
@@ -38,26 +47,63 @@ class MrcoreError(Exception):
 
 
 class UsageError(MrcoreError, ValueError):
-    """An option or argument is invalid."""
+    """An option or argument is invalid.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.select("amout")
+        Traceback (most recent call last):
+            ...
+        mrcore.errors.UsageError: no column 'amout': did you mean 'amount'? The columns are country, year, amount
+    """
 
     exit_code = 2
 
 
 class InputError(MrcoreError):
-    """An input is missing or unreadable, or changed while it was read."""
+    """An input is missing or unreadable, or changed while it was read.
+
+    Example:
+        >>> mr.read_text("missing.txt").collect()
+        Traceback (most recent call last):
+            ...
+        mrcore.errors.InputError: cannot read: missing.txt: no such file or directory
+    """
 
     exit_code = 3
 
 
 class BadRecordError(InputError):
-    """An input record is malformed."""
+    r"""An input record is malformed.
+
+    Example:
+        >>> from pathlib import Path
+        >>> size = Path("broken.jsonl").write_text('{"x": 1}\n{"x": oops}\n')
+        >>> broken = mr.read_jsonl("broken.jsonl", schema="x int")
+        >>> try:
+        ...     broken.collect()
+        ... except mr.BadRecordError as error:
+        ...     print(error.exit_code)
+        ...
+        3
+        >>> broken.collect(mr.Local(skip_bad=1))
+        [{'x': 1}]
+    """
 
     record: tuple[bytes, int] | None = None
     """The record's name, as :mod:`mrcore.engine.python.record_page` describes it, if a task can skip the record."""
 
 
 class OutputExistsError(MrcoreError):
-    """The output already exists, or its location is not writable."""
+    """The output already exists, or its location is not writable.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.write_csv("book.txt")
+        Traceback (most recent call last):
+            ...
+        mrcore.errors.OutputExistsError: output exists: book.txt: choose another file, or replace it with overwrite=True
+    """
 
     exit_code = 4
     is_final = False  # another attempt of a task would meet it, too
@@ -98,7 +144,16 @@ class DiskFullError(BudgetError):
 
 
 class UserCodeError(MrcoreError):
-    """A user-defined function (UDF) raised an exception or returned an unsupported value."""
+    """A user-defined function (UDF) raised an exception or returned an unsupported value.
+
+    Example:
+        >>> try:
+        ...     mr.from_items([1, 0]).map(lambda number: 1 / number).collect(mr.Inline())
+        ... except mr.UserCodeError as error:
+        ...     print(error.user_traceback.splitlines()[-1])
+        ...
+        ZeroDivisionError: division by zero
+    """
 
     user_traceback = ""
     """The function's own traceback as text, if it raised."""

@@ -38,6 +38,13 @@ class Client:
     Raises:
         UsageError: there is no URL, or it is plain HTTP to another machine.
         InputError: there is no token, or others may read it.
+
+    Example:
+        This needs a service that ``mrcore serve`` has started on this machine.
+
+        >>> client = mr.Client()  # doctest: +SKIP
+        >>> handle = client.submit("wordcount", "book.txt", options={"lower": True, "top": 1})  # doctest: +SKIP
+        >>> list(handle.wait().read())  # doctest: +SKIP
     """
 
     def __init__(self, url: str | None = None, *, token_file: Path | None = None, ca_file: Path | None = None) -> None:
@@ -85,6 +92,13 @@ class Client:
         Raises:
             UsageError, InputError, OutputExistsError, AuthenticationError: the service refuses the job.
             MrcoreError: it cannot be reached, or its queue is full.
+
+        Example:
+            This needs a running service.
+
+            >>> counts = mr.read_text("book.txt").words().count()  # doctest: +SKIP
+            >>> handle = mr.Client().submit(counts, output="counts/", name="word counts")  # doctest: +SKIP
+            >>> handle.wait().outputs  # doctest: +SKIP
         """
         variables = variables_of(env)
         if isinstance(job, str) and job == "streaming":
@@ -168,6 +182,11 @@ class Client:
 
         Raises:
             UsageError: there is no such job, or more than one.
+
+        Example:
+            This needs a running service.
+
+            >>> mr.Client().job("last").status  # doctest: +SKIP
         """
         if identity == "last":
             found = next(self.jobs(owner="me", limit=1), None) or next(self.jobs(limit=1), None)
@@ -188,6 +207,13 @@ class Client:
             owner: the name of a token, or ``me``.
             search: words that must all occur in the ID, name, verb, owner, output or first inputs.
             limit: the maximum number of jobs, or None for all.
+
+        Example:
+            This needs a running service.
+
+            >>> for job in mr.Client().jobs(state="succeeded", limit=10):  # doctest: +SKIP
+            ...     print(job.id, job.name)
+            ...
         """
         cursor, left = None, sys.maxsize if limit is None else limit
         while left > 0:

@@ -76,6 +76,13 @@ class ServedHandle(JobHandle[Any]):
 
     The job survives an exit or interruption of the program, and ``status`` can also be ``queued`` or ``crashed``.
     All methods raise MrcoreError if the service is unreachable for a minute, and UsageError if the job was deleted.
+
+    Example:
+        This needs a running service.
+
+        >>> handle = mr.Client().submit("wordcount", "book.txt", "counts/")  # doctest: +SKIP
+        >>> result = handle.wait(timeout=60)  # doctest: +SKIP
+        >>> handle.download("copy/")  # doctest: +SKIP
     """
 
     def __init__(self, requests: Requests, identity: str) -> None:  # that of the base class prepares a job to run here
@@ -121,7 +128,7 @@ class ServedHandle(JobHandle[Any]):
 
     @property
     def history(self) -> list[job_events.JobEvent]:  # type: ignore[override]
-        """Its events so far."""
+        """The job's events so far."""
         job = self.detail()
         return [*self._events_from([0]), *([] if job.state in LIVE else [_end_of(job)])]
 
@@ -235,7 +242,7 @@ class ServedHandle(JobHandle[Any]):
         return [line.decode(errors="replace").rstrip("\n") for line in lines if line.startswith(WARNING.encode())]
 
     def trace(self, form: str = "chrome") -> Iterator[bytes]:
-        """Yields the bytes of its trace: ``chrome``, ``perfetto`` or ``otlp``."""
+        """Yields the bytes of the job's trace, in the format ``chrome``, ``perfetto`` or ``otlp``."""
         return self._requests.pieces(f"{self._path}/trace?format={quote(form)}")
 
 

@@ -36,7 +36,7 @@ class StagedFile(NamedTuple):
 
 
 class EpochRows:
-    """The rows of an epoch, as :meth:`mrcore.StreamSink.commit` gets them.
+    r"""The rows of an epoch, as :meth:`mrcore.StreamSink.commit` gets them.
 
     Each method reads them anew from files, in pieces of bounded size. Their order is the same in all forms and on every
     replay, also with another number of workers. ``len(rows)`` is the number of rows that the methods yield.
@@ -45,6 +45,29 @@ class EpochRows:
         columns: each has a ``name`` and a ``type``; empty if the elements have no known columns.
         checksum: of the whole epoch, for the :class:`mrcore.SinkCursor`: at most 32 ASCII letters and digits.
         start: how many rows at the beginning of the epoch are left out, because the cursor says that the sink has them.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> class Printer(mr.StreamSink):
+        ...     name = "printer"
+        ...     cursor_kind = "none"
+        ...
+        ...     def open(self, stream_id):
+        ...         return None
+        ...
+        ...     def commit(self, epoch, previous, rows):
+        ...         print([column.name for column in rows.columns], len(rows))
+        ...         print(list(rows.dicts()))
+        ...         print(b"".join(rows.csv()))
+        ...         print(b"".join(rows.json_lines()))
+        ...         print([batch.num_rows for batch in rows.batches()])
+        ...
+        >>> results = mr.run([sales.filter(country="FR").submit(Printer(), run=False)])
+        ['country', 'year', 'amount'] 1
+        [{'country': 'FR', 'year': 2025, 'amount': 7.25}]
+        b'FR,2025,7.25\n'
+        b'{"country":"FR","year":2025,"amount":7.25}\n'
+        [1]
     """
 
     def __init__(

@@ -65,22 +65,6 @@ class SinkContext(NamedTuple):
 class StreamSink:
     """Base class of sinks that write each row of a stream exactly once to another system.
 
-    >>> class Ledger(mr.StreamSink):
-    ...     name = "ledger"
-    ...     def open(self, stream_id):
-    ...         self.stream_id = stream_id
-    ...         self.database = connect()
-    ...         found = self.database.cursor_of(stream_id)
-    ...         return found and mr.SinkCursor(*found)
-    ...     def commit(self, epoch, previous, rows):
-    ...         with self.database:  # one transaction
-    ...             if not self.database.move_cursor(self.stream_id, previous, epoch, rows.checksum):
-    ...                 raise mr.Unavailable("the cursor has moved")
-    ...             self.database.add(rows.dicts())
-    ...     def close(self):
-    ...         self.database.close()
-    >>> clicks.submit(Ledger(), state="state/")
-
     The sink stays in the process that runs the stream, and is not pickled. Calls never overlap, but may come from
     different threads. The stream reads nothing during a call. It syncs its journal at each epoch, and its epochs last
     250 ms unless ``epoch=`` is given.
@@ -104,6 +88,41 @@ class StreamSink:
         refresh_seconds: how long an expiring cursor may stay unwritten before :meth:`store_cursor` renews it.
         destination_id: :meth:`open` may set it to a text that changes when the destination is deleted and created
             again. The state keeps it, and the stream refuses another one. A durable cursor needs none.
+
+    Example:
+        This sink stores the rows and its cursor in one SQLite transaction.
+
+        >>> import sqlite3
+        >>> class Ledger(mr.StreamSink):
+        ...     name = "ledger"
+        ...
+        ...     def open(self, stream_id):
+        ...         self.stream_id = stream_id
+        ...         self.database = sqlite3.connect("ledger.db", check_same_thread=False)
+        ...         self.database.execute("create table if not exists clicks (ts, user)")
+        ...         self.database.execute("create table if not exists cursors (stream primary key, epoch, checksum)")
+        ...         return self.cursor()
+        ...
+        ...     def cursor(self):
+        ...         query = "select epoch, checksum from cursors where stream = ?"
+        ...         stored = self.database.execute(query, [self.stream_id]).fetchone()
+        ...         return stored and mr.SinkCursor(*stored)
+        ...
+        ...     def commit(self, epoch, previous, rows):
+        ...         with self.database:
+        ...             self.database.execute("begin immediate")
+        ...             stored = self.cursor()
+        ...             if (stored.epoch if stored else 0) != previous:
+        ...                 raise mr.Unavailable("the cursor has moved")
+        ...             self.database.executemany("insert into clicks values (:ts, :user)", rows.dicts())
+        ...             cursor = [self.stream_id, epoch, rows.checksum]
+        ...             self.database.execute("replace into cursors values (?, ?, ?)", cursor)
+        ...
+        ...     def close(self):
+        ...         self.database.close()
+        ...
+        >>> mr.read_csv("clicks/", follow=True).submit(Ledger(), state="state/").drain().rows
+        5
     """
 
     name: str = ""

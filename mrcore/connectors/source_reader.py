@@ -92,4 +92,4 @@ class SourceReader:
         return 0.0
 
     def close(self) -> None:
-        """Ends its connections."""
+        """Closes the reader's connections."""

@@ -26,6 +26,36 @@ class StreamSource:
         name: identifies the input in the stream's state and in messages, so it must not hold a password.
         metadata_columns: the names and types of the columns that ``metadata=True`` adds; see :class:`mrcore.Messages`.
         is_local: whether only this machine can read it, so that a standby elsewhere cannot take over.
+
+    Example:
+        This source has one partition, whose messages are the items of a list.
+
+        >>> class ListReader(mr.SourceReader):
+        ...     def __init__(self, values):
+        ...         self.values = values
+        ...
+        ...     def assign(self, partition, offset):
+        ...         self.offset = offset
+        ...
+        ...     def read(self, partition):
+        ...         offsets = range(self.offset, len(self.values))
+        ...         if not offsets:
+        ...             return self.AT_END
+        ...         self.offset = offsets.stop
+        ...         return mr.Messages(self.values[offsets.start:], offsets, next_offset=offsets.stop)
+        ...
+        >>> class ListSource(mr.StreamSource):
+        ...     name = "list"
+        ...     values = [b'{"id": 1}', b'{"id": 2}']
+        ...
+        ...     def partitions(self):
+        ...         return [mr.SourcePartition("only", first=0, end=len(self.values))]
+        ...
+        ...     def open_reader(self, memory):
+        ...         return ListReader(self.values)
+        ...
+        >>> mr.read_source(ListSource(), schema="id int").collect()
+        [{'id': 1}, {'id': 2}]
     """
 
     name: str = ""
@@ -54,7 +84,10 @@ class StreamSource:
         return {}
 
     def checkpointed(self, offsets: Mapping[str, int]) -> None:
-        """Is told, by partition, the offsets before which the stream will never read again. Not every one is told."""
+        """Receives, by partition, the offsets before which the stream will never read again.
+
+        It is not called for every checkpoint.
+        """
 
     def close(self) -> None:
         """Ends the connections that :meth:`partitions` and :meth:`checkpointed` use. Later calls may reopen them."""

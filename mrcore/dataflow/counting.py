@@ -17,14 +17,20 @@ _CAPTURING = ContextVar[tuple[Counter[str], ...]]("capturing", default=())
 def capture_counters() -> Iterator[Counter[str]]:
     """Returns a context manager whose value gets the counters of the jobs that this thread starts in its body.
 
-    >>> with mr.capture_counters() as counters:
-    ...     rows = mr.read_text("logs/").map(parse).collect()
-    >>> counters["bad lines"]
-    3
-
     The value is a ``collections.Counter``, so a name that no function has counted is 0. It has the counters of
     :func:`mrcore.context` and mrcore's own, added up over all batch jobs that have succeeded so far. The result of a
     write, or of :meth:`mrcore.Dataset.run`, has those of its job as ``counters``.
+
+    Example:
+        >>> def count_long(line):
+        ...     mr.context().counter("long lines").add(int(len(line) > 50))
+        ...     return line
+        ...
+        >>> with mr.capture_counters() as counters:
+        ...     lines = mr.read_text("book.txt").map(count_long).collect()
+        ...
+        >>> counters["long lines"], counters["records_in"]
+        (1, 3)
     """
     counters: Counter[str] = Counter()
     token = _CAPTURING.set((*_CAPTURING.get(), counters))

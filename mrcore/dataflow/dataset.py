@@ -152,9 +152,21 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     Elements may have any type. Methods such as :meth:`reduce_by_key`, :meth:`map_values` and :meth:`cogroup` need
     ``(key, value)`` pairs, and :meth:`write_tsv` pairs or rows. Two datasets are equal if their plans are equal.
 
+    ``dataset["name"]`` returns one column as a :class:`Series`.
+
     ``sum()``, ``mean()``, ``median()``, ``min()``, ``max()``, ``std()`` and ``var()`` return one row with the value for
     each column. On elements without columns they are actions, which take ``executor=`` and return the value. So are
     ``min(key=f)`` and ``max(key=f)`` on any elements.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> totals = sales.filter(mr.col("year") == 2026).group_by("country").agg(total=mr.col("amount").sum())
+        >>> totals.collect()
+        [{'country': 'DE', 'total': 20.5}]
+        >>> sales.select("amount").max().collect()
+        [{'amount': 40.0}]
+        >>> mr.from_items([1, 2, 3]).map(lambda number: number * 10).sum()
+        60
     """
 
     __slots__ = ("_plan",)
@@ -239,12 +251,26 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @property
     def columns(self) -> list[str]:
-        """The names of the columns. Lines, words, counts and indexes have columns too."""
+        """The names of the columns. Lines, words, counts and indexes have columns too.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.columns
+            ['country', 'year', 'amount']
+            >>> mr.read_text("book.txt").words().count().columns
+            ['word', 'count']
+        """
         return list(self.schema)
 
     @property
     def schema(self) -> dict[str, str]:
-        """The type of each column, such as ``int`` or ``string``; see ``docs/reference/types.md``."""
+        """The type of each column, such as ``int`` or ``string``; see ``docs/reference/types.md``.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.schema
+            {'country': 'string', 'year': 'int', 'amount': 'float'}
+        """
         from mrcore.plan.text_rows import implied_columns
 
         columns = columns_of(self._plan)
@@ -254,7 +280,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @property
     def dtypes(self) -> list[str]:
-        """The types of :attr:`schema` as a list."""
+        """The types of :attr:`schema` as a list.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.dtypes
+            ['string', 'int', 'float']
+        """
         return list(self.schema.values())
 
     def __repr__(self) -> str:
@@ -276,7 +308,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     # ---- transformations: elements ---------------------------------------------------------------
 
     def map(self, function: Callable[[T_co], V]) -> Dataset[V]:
-        """Replaces each element with the result of a user-defined function (UDF), ``function(element)``."""
+        """Replaces each element with the result of a user-defined function (UDF), ``function(element)``.
+
+        Example:
+            >>> visits = mr.read_text("visits.txt", encoding="utf-8")
+            >>> visits.map(str.split).map(lambda fields: (fields[0], int(fields[2]))).take(3)
+            [('ann', 120), ('bob', 80), ('ann', 45)]
+        """
         return self._apply("map", function)
 
     @overload
@@ -286,15 +324,24 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def filter(self, function: Any = True, *conditions: Any, **constraints: Any) -> Dataset[Any]:
         """Keeps the rows for which all conditions are true, or the elements for which ``function(element)`` is.
 
-        >>> mr.read_csv("sales.csv").filter(mr.col("amount") > 9, country="DE").collect()
+        In a stream, a function whose code assigns to items (``row["a"] = ...``) is treated as a :meth:`map`. It is an
+        error for it to change a value's type in any other way, or to change a value's type at all before Parquet or
+        Arrow output.
 
         Args:
             function: a UDF, or the first condition.
             conditions: expressions, which can run natively. Null counts as false.
-            constraints: the values that columns must have.
+            constraints: the values that columns must have, such as ``country="DE"``.
 
         Raises:
             UsageError: a column does not exist, or the types do not match.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.filter(mr.col("amount") > 9, year=2026).collect()
+            [{'country': 'DE', 'year': 2026, 'amount': 12.5}]
+            >>> mr.from_items(range(10)).filter(lambda number: number % 3 == 0).collect()
+            [0, 3, 6, 9]
         """
         if callable(function) and not conditions and not constraints:
             if element_type(self._plan) in ("bytes", "pairs"):
@@ -312,11 +359,23 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self.where(all_of("filter", (function, *conditions), constraints))
 
     def flat_map(self, function: Callable[[T_co], Iterable[V]]) -> Dataset[V]:
-        """Replaces each element with the items that ``function(element)`` yields or returns. Generators are fastest."""
+        """Replaces each element with the items that ``function(element)`` yields or returns. Generators are fastest.
+
+        A returned list is always several elements. So is a tuple, with a note if it looks like a pair.
+
+        Example:
+            >>> mr.from_items(["a,b", "c"]).flat_map(lambda text: text.split(",")).collect()
+            ['a', 'b', 'c']
+        """
         return self._apply("flat_map", function)
 
     def key_by(self, function: Callable[[T_co], K]) -> Dataset[tuple[K, T_co]]:
-        """Replaces each element with the pair ``(function(element), element)``."""
+        """Replaces each element with the pair ``(function(element), element)``.
+
+        Example:
+            >>> mr.from_items(["fig", "pear"]).key_by(len).collect()
+            [(3, 'fig'), (4, 'pear')]
+        """
         return self._apply("key_by", function)
 
     def with_index(self) -> Dataset[tuple[int, T_co]]:
@@ -326,6 +385,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             UsageError: the dataset is a stream.
+
+        Example:
+            >>> mr.from_items(["a", "b", "c"]).with_index().collect()
+            [(0, 'a'), (1, 'b'), (2, 'c')]
         """
         from mrcore.dataflow.methods.element_methods import check_bounded
 
@@ -340,18 +403,21 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         **Rows**: ``function(batch)`` receives a ``pyarrow.RecordBatch``, and returns the new rows as a record batch, a
         ``pyarrow.Table``, a dict of arrays, or a pandas or Polars data frame. This needs the ``arrow`` extra.
 
-        >>> def score(batch):
-        ...     return {"user": batch["user"], "score": model.predict(batch["features"].to_numpy())}
-        >>> mr.read_parquet("events/").map_batches(score).group_by("user").agg(best=mr.max("score")).collect()
-
         The output schema must be known before the job runs, so this method calls the function once with an empty batch.
-        If the function cannot handle that, pass ``schema``. Batch boundaries are arbitrary: the result for a row must
-        not depend on other rows. Nested values may arrive as JSON text, and keep their type if they are left alone.
+        That call runs in your process, and what it stores in your globals, objects and caches, such as a model, is
+        undone afterwards. If the function cannot handle an empty batch, pass ``schema``. Batch boundaries are
+        arbitrary: the result for a row must not depend on other rows.
 
-        **Text**: the call must directly follow :func:`mrcore.read_text`, or its ``words()`` or ``lines()``. The new
-        elements are what ``function(data, offsets)`` yields: ``(key, value)`` pairs, or pairs of two arrays of equal
-        length. ``data`` is a uint8 array of the raw text, and ``offsets`` an int64 array of shape (n, 2): record ``i``
-        is ``data[offsets[i, 0]:offsets[i, 1]]``. Both arrays are reused for the next batch, so copy what you keep.
+        Nested values arrive as JSON text, except directly after :func:`mrcore.read_parquet` or :func:`mrcore.read_ipc`
+        without Hive partitions or ``follow``. A nested column that the function returns as it got it, also filtered or
+        renamed, keeps its type; in a data frame, that is each text column with the name of a nested one. In ``schema``,
+        ``"json"`` keeps the type, and ``str`` the text.
+
+        **Text**: the call must directly follow :func:`mrcore.read_text`, or its ``words()`` or ``lines()``; ``words()``
+        must have the ``whitespace`` or ``ascii`` tokenizer, and no ``lower``. The new elements are what
+        ``function(data, offsets)`` yields: ``(key, value)`` pairs, or pairs of two arrays of equal length. ``data`` is
+        a uint8 array of the raw text, and ``offsets`` an int64 array of shape (n, 2): record ``i`` is
+        ``data[offsets[i, 0]:offsets[i, 1]]``. Both arrays are reused for the next batch, so copy what you keep.
 
         Args:
             function: ``function(batch)`` for rows, ``function(data, offsets)`` for text.
@@ -361,6 +427,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Raises:
             UsageError: the input is neither rows with known columns nor raw text; the tokenizer modifies the words;
                 pyarrow is missing; or the function fails on an empty batch.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> def add_tax(batch):
+            ...     return {"country": batch["country"], "gross": batch["amount"].to_numpy() * 1.25}
+            ...
+            >>> sales.map_batches(add_tax).take(2)
+            [{'country': 'DE', 'gross': 50.0}, {'country': 'FR', 'gross': 9.0625}]
         """
         checked = function_of("map_batches", function)
         given = schema_of(self._plan)
@@ -374,13 +448,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._transform(map_row_batches, checked, given, whole_number(batch_rows, 1, "batch_rows"), stated)
 
     def map_partitions(self, function: Callable[[Iterator[T_co]], Iterable[V]]) -> Dataset[V]:
-        """Calls ``function(elements)`` once for each partition, and keeps what it yields or returns.
-
-        >>> def scored(lines):
-        ...     with open_model() as model:
-        ...         for line in lines:
-        ...             yield line, model.score(line)
-        >>> mr.read_text("reviews/").map_partitions(scored).write_tsv("scores/")
+        r"""Calls ``function(elements)`` once for each partition, and keeps what it yields or returns.
 
         ``elements`` is an iterator that reads on demand, so a partition may exceed memory, and may be empty. The
         function may stop early, or yield after the last element. Its ``finally`` and ``with`` blocks also end if the
@@ -394,6 +462,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             UsageError: the dataset is a stream.
+
+        Example:
+            >>> import re
+            >>> def seconds(lines):
+            ...     pattern = re.compile(r"\d+$")  # once for each partition
+            ...     for line in lines:
+            ...         yield int(pattern.search(line)[0])
+            ...
+            >>> mr.read_text("visits.txt", encoding="utf-8").map_partitions(seconds).collect()
+            [120, 80, 45, 300, 15, 60]
         """
         from mrcore.dataflow.methods.task_methods import with_partition_function
 
@@ -404,8 +482,6 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         check: bool = True,
     ) -> Dataset[Any]:  # fmt: skip
         """Runs a program on each partition: it reads the elements as lines, and the lines that it writes are kept.
-
-        >>> mr.read_text("logs/").pipe_through("awk '{print $7}'").count().top(10)
 
         Elements are bytes, str, numbers, or tuples of these, whose fields are joined by TAB. The result is bytes if the
         first element, or its first field, is bytes, and otherwise str. Partitions are those of :meth:`map_partitions`;
@@ -423,6 +499,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             UsageError: the command has an operator of the shell, such as ``|``, or the dataset is a stream.
+
+        Example:
+            >>> mr.read_text("visits.txt", encoding="utf-8").pipe_through("cut -d ' ' -f 2").count().collect()
+            [('/about', 2), ('/home', 4)]
         """
         from mrcore.dataflow.methods.piping import piped
 
@@ -431,10 +511,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def map_reduce(self, job: MapReduce | type[MapReduce], *, reducers: int | None = None) -> Dataset[Any]:
         """Runs a :class:`mrcore.MapReduce` class as a step: its ``map`` gets each element as the record.
 
-        >>> mr.read_text("corpus/").map_reduce(CountWords).map_reduce(WordsByCount).collect()
-
-        So the second class gets the ``(key, value)`` pairs of the first, with their types. The ``encoding`` of a class
-        applies to lines and words that are bytes. Its ``resources`` do not apply: pass them to the executor.
+        In a chain of such steps, each class gets the ``(key, value)`` pairs of the one before, with their types. The
+        ``encoding`` of a class applies to lines and words that are bytes. Its ``resources`` do not apply: pass them to
+        the executor.
 
         Args:
             job: a class derived from :class:`mrcore.MapReduce`, or an instance.
@@ -443,6 +522,17 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             UsageError: the class has another base or lacks ``map``, or the dataset is a stream.
+
+        Example:
+            >>> class ByLength(mr.MapReduce):
+            ...     def map(self, word, ctx):
+            ...         yield len(word), word
+            ...
+            ...     def reduce(self, length, words, ctx):
+            ...         yield length, list(words)
+            ...
+            >>> mr.from_items(["fig", "pear", "yam"]).map_reduce(ByLength).collect()
+            [(3, ['fig', 'yam']), (4, ['pear'])]
         """
         from mrcore.dataflow.methods.task_methods import with_job
 
@@ -454,12 +544,27 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         If no shuffle precedes it, the job reads little more than these elements need. After :meth:`sort_by` it is a
         top-N query, which sorts only the rows that may be among the first.
 
-        >>> mr.read_csv("sales.csv").sort_by("amount", descending=True).limit(100).write_csv("best.csv", single=True)
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.sort("amount", descending=True).limit(2).show()
+            country  year  amount
+            string   int   float
+            DE       2025  40.0
+            DE       2026  12.5
         """
         return self._transform(nodes.Limit, whole_number(count, 0, "the count of limit()"))
 
     def head(self, n: int = 5) -> Dataset[T_co]:
-        """Keeps the first ``n`` elements, as :meth:`limit` does; if ``n`` is negative, all rows but the last ``-n``."""
+        """Keeps the first ``n`` elements, as :meth:`limit` does; if ``n`` is negative, all rows but the last ``-n``.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.head(2).show()
+            country  year  amount
+            string   int   float
+            DE       2025  40.0
+            FR       2025  7.25
+        """
         if type(n) is int and n < 0:
             from mrcore.dataflow.methods.slicing import rows_between
 
@@ -467,19 +572,32 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self.limit(whole_number(n, 0, "the count of head()"))
 
     def lazy(self) -> Dataset[T_co]:
-        """Returns this dataset, which is lazy already."""
+        """Returns this dataset, which is lazy already. It exists so that code written for Polars runs.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.lazy() == sales
+            True
+        """
         return self
 
     def pipe(self, function: Callable[..., V], *arguments: Any, **keywords: Any) -> V:
-        """Returns ``function(self, *arguments, **keywords)``, so that your own steps fit into a chain."""
+        """Returns ``function(self, *arguments, **keywords)``, so that your own steps fit into a chain.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> def of_year(rows, year):
+            ...     return rows.filter(mr.col("year") == year)
+            ...
+            >>> sales.pipe(of_year, 2025).size()
+            2
+        """
         if isinstance(function, str):
             raise UsageError(f"pipe() needs a function: for a command, write pipe_through({function!r})")
         return function_of("pipe", function)(self, *arguments, **keywords)  # type: ignore[no-any-return]
 
     def sample(self, fraction: float | None = None, seed: int = 0, *, n: int | None = None) -> Dataset[T_co]:
         """Keeps each element independently with probability ``fraction`` (Bernoulli sampling), preserving their order.
-
-        >>> mr.read_parquet("events/").sample(0.001).to_pandas()
 
         The choice depends only on the seed, the file name and the element's position in the file, not on the workers,
         the splits or the other files. After a shuffle it depends on the element's value, so equal elements are all kept
@@ -492,6 +610,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             UsageError: ``fraction`` is out of range, or ``seed`` is not an integer.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> mr.from_items(range(1000)).sample(0.1, seed=7).size()
+            107
+            >>> sales.sample(n=2).size()
+            2
         """
         given: Any = fraction
         if type(given) is bool and type(seed) is not int:  # the arguments of an RDD
@@ -516,6 +641,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Rows with the same column names form one table. A column that is int in one dataset and float in another becomes
         float.
+
+        Example:
+            >>> mr.from_items([1, 2]).union(mr.from_items([2, 3])).collect()
+            [1, 2, 2, 3]
         """
         from mrcore.plan.unions import union_of
 
@@ -531,12 +660,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         self, column: str | None = None, *, by: Names = (), tokenizer: str = "whitespace", lower: bool = False,
         stop_words: Words | None = None,
     ) -> Dataset[Any]:  # fmt: skip
-        """Tokenizes each element, which must be text. The words of a str are str, and those of bytes are bytes.
+        r"""Tokenizes each element, which must be text. The words of a str are str, and those of bytes are bytes.
 
         Of rows, it tokenizes one column, and returns a row for each word. :meth:`count`, :meth:`top`, :meth:`index` and
         :meth:`ngrams` accept such rows, and return rows.
-
-        >>> mr.read_jsonl("posts.jsonl").words("text", by="id", lower=True).count().write_csv("counts.csv")
 
         Args:
             column: of rows, the one with the text; optional if it is the only one.
@@ -548,8 +675,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 - ``unicode``: a maximal run of letters, marks and numbers of Unicode 16.0; bytes that are not UTF-8
                   separate words.
                 - ``regex:PATTERN``: what ``re.findall`` finds in a line: the match, or the pattern's only group. Empty
-                  matches are dropped. In a str, ``\\w``, ``\\d``, ``\\s`` and ``\\b`` know Unicode. A pattern that
-                  begins with ``(?a)``, or has an escape such as ``\\xc3``, matches the bytes instead.
+                  matches are dropped. In a str, ``\w``, ``\d``, ``\s`` and ``\b`` know Unicode. A pattern that
+                  begins with ``(?a)``, or has an escape such as ``\xc3``, matches the bytes instead.
             lower: fold ``A-Z`` to ``a-z``; with ``unicode``, and with a pattern that matches str, fold all letters.
             stop_words: words to drop, as str or bytes; or ``"english"`` for a short list of function words. With
                 ``lower`` they are folded like the text; without it, case matters.
@@ -557,6 +684,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Raises:
             UsageError: the tokenizer is unknown, its pattern is invalid or has several groups, the stop words are no
                 list of text, or the elements are pairs.
+
+        Example:
+            >>> book = mr.read_text("book.txt", encoding="utf-8")
+            >>> book.words().take(6)
+            ['The', 'river', 'ran', 'past', 'the', 'mill,']
+            >>> book.words(tokenizer="ascii", lower=True, stop_words="english").top(3).collect()
+            [('river', 3), ('mill', 2), ('miller', 2)]
+            >>> posts = mr.from_dict({"id": [1, 2], "text": ["to be", "or"]})
+            >>> posts.words("text", by="id").collect()
+            [{'id': 1, 'word': 'to'}, {'id': 1, 'word': 'be'}, {'id': 2, 'word': 'or'}]
         """
         keys = word_keys(tokenizer, lower, stop_words, is_bytes=element_type(self._plan) == "bytes")
         return self._tokens("words", keys, column, by)
@@ -586,6 +723,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Raises:
             UsageError: the elements are n-grams or pairs, ``n`` is out of range, ``tokenizer`` or ``lower`` is given
                 after ``words()``, or ``cross_lines`` is given after ``checkpoint()`` or ``cache()`` of text.
+
+        Example:
+            >>> book = mr.read_text("book.txt", encoding="utf-8")
+            >>> book.ngrams(2, tokenizer="ascii", lower=True).count().top(3).collect()
+            [('the river', 3), ('and the', 2), ('the mill', 2)]
         """
         text, plan = Dataset[Any](self.plan), self.plan
         keys = word_keys(tokenizer, lower, stop_words, is_bytes=element_type(plan) == "bytes")
@@ -611,12 +753,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return text._tokens("ngrams", keys, column, by)
 
     def lines(self: Dataset[TextT], *, lower: bool = False) -> Dataset[TextT]:
-        """Splits each element, which must be text, into lines without their LF.
+        r"""Splits each element, which must be text, into lines without their LF.
 
         The elements of :func:`mrcore.read_text` are lines already.
 
         Args:
             lower: fold ``A-Z`` to ``a-z``.
+
+        Example:
+            >>> mr.from_items(["One\nTwo", "Three"]).lines(lower=True).collect()
+            ['one', 'two', 'three']
         """
         return self._tokens("lines", KeyExtraction("lines", bool(lower)))
 
@@ -630,9 +776,6 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[Any]:  # fmt: skip
         """Sorts any elements by a function, rows by columns or expressions, or text as ``mrcore sort`` sorts lines.
 
-        >>> mr.read_text("book.txt").words().count().sort(key=lambda pair: pair[1], reverse=True).take(10)
-        >>> mr.read_csv("sales.csv").sort("country", "amount", descending=[False, True]).head(10)
-
         **With** ``key``, **and elements other than rows and text**: the result is that of Python's ``sorted()``. The
         sort is stable, also in reverse, may be larger than memory, and is total across part files. Keys are numbers,
         str, bytes, dates and times, and tuples or lists of these. None comes last in both directions, and types that
@@ -644,8 +787,6 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         **Text**: the order is that of ``LC_ALL=C sort``, and total across part files. Directly after
         :func:`mrcore.read_text` the sort is native; after other steps it computes keys in Python. The arguments from
         ``separator`` on, except ``reverse``, are for text.
-
-        >>> mr.read_text("sales.txt").sort("3,3nr", "1,1", separator=",").write_text("sorted.txt")
 
         Args:
             keys: most significant first. For rows, columns or expressions. For text, the arguments of ``-k``, and by
@@ -672,6 +813,20 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             UsageError: a key is invalid, orderings are incompatible, or the dataset is a stream.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.sort("country", "amount", descending=[False, True]).show()
+            country  year  amount
+            string   int   float
+            DE       2025  40.0
+            DE       2026  12.5
+            DE       2026  8.0
+            FR       2025  7.25
+            >>> mr.from_items(["pear", "fig", "banana"]).sort(key=len).collect()
+            ['fig', 'pear', 'banana']
+            >>> mr.read_text("visits.txt").sort("3,3nr").take(2)
+            [b'cid /home 300', b'ann /home 120']
         """
         from mrcore.formats.text.sort_options import line_order
         from mrcore.plan.untyped_scores import scored_columns
@@ -729,6 +884,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             UsageError: another transformation precedes it, so the file of an element is unknown.
+
+        Example:
+            >>> index = mr.read_text("corpus/", encoding="utf-8").words(tokenizer="ascii").index(counts=True)
+            >>> dict(index.collect())["water"]
+            [(b'corpus/bread.txt', 1), (b'corpus/tides.txt', 1)]
         """
         if names := self._word_columns():
             from mrcore.plan.word_rows import indexed
@@ -762,6 +922,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Args:
             executor: only after :meth:`distinct`.
             min_count: drop elements that occur fewer times.
+
+        Example:
+            >>> book = mr.read_text("book.txt", encoding="utf-8")
+            >>> book.words(tokenizer="ascii", lower=True).count(min_count=3).collect()
+            [('river', 3), ('the', 8)]
         """
         if isinstance(self._plan, nodes.Distinct) and (self._plan.approx or executor is not None) and min_count == 1:
             return self.size(executor)
@@ -783,8 +948,6 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def top(self, count: int, key: Callable[[Any], Any] | None = None) -> Dataset[Any]:
         """Keeps the ``count`` elements with the largest keys, or the pairs with the largest numbers, largest first.
 
-        >>> mr.read_text("book.txt").top(3, key=len).collect()
-
         With ``key`` it is ``sort(key=key, reverse=True).limit(count)``: ties keep their order, and only elements that
         may be among the first are shuffled.
 
@@ -792,6 +955,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         :meth:`filter`, and ties are sorted by key. Any other elements are counted first: ``words().top(3)`` is
         ``words().count().top(3)``. A note says so if they are numbers or pairs with a number, as after a :meth:`map` of
         counts, which you may have meant to rank.
+
+        Example:
+            >>> book = mr.read_text("book.txt", encoding="utf-8")
+            >>> book.words(tokenizer="ascii", lower=True).count().top(2).collect()
+            [('the', 8), ('river', 3)]
+            >>> mr.from_items(["pear", "fig", "banana"]).top(2, key=len).collect()
+            ['banana', 'pear']
         """
         if key is not None:
             return self._first_by_key("top", count, key, descending=True)
@@ -809,7 +979,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return Dataset(counted_top(self._plan, limit))
 
     def bottom(self, count: int, key: Callable[[T_co], Any] | None = None) -> Dataset[T_co]:
-        """Keeps the ``count`` smallest elements, smallest first: ``sort(key=key).limit(count)``."""
+        """Keeps the ``count`` smallest elements, smallest first: ``sort(key=key).limit(count)``.
+
+        Example:
+            >>> mr.from_items([5, 1, 4, 2]).bottom(2).collect()
+            [1, 2]
+        """
         if key is None:
             self._refuse_rows("bottom", f"write bottom_k({count}, by='column'), or bottom({count}, key=f)")
         return self._first_by_key("bottom", count, key, descending=False)
@@ -819,17 +994,24 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[T_co]:
         """Keeps each distinct element once, sorted. With ``columns`` and ``within``, de-duplicates events instead.
 
-        >>> events = mr.read_csv("events/").with_time("ts").distinct("id", within="1h")
-        >>> events.write_csv("once/")
-
         Args:
             columns: the de-duplication key; the call must directly follow :meth:`with_time`. A row is dropped if its
                 file had an earlier row with the same key, and event time has advanced by less than ``within`` since. A
                 row that is further behind than that is dropped too, because it cannot be checked. Rows with a null in
                 the key are always kept.
-            within: how long a key is remembered, such as ``"1h"``.
+            within: how long a key is remembered, such as ``"1h"``. Each key takes about 50 bytes and spills to disk,
+                but two bytes of it stay in memory: a stream fails beyond about 30,000 keys per MiB of memory, and
+                continues when restarted with more. In a batch job without ``disorder``, all keys of a file are kept,
+                and a row is dropped if it is less than ``within`` later than a preceding one with its key.
             approx: only estimate the number of distinct elements, which :meth:`size` returns. The HyperLogLog sketch
                 has a standard error of 0.81 % and takes 16 KiB per task.
+
+        Example:
+            >>> events = mr.from_dict({"id": ["a", "b", "a"], "second": [1, 2, 3]}).with_time("second", unit="s")
+            >>> mr.from_items(["b", "a", "b"]).distinct().collect()
+            ['a', 'b']
+            >>> events.distinct("id", within="1h").collect()
+            [{'id': 'a', 'second': 1}, {'id': 'b', 'second': 2}]
         """
         if within is None and not all(isinstance(column, str) for column in columns):
             call = "key_by(f).reduce_by_key(mr.First()).values()" if any(map(callable, columns)) else "distinct()"
@@ -863,6 +1045,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Args:
             aggregate: an aggregate such as ``mr.Sum()``, or an associative function of two values.
+
+        Example:
+            >>> pairs = mr.from_items([("b", 1), ("a", 2), ("b", 3)])
+            >>> pairs.reduce_by_key(mr.Sum()).collect()
+            [('a', 2), ('b', 4)]
+            >>> pairs.reduce_by_key(max).collect()
+            [('a', 2), ('b', 3)]
         """
         from mrcore.engine.aggregates import check_aggregate
         from mrcore.engine.aggregates.function_aggregates import Reduce
@@ -877,24 +1066,47 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         ``values`` is a single-pass iterator in input order, so a group may be larger than memory. In the result of an
         action, such as :meth:`collect`, it is a list.
+
+        Example:
+            >>> pairs = mr.from_items([("b", 1), ("a", 2), ("b", 3)])
+            >>> pairs.group_by_key().collect()
+            [('a', [2]), ('b', [1, 3])]
         """
         self._require_pairs("group_by_key")
         return self._transform(nodes.Group)
 
     def map_values(self: Dataset[tuple[K, V]], function: Callable[[V], W]) -> Dataset[tuple[K, W]]:
-        """Replaces each pair with ``(key, function(value))``. After :meth:`group_by_key`, ``len`` counts the values."""
+        """Replaces each pair with ``(key, function(value))``. After :meth:`group_by_key`, ``len`` counts the values.
+
+        Example:
+            >>> pairs = mr.from_items([("b", 1), ("a", 2), ("b", 3)])
+            >>> pairs.map_values(lambda value: value * 10).collect()
+            [('b', 10), ('a', 20), ('b', 30)]
+            >>> pairs.group_by_key().map_values(len).collect()
+            [('a', 1), ('b', 2)]
+        """
         from mrcore.dataflow.methods.element_methods import with_values_mapped
 
         return self._transform(with_values_mapped, function, False)
 
     def flat_map_values(self: Dataset[tuple[K, V]], function: Callable[[V], Iterable[W]]) -> Dataset[tuple[K, W]]:
-        """Replaces each pair with a pair of its key and each item that ``function(value)`` yields or returns."""
+        """Replaces each pair with a pair of its key and each item that ``function(value)`` yields or returns.
+
+        Example:
+            >>> mr.from_items([("ann", "red blue"), ("bob", "red")]).flat_map_values(str.split).collect()
+            [('ann', 'red'), ('ann', 'blue'), ('bob', 'red')]
+        """
         from mrcore.dataflow.methods.element_methods import with_values_mapped
 
         return self._transform(with_values_mapped, function, True)
 
     def keys(self: Dataset[tuple[K, Any]]) -> Dataset[K]:
-        """Replaces each pair with its key."""
+        """Replaces each pair with its key.
+
+        Example:
+            >>> mr.from_items([("b", 1), ("a", 2)]).keys().collect()
+            ['b', 'a']
+        """
         from mrcore.dataflow.methods.element_methods import check_pairs
         from mrcore.engine.functions.pair_functions import checked_key
 
@@ -902,7 +1114,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._apply("map", checked_key)
 
     def values(self: Dataset[tuple[Any, V]]) -> Dataset[V]:
-        """Replaces each pair with its value. After :meth:`group_by_key` that is a list, which must fit in memory."""
+        """Replaces each pair with its value. After :meth:`group_by_key` that is a list, which must fit in memory.
+
+        Example:
+            >>> mr.from_items([("b", 1), ("a", 2)]).values().collect()
+            [1, 2]
+        """
         from mrcore.dataflow.methods.element_methods import check_pairs
         from mrcore.engine.functions.pair_functions import checked_value
 
@@ -915,14 +1132,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[tuple[K, tuple[list[Any], ...]]]:
         """Groups the pairs of several datasets by key: ``(key, (values, other values, ...))``, sorted by key.
 
-        >>> mr.from_items([("a", 1), ("a", 2)]).cogroup(mr.from_items([("a", "x"), ("b", "y")])).collect()
-        [('a', ([1, 2], ['x'])), ('b', ([], ['y']))]
-
         Each dataset gives a list in input order, so the values of one key must fit in memory. Those of :meth:`join`
         need not.
 
         Raises:
             UsageError: a dataset has rows or text, or is a stream.
+
+        Example:
+            >>> mr.from_items([("a", 1), ("a", 2)]).cogroup(mr.from_items([("a", "x"), ("b", "y")])).collect()
+            [('a', ([1, 2], ['x'])), ('b', ([], ['y']))]
         """
         from mrcore.dataflow.methods.element_methods import cogrouped
 
@@ -937,6 +1155,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             partitions: their number, 1 to 4096.
             function: the partitioner. ``function(key, partitions)`` returns the partition of a key, which is taken
                 modulo ``partitions``. By default keys are hashed.
+
+        Example:
+            >>> pairs = mr.from_items([(3, "c"), (2, "b"), (1, "a"), (4, "d")])
+            >>> by_parity = pairs.partition_by(2, lambda key, partitions: key % 2)
+            >>> by_parity.map_partitions(lambda part: [list(part)]).collect()
+            [[(2, 'b'), (4, 'd')], [(1, 'a'), (3, 'c')]]
         """
         if type(partitions) is not int or not 1 <= partitions <= 4096:
             raise UsageError(f"partitions must be an integer from 1 to 4096, got {partitions!r}")
@@ -947,22 +1171,31 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     # ---- transformations: rows -------------------------------------------------------------------
 
     def extract(self, pattern: str, types: Mapping[str, str | type] | None = None) -> Dataset[dict[str, Any]]:
-        """Parses lines into rows with a regular expression. Each named group becomes a column.
+        r"""Parses lines into rows with a regular expression. Each named group becomes a column.
 
         The pattern may match anywhere in the line, as with ``re.search``. Lines that do not match are dropped, and a
         group that did not participate is null. Bytes are decoded as UTF-8.
 
-        >>> log = mr.read_text("access.log").extract(r'"GET (?P<path>\\S+)[^"]*" (?P<status>\\d+) (?P<size>\\S+)',
-        ...                                          types={"size": int})
-        >>> log.group_by("path").agg(n=mr.count(), bytes=mr.sum("size")).collect()
+        A CR before the line end is part of the line. A pattern that begins with ``^`` is faster. The scan is native
+        unless the pattern needs Python, the encoding is not UTF-8, a function precedes this call, or :meth:`sample`
+        follows it. A stream that ran it in Python when it began keeps doing so.
 
         Args:
-            pattern: in the syntax of Python's ``re``, with groups such as ``(?P<size>\\d+)``.
+            pattern: in the syntax of Python's ``re``, with groups such as ``(?P<size>\d+)``.
             types: by column, as for :func:`mrcore.read_csv`; other columns are text. A value that does not parse, such
                 as ``-`` for a number, becomes null.
 
         Raises:
             UsageError: the elements are not text, the pattern is invalid or has no named group, or a type is unknown.
+
+        Example:
+            >>> pattern = r"^(?P<user>\w+) (?P<page>\S+) (?P<seconds>\d+)"
+            >>> visits = mr.read_text("visits.txt").extract(pattern, types={"seconds": int})
+            >>> visits.group_by("page").agg(mr.col("seconds").sum()).show()
+            page    seconds
+            string  int
+            /about  125
+            /home   495
         """
         from mrcore.engine.functions.row_makers import Extracted
 
@@ -974,14 +1207,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def named(self, /, *names: str, **types: str | type) -> Dataset[dict[str, Any]]:
         """Converts elements to rows. Each part of a pair or tuple becomes a column; other elements become one column.
 
-        >>> words = mr.read_text("book.txt").words().count().named("word", "n")
-        >>> words.where(mr.col("n") > 9).write_csv("words.csv", single=True)
-
         The types of text, of :meth:`field` and of counts are known; declare those that your UDFs return. For dicts, the
         names select the keys; as many other names as there are columns rename these in order.
-
-        >>> visits = mr.read_text("visits.txt", encoding="utf-8").map(str.split).map(lambda v: (v[0], int(v[2])))
-        >>> visits.named(visitor=str, seconds=int).group_by("visitor").agg(longest=mr.max("seconds")).collect()
 
         Args:
             names: the leading columns, whose types are known.
@@ -989,6 +1216,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             UsageError: the number of names and parts differs, a type is unknown, or a name occurs twice.
+
+        Example:
+            >>> mr.read_text("book.txt").words().count().top(2).named("word", "n").show()
+            word    n
+            string  int
+            the     6
+            The     2
+            >>> mr.from_items([("ann", 120), ("bob", 80)]).named(user=str, seconds=int).collect()
+            [{'user': 'ann', 'seconds': 120}, {'user': 'bob', 'seconds': 80}]
         """
         from mrcore.engine.functions.row_makers import Named
         from mrcore.plan.text_rows import known_part_types
@@ -1012,12 +1248,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._transform(nodes.Apply, "map", made)
 
     def field(self, name: str) -> Dataset[Any]:
-        """Returns the non-null values of one column.
-
-        >>> mr.read_jsonl("events.jsonl").field("message").words().count().top(20).collect()
+        """Returns a dataset of the values of one column, without nulls.
 
         Raises:
             UsageError: the column does not exist.
+
+        Example:
+            >>> mr.read_jsonl("events.jsonl").field("amount").collect()
+            [40.0, 7.25, 12.5]
         """
         from mrcore.dataflow.methods import column_checks
         from mrcore.engine.functions.row_functions import ColumnOf
@@ -1028,7 +1266,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return rows._transform(nodes.Apply, "flat_map", ColumnOf(name))
 
     def where(self, condition: Expr | Callable[[Any], object]) -> Dataset[T_co]:
-        """The same as :meth:`filter` with one condition or UDF."""
+        """The same as :meth:`filter` with one condition or UDF.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.where(mr.col("country") == "FR").collect()
+            [{'country': 'FR', 'year': 2025, 'amount': 7.25}]
+        """
         from mrcore.dataflow.expr.expressions import Expr
         from mrcore.dataflow.expr.placeholders import placeholders_in
         from mrcore.plan.coercion import fit_expression
@@ -1062,8 +1306,6 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def select(self, /, *columns: Any, **computed: Any) -> Dataset[dict[str, Any]]:
         """Projects each row to the given columns and computed columns.
 
-        >>> mr.read_csv("sales.csv").select("country", cents=mr.col("amount") * 100).take(3)
-
         If all columns are aggregates, such as ``mr.col("amount").sum()``, the result is one row. Beside other columns,
         an aggregate has the same value in each row.
 
@@ -1075,23 +1317,59 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Raises:
             UsageError: a column does not exist, a name occurs twice, the types do not match, or a UDF has no return
                 annotation.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.select("country", cents=mr.col("amount") * 100).take(2)
+            [{'country': 'DE', 'cents': 4000.0}, {'country': 'FR', 'cents': 725.0}]
+            >>> def label(row) -> str:
+            ...     return f"{row['country']}/{row['year']}"
+            ...
+            >>> sales.select(label=label).take(2)
+            [{'label': 'DE/2025'}, {'label': 'FR/2025'}]
         """
         return self._rows()._select(columns, computed, keeps=False)
 
     def with_columns(self, /, *columns: Any, **computed: Any) -> Dataset[dict[str, Any]]:
-        """Adds or replaces columns. Arguments and errors are those of :meth:`select`."""
+        """Adds or replaces columns. Arguments and errors are those of :meth:`select`.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.with_columns(mr.col("country").lower(), is_large=mr.col("amount") > 10).head(2).show()
+            country  year  amount  is_large
+            string   int   float   bool
+            de       2025  40.0    True
+            fr       2025  7.25    False
+        """
         return self._rows()._select(columns, computed, keeps=True)
 
     def rename(
         self, mapping: Mapping[str, str] | Callable[[str], str], *, strict: bool = True
     ) -> Dataset[dict[str, Any]]:
-        """Renames columns by a dict of old and new names, or by a function. Unless ``strict``, a name may be absent."""
+        """Renames columns by a dict from old to new names, or by a function of the name.
+
+        Args:
+            strict: if false, the dict may name columns that do not exist.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.rename({"amount": "revenue"}).columns
+            ['country', 'year', 'revenue']
+            >>> sales.rename(str.upper).columns
+            ['COUNTRY', 'YEAR', 'AMOUNT']
+        """
         from mrcore.dataflow.methods.row_methods import renamed
 
         return renamed(self._rows(), mapping, strict=strict)
 
     def drop(self, *columns: str | Expr | Iterable[str | Expr], strict: bool = True) -> Dataset[dict[str, Any]]:
-        """Removes columns. Unless ``strict``, a name may be absent."""
+        """Removes columns. With ``strict=False``, names that do not exist are ignored.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.drop("year").columns
+            ['country', 'amount']
+        """
         from mrcore.dataflow.expr.selection import existing_names
         from mrcore.dataflow.methods.row_methods import with_only
 
@@ -1100,14 +1378,28 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return with_only("drop", rows, {name: name for name in rows.columns if name not in dropped})
 
     def cast(self, dtypes: Mapping[str, Any], *, strict: bool = False, narrow: bool = False) -> Dataset[dict[str, Any]]:
-        """Converts columns as :meth:`mrcore.Expr.cast` does, given their new types by name."""
+        """Converts columns as :meth:`mrcore.Expr.cast` does, given their new types by name.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.cast({"year": str, "amount": int}).take(2)
+            [{'country': 'DE', 'year': '2025', 'amount': 40}, {'country': 'FR', 'year': '2025', 'amount': 7}]
+        """
         from mrcore.dataflow.expr.expressions import col
 
         kinds = dtypes if hasattr(dtypes, "items") and not isinstance(dtypes, type) else {"*": dtypes}
         return self.with_columns([col(name).cast(kind, strict=strict, narrow=narrow) for name, kind in kinds.items()])
 
     def drop_nulls(self, subset: str | Iterable[str] | None = None) -> Dataset[dict[str, Any]]:
-        """Removes the rows that have a null in one of the columns ``subset``; by default in any column."""
+        """Removes the rows that have a null in one of the columns ``subset``; by default in any column.
+
+        Example:
+            >>> rows = mr.from_dict({"name": ["ann", "bob", None], "age": [31, None, 45]})
+            >>> rows.drop_nulls().collect()
+            [{'name': 'ann', 'age': 31}]
+            >>> rows.drop_nulls("age").collect()
+            [{'name': 'ann', 'age': 31}, {'name': None, 'age': 45}]
+        """
         from mrcore.dataflow.expr.expressions import Expr, all_columns
         from mrcore.dataflow.expr.selection import expressions_of
 
@@ -1116,7 +1408,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return rows.filter([Expr(one).is_not_null() for one in values])
 
     def fill_null(self, value: bool | float | str) -> Dataset[dict[str, Any]]:
-        """Replaces null with a value in the columns of its kind: numbers, strings or bools."""
+        """Replaces null with a value in the columns of its kind: numbers, strings or bools.
+
+        Example:
+            >>> rows = mr.from_dict({"name": ["ann", "bob", None], "age": [31, None, 45]})
+            >>> rows.fill_null(0).collect()
+            [{'name': 'ann', 'age': 31}, {'name': 'bob', 'age': 0}, {'name': None, 'age': 45}]
+        """
         from mrcore.dataflow.methods.row_methods import filled
 
         return filled(self._rows(), value)
@@ -1124,9 +1422,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def unique(
         self, subset: str | Iterable[str] | None = None, *, keep: str = "any", maintain_order: bool = False
     ) -> Dataset[Any]:
-        """Keeps one of the rows that have the same values. Null equals null.
-
-        >>> mr.read_csv("sales.csv").unique("country", keep="last").collect()
+        """Removes duplicate rows: keeps one of the rows that have the same values. Null equals null.
 
         For a stream, continue with :meth:`changes`, or use :meth:`distinct` with ``within``, whose state is bounded.
 
@@ -1134,6 +1430,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             subset: the columns to compare; by default all.
             keep: the ``first`` row (also for ``any``) or the ``last``; ``none`` keeps only rows without a duplicate.
             maintain_order: keep the input order, which takes a sort. Otherwise the rows are sorted by ``subset``.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.unique("country", keep="last").show()
+            country  year  amount
+            string   int   float
+            DE       2026  8.0
+            FR       2025  7.25
         """
         from mrcore.dataflow.methods.row_methods import unique_rows
 
@@ -1144,15 +1448,29 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def slice(self, offset: int, length: int | None = None) -> Dataset[dict[str, Any]]:
         """Keeps ``length`` rows from position ``offset`` on, counted from 0, or from the end if it is negative.
 
-        Directly after a Parquet reader or :meth:`cache`, the job reads only these rows. After a sort it is a top-N
-        query.
+        From Parquet files or a :meth:`cache`, the job reads only these rows, unless a filter or a computed column
+        precedes the slice. After a sort it is a top-N query. Otherwise the rows pass through an intermediate file.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.slice(1, 2).show()
+            country  year  amount
+            string   int   float
+            FR       2025  7.25
+            DE       2026  12.5
         """
         from mrcore.dataflow.methods.slicing import slice_of
 
         return slice_of("slice", self._rows(), offset, length)
 
     def tail(self, n: int = 5) -> Dataset[dict[str, Any]]:
-        """Keeps the last ``n`` rows, as :meth:`slice` does; if ``n`` is negative, all but the first ``-n``."""
+        """Keeps the last ``n`` rows, as :meth:`slice` does; if ``n`` is negative, all but the first ``-n``.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.tail(1).collect()
+            [{'country': 'DE', 'year': 2026, 'amount': 8.0}]
+        """
         from mrcore.dataflow.methods.slicing import slice_of
 
         if type(n) is int and n < 0:
@@ -1160,7 +1478,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return slice_of("tail", self._rows(), -whole_number(n, 0, "the count of tail()"), n)
 
     def gather_every(self, n: int, offset: int = 0) -> Dataset[dict[str, Any]]:
-        """Keeps every ``n``-th row from position ``offset`` on. The rows pass through an intermediate file."""
+        """Keeps every ``n``-th row from position ``offset`` on. The rows pass through an intermediate file.
+
+        Example:
+            >>> mr.from_dict({"x": [0, 1, 2, 3, 4, 5]}).gather_every(3, offset=1).collect()
+            [{'x': 1}, {'x': 4}]
+        """
         from mrcore.dataflow.methods.slicing import every_nth
 
         return every_nth(self._rows(), n, offset)
@@ -1169,6 +1492,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Keeps the ``k`` rows with the largest values of ``by``, largest first; with ``reverse``, the smallest.
 
         If ``by`` is a function, it is :meth:`top` of any elements.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.top_k(2, by="amount").show()
+            country  year  amount
+            string   int   float
+            DE       2025  40.0
+            DE       2026  12.5
         """
         descending = not reverse if isinstance(reverse, bool) else [not one for one in reverse]
         if callable(by):
@@ -1176,7 +1507,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._rows().sort(by=by, descending=descending, nulls_last=True).limit(k)
 
     def bottom_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]:
-        """The opposite of :meth:`top_k`. Nulls come last in both."""
+        """Keeps the ``k`` rows with the smallest values of ``by``, smallest first. Nulls come last.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.bottom_k(2, by="amount").show()
+            country  year  amount
+            string   int   float
+            FR       2025  7.25
+            DE       2026  8.0
+        """
         if callable(by):
             return self._first_by_key("bottom_k", k, by, descending=reverse)
         return self._rows().sort(by=by, descending=reverse, nulls_last=True).limit(k)
@@ -1184,11 +1524,21 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def pivot(
         self, on: str, *, index: Names | None = None, values: Names | None = None, aggregate_function: str | None = None
     ) -> Dataset[dict[str, Any]]:
-        """Makes a column of each value of ``on``, and a row of each ``index``. It runs a job to find those values.
+        """Turns long rows into wide ones: a column for each value of ``on``, and a row for each value of ``index``.
+
+        This call runs a job to find the values of ``on``.
 
         Args:
             index, values: by default, the columns that are not named otherwise.
             aggregate_function: such as ``sum``, ``mean``, ``first`` or ``len``, if a cell may have several values.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.pivot("year", index="country", values="amount", aggregate_function="sum").show()
+            country  2025   2026
+            string   float  float
+            DE       40.0   20.5
+            FR       7.25   0.0
         """
         from mrcore.dataflow.methods.reshaping import pivoted
 
@@ -1198,22 +1548,45 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         self, on: Names | None = None, *, index: Names | None = None, variable_name: str = "variable",
         value_name: str = "value",
     ) -> Dataset[dict[str, Any]]:  # fmt: skip
-        """Makes a row of each row and each column ``on``: ``index``, the column's name, and its value.
+        """Turns wide rows into long ones, with the columns ``index``, the name of a column of ``on``, and its value.
 
         Numbers of several types become floats, and other values of several types strings.
+
+        Example:
+            >>> rows = mr.from_dict({"country": ["DE", "FR"], "q1": [10, 20], "q2": [11, 21]})
+            >>> rows.unpivot(["q1", "q2"], index="country", variable_name="quarter").show()
+            country  quarter  value
+            string   string   int
+            DE       q1       10
+            FR       q1       20
+            DE       q2       11
+            FR       q2       21
         """
         from mrcore.dataflow.methods.reshaping import unpivoted
 
         return unpivoted(self._rows(), on, index, (variable_name, value_name))
 
     def unnest(self, *columns: str | Iterable[str]) -> Dataset[dict[str, Any]]:
-        """Replaces columns of objects with their fields."""
+        """Replaces columns of objects with their fields.
+
+        Example:
+            >>> mr.read_jsonl("events.jsonl").unnest("user").head(2).show()
+            name    country  amount
+            string  string   float
+            ann     DE       40.0
+            cid     FR       7.25
+        """
         from mrcore.dataflow.methods.reshaping import unnested
 
         return unnested(self._rows(), columns)
 
     def null_count(self) -> Dataset[dict[str, Any]]:
-        """Returns one row with the number of nulls in each column."""
+        """Returns one row with the number of nulls in each column.
+
+        Example:
+            >>> mr.read_jsonl("events.jsonl").null_count().collect()
+            [{'user': 0, 'amount': 1}]
+        """
         from mrcore.dataflow.expr.expressions import all_columns
 
         return self.select(all_columns().null_count())
@@ -1223,17 +1596,27 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[dict[str, Any]]:
         """Makes a row of each element of the lists in a column. The other columns are repeated.
 
-        >>> mr.read_csv("sales.csv").select(part=mr.col("country").str.split(" ")).explode("part").take(3)
+        The fields of elements that are objects have names such as ``items.price`` until a ``select`` or ``drop``; after
+        that, use ``.struct.field()``. Several columns explode side by side, so their lists must have equal lengths in
+        each row.
 
-        The fields of elements that are objects have names such as ``items.price``. Several columns explode side by
-        side, so their lists must have equal lengths in each row.
+        In a stream, this call must come before :meth:`with_time` if ``first``, ``last`` or ``collect`` follows.
 
         Args:
-            empty_as_null: an empty list gives a row with a null, and not none.
-            keep_nulls: a null gives a row with a null, and not none.
+            empty_as_null: an empty list gives a row with a null. Otherwise it gives no row.
+            keep_nulls: a null gives a row with a null. Otherwise it gives no row.
 
         Raises:
             UsageError: a column does not exist, or has no lists.
+
+        Example:
+            >>> rows = mr.from_dict({"id": [1, 2, 3], "tags": [["red", "new"], [], ["blue"]]})
+            >>> rows.explode("tags").show()
+            id   tags
+            int  string
+            1    red
+            1    new
+            3    blue
         """
         from mrcore.dataflow.expr.selection import plain_names
         from mrcore.plan.lists import explode
@@ -1244,12 +1627,18 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def with_row_index(self, name: str = "index", offset: int = 0) -> Dataset[dict[str, Any]]:
         """Adds a first column that numbers the rows in the order of :meth:`collect`, beginning with ``offset``.
 
-        >>> mr.read_csv("sales.csv").sort_by("amount", descending=True).with_row_index("rank", offset=1).take(3)
-
         The numbers do not depend on the workers or the splits. The rows pass through an intermediate file.
 
         Raises:
             UsageError: the column exists, the columns are not known, or the dataset is a stream.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.sort("amount", descending=True).with_row_index("rank", offset=1).head(2).show()
+            rank  country  year  amount
+            int   string   int   float
+            1     DE       2025  40.0
+            2     DE       2026  12.5
         """
         from mrcore.plan.row_index import with_row_index
 
@@ -1266,6 +1655,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             UsageError: a column does not exist, or has values of several types.
+
+        Example:
+            >>> mr.read_jsonl("events.jsonl").select("amount").sort_by("amount", descending=True).collect()
+            [{'amount': 40.0}, {'amount': 12.5}, {'amount': 7.25}, {'amount': None}]
         """
         from mrcore.dataflow.methods.column_checks import order_of
         from mrcore.plan.text_numbers import fit_order
@@ -1291,8 +1684,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         dataset, and a null in a key matches nothing. A small right side is joined by a broadcast hash join, without a
         shuffle; :meth:`explain` shows the choice.
 
-        >>> events.join(users, on="user", how="left").group_by("country").agg(n=mr.count())
-        >>> shown.with_time("ts").join(clicks.with_time("ts"), on="ad", before="0s", after="10m")
+        A broadcast join is chosen in two cases. First, before aggregates that do not depend on order, also through
+        further joins, the choice is made at run time, and counted in ``adaptive_broadcasts``. The hash table is built
+        from the smaller side of an ``inner`` join, the left side of a ``right`` join, and otherwise the right side. The
+        tables of one pipeline may take 512 MiB, and about half of a worker's memory. Second, when the result is written
+        to part files, the right side of an ``inner``, ``left``, ``semi`` or ``anti`` join is broadcast if its files
+        have up to about 1 MiB.
+
+        A ``cross`` join keeps the order of the left side, and takes a right side of any size. With a right side of one
+        row, it costs about as much as a constant column.
 
         A stream can be joined with a table, which it holds in memory, or with another stream by an interval join.
 
@@ -1300,9 +1700,6 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         sorted by key and then in input order. ``semi`` and ``anti`` return pairs of this dataset. None is a key like
         any other, and the values of a key may be larger than memory. Only ``how`` applies, and streams are refused.
         ``cross`` of elements that have no columns returns ``(element, other element)``.
-
-        >>> mr.from_items([("a", 1), ("b", 2)]).join(mr.from_items([("a", "x")]), how="left").collect()
-        [('a', (1, 'x')), ('b', (2, None))]
 
         Args:
             other: the right side. It should be the one with fewer rows per key.
@@ -1314,18 +1711,44 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             coalesce: True makes ``full`` the same as ``outer``.
             maintain_order: by default, or with ``none``, the rows are sorted by key. ``left``, ``left_right`` or True
                 keep the order of this dataset, and for each of its rows that of ``other``; ``right`` or ``right_left``
-                the reverse. Rows that only the other side has come last. Part files, one after the other, are in
-                that order, too.
+                the reverse. Rows that only the other side has come last. Part files, one after the other, are in that
+                order, too. This costs nothing where no result shows the order, and takes a sort only if the other side
+                does not fit in memory, or in a ``full`` join.
             before, after: make it an interval join, which pairs a row with the rows of ``other`` whose event time is
                 from ``before`` earlier to ``after`` later, bounds included. One that is omitted is 0, and one may be
                 negative. Both sides need :meth:`with_time`, and their late rows go to :meth:`late`. A result has the
                 time of its left row, and the results have no order.
             refresh: how often a stream reads the table again, such as ``"10m"``. By default it keeps the first copy.
-            name: of an interval join: by which an upgrade finds its state, and which the status shows.
+            name: names an interval join in the stream's status. An upgrade finds the join's state by it.
 
         Raises:
             UsageError: a column does not exist, the key types differ, two output columns have the same name, or both
                 sides are streams and there is no interval.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> names = mr.from_dict({"country": ["DE", "IT"], "name": ["Germany", "Italy"]})
+            >>> sales.join(names, on="country", how="left").show()
+            country  year  amount  name
+            string   int   float   string
+            DE       2025  40.0    Germany
+            DE       2026  12.5    Germany
+            DE       2026  8.0     Germany
+            FR       2025  7.25
+
+            Pairs are joined on their keys:
+
+            >>> mr.from_items([("a", 1), ("b", 2)]).join(mr.from_items([("a", "x")]), how="left").collect()
+            [('a', (1, 'x')), ('b', (2, None))]
+
+            An interval join finds the purchases within 30 seconds after a click. It is the same for two streams:
+
+            >>> clicks = mr.read_csv("clicks/").with_time("ts")
+            >>> purchases = mr.from_dict({"paid": ["2026-03-02T10:00:30"], "user": ["bob"]}).with_time("paid")
+            >>> clicks.join(purchases, on="user", after="30s").show()
+            ts                   user    paid
+            string               string  string
+            2026-03-02T10:00:20  bob     2026-03-02T10:00:30
         """
         from mrcore.dataflow.expr.selection import plain_names
         from mrcore.dataflow.methods.column_checks import check_keys_of
@@ -1406,9 +1829,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[dict[str, Any]]:  # fmt: skip
         """Gives each row the columns of the row of ``other`` that is closest in time, or nulls if there is none.
 
-        Neither side has to be sorted, and the result has the order of this one. A null matches nothing.
-
-        >>> trades.join_asof(quotes, on="time", by="symbol", tolerance="5s")
+        Neither side has to be sorted, and the result has the order of this one. A null matches nothing. Columns of CSV
+        or JSON whose first value is a time are compared as timestamps.
 
         Two streams are joined by event time, ``backward``, and keep one row of ``other`` for each key. So are bounded
         datasets whose :meth:`with_time` names the column of ``on``. Then the results have no order, and late rows go
@@ -1424,10 +1846,20 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             suffix: appended to the columns of ``other`` whose names are taken.
             coalesce: False keeps the right column of ``on``, even if both sides have the same name for it.
             check_sortedness: has no effect; Polars has it.
-            name: in a stream: by which an upgrade finds the state, and which the status shows.
+            name: names the join in a stream's status. An upgrade finds its state by it.
 
         Raises:
             UsageError: a column does not exist, the types of a pair differ, or only one side is a stream.
+
+        Example:
+            >>> trades = mr.from_dict({"time": [1, 5, 20], "shares": [100, 30, 70]})
+            >>> quotes = mr.from_dict({"time": [0, 4, 6], "price": [9.5, 9.75, 10.0]})
+            >>> trades.join_asof(quotes, on="time", tolerance=10).show()
+            time  shares  price
+            int   int     float
+            1     100     9.5
+            5     30      9.75
+            20    70
         """
         from mrcore.dataflow.methods.asof_join import join_asof, key_names
 
@@ -1440,9 +1872,6 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def group_by(self, /, *columns: Any, **computed: Any) -> Grouped[Any]:
         """Groups rows by key columns. :meth:`Grouped.agg` then returns one row per group, sorted by key.
 
-        >>> mr.read_csv("sales.csv").group_by("country").agg(mr.len(), mr.col("amount").sum()).collect()
-        >>> mr.read_jsonl("events.jsonl").group_by(day=mr.col("ts").dt.date()).len().collect()
-
         Args:
             columns: the keys: names, expressions, or lists of both.
             computed: further keys by name, as for :meth:`with_columns`. ``maintain_order=True`` is not a key: it sorts
@@ -1450,6 +1879,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             UsageError: a column does not exist, or none is given.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").agg(mr.len(), mr.col("amount").sum()).show()
+            country  len  amount
+            string   int  float
+            DE       3    60.5
+            FR       1    7.25
+            >>> sales.group_by(is_large=mr.col("amount") > 10).len().collect()
+            [{'is_large': False, 'len': 2}, {'is_large': True, 'len': 2}]
         """
         from mrcore.dataflow.methods.grouped import Grouped, OrderedGroups
 
@@ -1462,7 +1901,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return groups
 
     def group_by_dynamic(self, index_column: str, *, every: Any, group_by: Any = ()) -> Grouped[Any]:
-        """Groups rows by ``group_by`` and by their time, truncated to ``every``. For streams, see :meth:`window`."""
+        """Groups rows by ``group_by`` and by their time, truncated to ``every``. For streams, see :meth:`window`.
+
+        Example:
+            >>> mr.read_csv("clicks/").group_by_dynamic("ts", every="2m", group_by="user").len().show()
+            user    ts                   len
+            string  timestamp            int
+            ann     2026-03-02 10:00:00  3
+            bob     2026-03-02 10:00:00  1
+            bob     2026-03-02 10:02:00  1
+        """
         from mrcore.dataflow.expr.expressions import col
 
         return self.group_by(group_by, col(index_column).dt.truncate(every))
@@ -1470,13 +1918,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def agg(self, /, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
         """Aggregates all rows into one. For empty input, counts are 0 and sums are null, as in SQL.
 
-        >>> mr.read_csv("sales.csv").agg(n=mr.count(), total=mr.sum("amount")).collect()
-
         Args:
             aggregates, results: as for :meth:`Grouped.agg`.
 
         Raises:
             UsageError: as for :meth:`Grouped.agg`; or no aggregate is given, or the dataset is unbounded.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.agg(n=mr.count(), total=mr.sum("amount")).collect()
+            [{'n': 4, 'total': 67.75}]
         """
         from mrcore.dataflow.methods.grouped import aggregates_of, are_plain
 
@@ -1506,9 +1957,6 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[T_co]:  # fmt: skip
         """Declares the event-time column and the watermark strategy, for windows, ``process()`` and joins by time.
 
-        >>> events = mr.read_csv("events/").with_time("ts", unit="ms")
-        >>> events.window(mr.Tumbling("10s")).group_by("user").agg(n=mr.count()).collect()
-
         Windows over bounded files count every row, in any order. With a ``disorder``, which streams have by default,
         the watermark of a file is its greatest event time so far minus the disorder. A row behind the watermark is
         late, and windows that have ended by then do not count it.
@@ -1516,14 +1964,20 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         The rows of a window, a join by time or ``process()`` have event times already. On them, this chooses another
         column. A row is then late if that is earlier by more than the window's size, or ``before=``, plus ``disorder``.
 
+        In a stream, put ``filter`` after this call, so that dropped rows advance the watermark too. With a filter
+        before it, a log stops holding back windows that end before its dropped rows, and results equal a batch job's
+        only if the whole log is in order within ``disorder``. Rows that ``extract`` or ``map`` drop before the time is
+        computed have no time. A log that yields only such rows, or only future-dated or untimed ones, for a second
+        counts as idle; its next rows are late if other logs have moved more than ``disorder`` ahead.
+
         Args:
             column: a timestamp, a date, text such as ``2026-01-31T12:30:00Z``, or a number with a ``unit``.
             unit: ``s``, ``ms``, ``us`` or ``ns`` since 1970; ``iso`` for text, where it is optional.
             disorder: the out-of-orderness bound, such as ``"5s"``. None: no row is late. ``"auto"`` is ``"5s"`` for a
                 stream, also after :meth:`upto`, and None for all other input.
             future: a row that is more than this ahead of all earlier rows of its file advances the watermark only if
-                the next row is less than this behind it. Otherwise one wrong clock would make all other rows late. It
-                has no effect without a disorder.
+                the next row is less than this behind it. Otherwise one wrong clock would make all other rows late. The
+                first row of a file also waits for the next one. It has no effect without a disorder.
             idle: the idle timeout. A followed file that has not grown for this long stops holding back the watermark.
                 If all files are idle, the watermark advances with the wall clock, so the last windows close. None:
                 windows wait for every file, and results depend on the rows alone.
@@ -1531,12 +1985,21 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 order of day and month. None: that order is inferred from the first values of CSV and JSON files.
             max_ahead: in a stream, rows that are more than this ahead of the wall clock never advance the watermark,
                 however many there are. They count in their own windows, and in ``rows_future``. The default accepts
-                local times of any zone as UTC. None: no limit. :meth:`upto` replays the stream's decisions; other
-                batch jobs read no clock and ignore this argument.
+                local times of any zone as UTC. None: no limit. :meth:`upto` replays the stream's decisions; other batch
+                jobs read no clock and ignore this argument, so with a ``disorder``, two consecutive future rows make
+                later rows late there.
 
         Raises:
             UsageError: the column does not exist or holds no times, a duration is invalid, or the order of day and
                 month is ambiguous. A job fails if no row of its bounded input has a time.
+
+        Example:
+            >>> events = mr.from_dict({"ms": [1_000, 4_000, 12_000]}).with_time("ms", unit="ms")
+            >>> events.window(mr.Tumbling("10s")).len().show()
+            window_start         window_end           len
+            timestamp            timestamp            int
+            1970-01-01 00:00:00  1970-01-01 00:00:10  2
+            1970-01-01 00:00:10  1970-01-01 00:00:20  1
         """
         from mrcore.dataflow.methods.column_checks import check_column
         from mrcore.formats.schemas.time_formats import checked_format
@@ -1582,17 +2045,30 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Each resulting row has the last microsecond of its window as its event time, so another window may follow.
 
+        Aggregates that need all values, such as a median, hold one session's values in memory, and process a value once
+        for each overlapping window. Rows far behind the watermark stay in memory until their session is known.
+
         Args:
             windows: :class:`mrcore.Tumbling`, :class:`mrcore.Sliding` or :class:`mrcore.Sessions`.
             grace: the allowed lateness: how long after its end a window still accepts late rows. In a stream, a late
                 row makes its window emit another row with the updated values.
             early: the interval of early firings, in which an open window of a stream emits a row if it has changed.
                 Bounded input needs none.
-            name: by which an upgrade of a stream finds the state, and which the status shows.
+            name: names the operator in a stream's status. An upgrade finds its state by it.
 
         Raises:
             UsageError: the rows have no event time (see :meth:`with_time`), or lateness is undefined because they are
                 not in file order.
+
+        Example:
+            >>> clicks = mr.read_csv("clicks/").with_time("ts")
+            >>> clicks.window(mr.Tumbling("1m")).group_by("user").agg(n=mr.count()).show()
+            window_start         window_end           user    n
+            timestamp            timestamp            string  int
+            2026-03-02 10:00:00  2026-03-02 10:01:00  ann     2
+            2026-03-02 10:00:00  2026-03-02 10:01:00  bob     1
+            2026-03-02 10:01:00  2026-03-02 10:02:00  ann     1
+            2026-03-02 10:02:00  2026-03-02 10:03:00  bob     1
         """
         from mrcore.dataflow.methods.windowed import Windowed
         from mrcore.plan.clocks import clocked
@@ -1614,14 +2090,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def late(self) -> Dataset[Any]:
         """Returns the rows that ``process()`` and joins by time leave out: those behind the watermark of their file.
 
-        >>> clicks = mr.read_jsonl("clicks/", follow=True).with_time("ts")
-        >>> clicks.late().write_jsonl("late/", run=False)
-
         On the result of such an operator, it returns the late rows of its input. For a join, these have the columns of
         both sides, with nulls for the other one. Windows accept some of these rows; see :meth:`Windowed.late`.
 
         Raises:
             UsageError: the rows have no event time.
+
+        Example:
+            >>> events = mr.from_dict({"second": [10, 60, 58, 20]}).with_time("second", unit="s", disorder="5s")
+            >>> events.late().collect()
+            [{'second': 20}]
         """
         from mrcore.dataflow.methods.keyed_methods import late_rows
 
@@ -1630,9 +2108,6 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def changes(self, *, every: str | Timedelta = "1s", name: str | None = None) -> Dataset[T_co]:
         """Emits the changelog of a stream's running counts or groups.
 
-        >>> words = mr.read_text("logs/", follow=True).words(lower=True).count()
-        >>> words.changes(every="1s").write_tsv("counts/", state="state/")
-
         Each epoch has the keys that received input since the previous one, with their new values. The last epoch that
         contains a key has its current value. The call must directly follow ``count()``, ``reduce_by_key()``, ``agg()``
         of rows, or ``distinct()``, whose elements are emitted once. On bounded input it has no effect: only the final
@@ -1640,7 +2115,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Args:
             every: the minimum interval between two epochs with rows.
-            name: by which an upgrade finds the state, and which the status shows.
+            name: names the operator in the stream's status. An upgrade finds its state by it.
+
+        Example:
+            >>> totals = mr.read_csv("clicks/", follow=True).group_by("user").agg(n=mr.count())
+            >>> stream = totals.changes(every="1s").submit(mr.View("totals"), state="state/")
+            >>> stream.drain().is_drained
+            True
+            >>> stream.view.scan()
+            [{'user': 'ann', 'n': 3}, {'user': 'bob', 'n': 2}]
         """
         from mrcore.windowing.times import parse_duration
 
@@ -1656,21 +2139,28 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def upto(self, cut: Cut) -> Dataset[T_co]:
         """Returns the same query as a batch job over the input that a stream had read at the end of an epoch.
 
-        >>> cut = stream.cut()
-        >>> clicks.upto(cut).write_parquet("history/")
-
         Data appended after the cut is ignored, so this job and the rest of the stream together read each row exactly
         once. Each run locates the files that have been renamed since. Files deleted before the cut are not included.
         Messages are read from where the stream began, or from behind its last skipped gap; those that had expired at
         the cut are not included.
 
         Args:
-            cut: the source offsets that :meth:`mrcore.streaming.runner.handle.StreamHandle.cut` returned for a stream
-                of the same input.
+            cut: the source offsets that :meth:`StreamHandle.cut` returned for a stream of the same input.
 
         Raises:
             UsageError: the dataset does not follow the stream's input.
             InputError: the stream had read only part of a compressed file or of a table, or messages have expired.
+
+        Example:
+            >>> import time
+            >>> clicks = mr.read_csv("clicks/", follow=True)
+            >>> stream = clicks.submit("copy/", state="state/")
+            >>> while clicks.upto(cut := stream.cut()).size() < 5:  # until the stream has read the file
+            ...     time.sleep(0.05)
+            ...
+            >>> result = stream.stop()
+            >>> clicks.upto(cut).group_by("user").len().collect()
+            [{'user': 'ann', 'len': 3}, {'user': 'bob', 'len': 2}]
         """
         from mrcore.streaming.planner.up_to_cut import up_to_cut
 
@@ -1682,7 +2172,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     # ---- transformations: caching, loops and checks ----------------------------------------------
 
     def checkpoint(self) -> Dataset[T_co]:
-        """Materializes the elements on disk until the job is done, so that a resumed job does not recompute them."""
+        """Materializes the elements on disk until the job is done, so that a resumed job does not recompute them.
+
+        Example:
+            >>> book = mr.read_text("book.txt", encoding="utf-8")
+            >>> lengths = book.map(len).checkpoint()
+            >>> list(lengths.write_jsonl("lengths/", resume=True).read())
+            [56, 40, 44]
+        """
         return self._transform(nodes.Checkpoint)
 
     def cache(self) -> Dataset[T_co]:
@@ -1690,6 +2187,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         The files are in the directory for intermediate files, and are removed with the last dataset derived from this
         one. If an input has changed, the elements are recomputed.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> german = sales.filter(country="DE").cache()
+            >>> german.size()  # reads sales.csv
+            3
+            >>> german["amount"].sum()  # reads the cache
+            60.5
         """
         from mrcore.runtime.cache import CacheCell
 
@@ -1710,6 +2215,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             until: a convergence test. It is called with the result of each round, and the loop ends when it returns a
                 true value. It may run actions on that dataset. The round is then a separate job, which runs during this
                 call, and its elements are cached for the next round.
+
+        Example:
+            >>> def halve(numbers):
+            ...     return numbers.map(lambda number: number / 2)
+            ...
+            >>> mr.from_items([8, 40]).iterate(halve, rounds=2).collect()
+            [2.0, 10.0]
+            >>> mr.from_items([8, 40]).iterate(halve, rounds=100, until=lambda numbers: numbers.max() < 1).collect()
+            [0.125, 0.625]
         """
         made: Dataset[T_co] = self
         for _ in range(whole_number(rounds, 0, "rounds")):
@@ -1729,6 +2243,17 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         The job fails if one of your aggregates or combiners violates a property that it declares, such as
         associativity. The test samples a few values of a key at a time, so passing it is no proof.
+
+        Example:
+            >>> pairs = mr.from_items([("a", 1), ("a", 2), ("a", 3), ("a", 4)])
+            >>> pairs.reduce_by_key(lambda a, b: a + b).verify().collect()
+            [('a', 10)]
+            >>> try:
+            ...     pairs.reduce_by_key(lambda a, b: a - b).verify().collect()
+            ... except mr.MrcoreError as error:
+            ...     print("not associative" in str(error))
+            ...
+            True
         """
         return self._transform(nodes.Verify)
 
@@ -1753,6 +2278,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             UserCodeError: a UDF failed; its traceback is attached as a note.
             SerializationError: a function or a value cannot be pickled.
             UsageError, InputError, BudgetError, DiskFullError, MrcoreError: see :mod:`mrcore.errors`.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.head(2).collect()
+            [{'country': 'DE', 'year': 2025, 'amount': 40.0}, {'country': 'FR', 'year': 2025, 'amount': 7.25}]
+            >>> mr.read_text("visits.txt").words().top(2).collect(mr.Inline())
+            [(b'/home', 4), (b'ann', 3)]
         """
         return self._collect(None, executor, run=run)
 
@@ -1765,19 +2297,27 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Other arguments and errors are those of :meth:`collect`. Without a shuffle, the job reads little more than these
         elements need.
+
+        Example:
+            >>> mr.read_text("visits.txt").take(2)
+            [b'ann /home 120', b'bob /about 80']
         """
         return self._collect(whole_number(count, 0, "the count of take()"), executor, run=run)
 
     def show(self, count: int = 20, executor: Executor | None = None) -> None:
         """Runs the job and prints the first ``count`` elements: rows as a table, other elements one per line.
 
-        >>> mr.read_csv("sales.csv").group_by("country").agg(total=mr.sum("amount")).show()
-        country  total
-        string   float
-        DE       60.5
-        FR       7.25
+        The second line of a table has the types, and null is an empty cell. Long texts are truncated, and ``...``
+        stands for further elements. Errors are those of :meth:`take`.
 
-        Long texts are truncated, and ``...`` stands for further elements. Errors are those of :meth:`take`.
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.show(2)
+            country  year  amount
+            string   int   float
+            DE       2025  40.0
+            FR       2025  7.25
+            ...
         """
         from mrcore.dataflow.display.preview import show_elements
 
@@ -1795,6 +2335,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Runs the job and returns the number of elements; after ``distinct(approx=True)`` it is an estimate.
 
         Arguments and errors are those of :meth:`collect`. With ``run=False``, the job's result has it as ``number``.
+
+        Example:
+            >>> mr.read_text("book.txt").words().size()
+            28
         """
         found = self._execute(nodes.Size(self._plan), executor, run=run)
         if isinstance(found, Sink):
@@ -1807,8 +2351,6 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         run: bool = True,
     ) -> Any:  # fmt: skip
         """Runs the job and combines all elements into one value, as ``functools.reduce`` does with :meth:`collect`.
-
-        >>> mr.read_text("book.txt").map(len).reduce(max)
 
         Each task combines its own elements, and one task then the results. Which elements share a task follows from
         the input alone, so even the rounding of floats does not depend on the workers.
@@ -1823,6 +2365,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             UsageError: the dataset is a stream; or it is empty, and there is no default.
+
+        Example:
+            >>> mr.from_items([1, 2, 3, 4]).reduce(lambda a, b: a * b)
+            24
+            >>> mr.from_items([]).reduce(max, default=0)
+            0
         """
         from mrcore.dataflow.methods.element_methods import aggregate_of, only_value, reduced
 
@@ -1839,17 +2387,35 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[dict[str, Any]]:
         """Runs a job, and returns a row for each statistic of the columns, such as ``count``, ``mean`` and ``50%``.
 
-        >>> mr.read_csv("sales.csv").describe().show()
-
         The statistics of numbers and bools are floats, and those of other columns strings. Percentiles are exact, so
         the job sorts each column of numbers; ``percentiles=None`` reads the input once and sorts nothing.
+
+        Example:
+            >>> mr.from_dict({"x": [1, 2, 3, 4, 10, None]}).describe().with_columns(mr.col("x").round(2)).show()
+            statistic   x
+            string      float
+            count       5.0
+            null_count  1.0
+            mean        4.0
+            std         3.54
+            min         1.0
+            25%         2.0
+            50%         3.0
+            75%         4.0
+            max         10.0
         """
         from mrcore.dataflow.methods.summary import described
 
         return described(self._rows(), () if percentiles is None else percentiles, executor)
 
     def to_dicts(self, executor: Executor | None = None) -> list[dict[str, Any]]:
-        """Runs the job and returns a dict for each row. Unlike :meth:`collect`, it does so for pairs and text too."""
+        """Runs the job and returns a dict for each row. Unlike :meth:`collect`, it does so for pairs and text too.
+
+        Example:
+            >>> book = mr.read_text("book.txt", encoding="utf-8")
+            >>> book.words().count().top(2).to_dicts()
+            [{'word': 'the', 'count': 6}, {'word': 'The', 'count': 2}]
+        """
         return self._rows().collect(executor)
 
     def to_arrow(self, executor: Executor | None = None, *, plain_types: bool = False) -> Any:
@@ -1859,12 +2425,22 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         see: those that first occur after the first MiB of a file, or after the 64th file. A warning on standard error
         then names one such key and its location. To include it, declare its type when you read the files.
 
+        A dataset also has ``__arrow_c_stream__``, through which DuckDB, Polars and pyarrow read a result that need not
+        fit in memory. ``polars.from_arrow(dataset)`` returns a series of structs, as for any stream; use
+        ``polars.DataFrame(dataset)``.
+
         Args:
             plain_types: use int64 for all ints, double for all floats, and so on. Otherwise Parquet and Arrow columns
                 keep their types, except that timestamps are in UTC without a zone, as in :meth:`collect`.
 
         Raises:
             UsageError: pyarrow is missing, or the values of a column have no common type.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> table = sales.to_arrow()
+            >>> table.column("amount").to_pylist()
+            [40.0, 7.25, 12.5, 8.0]
         """
         from mrcore.formats.arrow.arrow_arrays import table_of
         from mrcore.formats.arrow.arrow_library import import_pyarrow
@@ -1891,11 +2467,25 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return sink.table
 
     def to_pandas(self, executor: Executor | None = None, *, plain_types: bool = False) -> Any:
-        """Runs the job and returns its rows as a ``pandas.DataFrame``. It needs pandas and pyarrow."""
+        """Runs the job and returns its rows as a ``pandas.DataFrame``. It needs pandas and pyarrow.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.head(2).to_pandas()
+              country  year  amount
+            0      DE  2025   40.00
+            1      FR  2025    7.25
+        """
         return self.to_arrow(executor, plain_types=plain_types).to_pandas()
 
     def to_polars(self, executor: Executor | None = None, *, plain_types: bool = False) -> Any:
-        """Runs the job and returns its rows as a ``polars.DataFrame``. It needs Polars and pyarrow."""
+        """Runs the job and returns its rows as a ``polars.DataFrame``. It needs Polars and pyarrow.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.head(2).to_polars().rows()
+            [('DE', 2025, 40.0), ('FR', 2025, 7.25)]
+        """
         from mrcore.formats.arrow.record_batches import import_polars
 
         polars = import_polars()  # before the job runs
@@ -1918,6 +2508,18 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Of files it reads only names and sizes; a source of messages is asked for its offsets and a sample. For another
         action or a sink, call that with ``run=False``, and then :meth:`mrcore.Sink.explain` on the result.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> print(sales.group_by("country").len().explain())
+            collect()
+            └ group_by('country').agg(len=count())
+              └ read_csv('sales.csv')
+            <BLANKLINE>
+            stage 0    native
+              map      csv ▸ country string ▸ group by country: len=count() in each task
+              reduce   by key range ▸ group by country: len=count() ▸ elements
+            ...
         """
         is_size = isinstance(self._plan, nodes.Distinct) and self._plan.approx
         return explain_end(nodes.Size(self._plan) if is_size else nodes.Collect(self._plan), executor)
@@ -1927,10 +2529,18 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         single: bool = False, overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
         compression: str = "auto",
     ) -> JobResult:  # fmt: skip
-        """Runs the job and waits for its result. The arguments are those of :meth:`submit`.
+        """Runs the job and returns its :class:`mrcore.JobResult`. The arguments are those of :meth:`submit`.
 
         Raises:
             UsageError, UserCodeError, OutputExistsError: as for :meth:`write_tsv`.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> result = sales.filter(country="FR").run()
+            >>> result.counters["records_out"]
+            1
+            >>> list(result.read())
+            [{'country': 'FR', 'year': 2025, 'amount': 7.25}]
         """
         from mrcore.dataflow.starting import run_now
 
@@ -1969,6 +2579,19 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             UsageError: as for :meth:`write_tsv`. ``handle.wait()`` raises all other errors.
+
+        Example:
+            >>> book = mr.read_text("book.txt", encoding="utf-8")
+            >>> handle = book.words().count().top(2).submit()
+            >>> list(handle.wait().read())
+            [('the', 6), ('The', 2)]
+
+            A stream runs until it is stopped or drained:
+
+            >>> clicks = mr.read_csv("clicks/", follow=True).with_time("ts")
+            >>> stream = clicks.window(mr.Tumbling("1m")).len().submit("counts/", state="state/")
+            >>> stream.drain().rows
+            3
         """
         from mrcore.dataflow.starting import start
 
@@ -2011,7 +2634,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         overwrite: bool = False, resume: bool = False, executor: Executor | None = None, run: bool = True,
         compression: str = "auto",
     ) -> Result[T_co] | Sink:  # fmt: skip
-        """Writes each element as a line. Arguments, result and errors are those of :meth:`write_tsv`."""
+        r"""Writes each element as a line. Arguments, result and errors are those of :meth:`write_tsv`.
+
+        Example:
+            >>> from pathlib import Path
+            >>> result = mr.from_items(["one", "two"]).map(str.upper).write_text("shouted.txt")
+            >>> Path("shouted.txt").read_text()
+            'ONE\nTWO\n'
+        """
         sink = self._sink("write_text", "text", path, WriteOptions(reducers, single, overwrite, resume, compression))
         return self._execute(sink.end, executor, split, sink.place, run=run)
 
@@ -2037,7 +2667,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Result[T_co] | Sink | StreamResult:  # fmt: skip
         """Writes pairs as ``key TAB value`` lines, or rows as :meth:`write_csv` does but separated by tabs.
 
-        The result's ``read()`` returns the pairs or rows.
+        The result's ``read()`` returns the pairs or rows. The keys of native text counts are written verbatim. After a
+        Python function, backslash, TAB and LF are escaped.
 
         Args:
             path: a directory for part files, ``_manifest.json`` and ``_SUCCESS``. It is one file with ``single``, or if
@@ -2059,6 +2690,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             OutputExistsError: the output already exists, or the path is not writable.
             UserCodeError: as for :meth:`collect`, or an element is not a pair.
             SerializationError: as for :meth:`collect`.
+
+        Example:
+            >>> import os
+            >>> book = mr.read_text("book.txt", encoding="utf-8")
+            >>> result = book.words().count().top(2).write_tsv("counts/")
+            >>> sorted(os.listdir("counts"))
+            ['_SUCCESS', '_identity', '_manifest.json', 'part-00000']
+            >>> list(result.read())
+            [('the', 6), ('The', 2)]
         """
         _check_stream_options(Dataset.write_tsv, stream)
         how = WriteOptions(reducers, single, overwrite, resume, compression, escape_formulas, partition_by)
@@ -2093,11 +2733,22 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Args:
             partition_by: one or more columns for Hive partitioning: ``country=DE/part-00000.csv``. The files omit these
                 columns, and reading the whole directory restores them.
-            stream: ``state=DIR`` and the other :class:`mrcore.dataflow.streams.StreamOptions`, for input that is read
-                with ``follow=True``. The call then runs until it is interrupted.
+            stream: ``state=DIR`` and the other :class:`StreamOptions`, for input that is read with ``follow=True``. The
+                call then runs until it is interrupted.
 
         Raises:
             UsageError: the elements are not rows with known columns.
+
+        Example:
+            >>> from pathlib import Path
+            >>> sales = mr.read_csv("sales.csv")
+            >>> result = sales.group_by("country").agg(mr.col("amount").sum()).write_csv("totals.csv")
+            >>> print(Path("totals.csv").read_text(), end="")
+            country,amount
+            DE,60.5
+            FR,7.25
+            >>> sales.write_csv("sales/", partition_by="year").outputs
+            ('sales/year=2025/part-00000.csv', 'sales/year=2026/part-00000.csv')
         """
         _check_stream_options(Dataset.write_csv, stream)
         how = WriteOptions(reducers, single, overwrite, resume, compression, escape_formulas, partition_by)
@@ -2130,6 +2781,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             UserCodeError: an element cannot be represented in JSON.
+
+        Example:
+            >>> from pathlib import Path
+            >>> sales = mr.read_csv("sales.csv")
+            >>> result = sales.head(2).write_jsonl("sales.jsonl")
+            >>> print(Path("sales.jsonl").read_text(), end="")
+            {"country":"DE","year":2025,"amount":40.0}
+            {"country":"FR","year":2025,"amount":7.25}
         """
         _check_stream_options(Dataset.write_jsonl, stream)
         how = WriteOptions(reducers, single, overwrite, resume, compression, partition_by=partition_by)
@@ -2162,11 +2821,31 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Columns keep the types that they have in Parquet or Arrow input, and JSON objects and arrays of a uniform shape
         become structs and lists. Other arguments, result and errors are those of :meth:`write_csv`.
 
+        A column keeps its input type through filters, ``select``, sorts, joins, unions, group keys, ``partition_by``,
+        ``min``, ``max``, ``first``, ``last``, ``collect`` and ``top_k``. After :meth:`map_batches` it has the returned
+        type. These are the exceptions:
+
+        - String dictionaries stay dictionaries in Parquet, unordered and with indices of at least 32 bits. Other
+          dictionaries, and all in Arrow output, are decoded. Nested string views become strings.
+        - Unions, list views and Arrow's intervals become JSON text, and extension types of other libraries their
+          storage type. Parquet's ``INTERVAL`` stays one in Parquet, and is text of an opaque extension type in Arrow.
+        - Fields that a ``filter`` function adds to an object do not reach a struct; use :meth:`map`.
+        - Streams, and pipes of more than 1 MiB, keep JSON objects as text. If a stream also writes CSV or JSON, nested
+          values are JSON text in all of its outputs. NaN and infinities in its collected lists are null.
+
         Args:
-            plain_types: write int64, double, timestamps without a zone and JSON text instead.
+            plain_types: write int64, double, timestamps without a zone and JSON text instead. UUIDs, times of day,
+                durations and intervals become text, too.
 
         Raises:
             UsageError: the elements are not rows with known columns, or pyarrow is missing.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.write_parquet("sales/", partition_by="country").outputs
+            ('sales/country=DE/part-00000.parquet', 'sales/country=FR/part-00000.parquet')
+            >>> mr.read_parquet("sales/").filter(country="FR").collect()
+            [{'year': 2025, 'amount': 7.25, 'country': 'FR'}]
         """
         _check_stream_options(Dataset.write_parquet, stream)
         how = WriteOptions(reducers, single, overwrite, resume, partition_by=partition_by, plain_types=plain_types)
@@ -2197,6 +2876,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Writes rows as Arrow IPC (Feather) files, which other programs can memory-map.
 
         Arguments, result and errors are those of :meth:`write_parquet`.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.write_ipc("sales.arrow", single=True).outputs
+            ('sales.arrow',)
         """
         _check_stream_options(Dataset.write_ipc, stream)
         how = WriteOptions(reducers, single, overwrite, resume, partition_by=partition_by, plain_types=plain_types)
@@ -2211,7 +2895,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Writes rows in any format of :func:`mrcore.read_files`. Everything else is as in :meth:`write_csv`.
 
         Args:
-            format: such as ``"parquet"``. None: the one that the name of the file tells.
+            format: such as ``"parquet"``. By default it follows from the file name.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.write_files("sales/", format="jsonl", compression="gzip").outputs
+            ('sales/part-00000.jsonl.gz',)
         """
         from mrcore.formats.table_formats import output_format
 
@@ -2226,11 +2915,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> ViewResult:  # fmt: skip
         """Runs the job and publishes its result as the new version of a materialized view for :func:`mrcore.serve`.
 
-        >>> mr.read_text("corpus/").words().count().write_view("words/")
-        >>> counts.upto(stream.cut()).write_view("views/")
-
         After :meth:`upto`, the version also includes everything that the stream's :class:`mrcore.View` receives after
         the cut. Publication is one atomic rename: until then readers see the old version, even if a process is killed.
+
+        A job may use any of the stream's last 15 cuts. Without ``at=``, they expire if no job starts writing within a
+        day of the last.
+
+        The keys of pairs cannot have a ``Decimal``, ``time`` or ``timedelta``, or None inside an inner tuple. Their
+        values must be numbers, text, bytes, dates, decimals, or tuples, lists, sets and dicts of these. Rows other than
+        counts and aggregate states pass through Python.
 
         Args:
             path: the directory of the view.
@@ -2243,6 +2936,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             UsageError: the elements have no keys or a duplicate key; they cannot be merged exactly with the stream's;
                 or the cut is older than that of the current version.
             OutputExistsError: another job is writing the view, or it needs ``overwrite``.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> result = sales.group_by("country").agg(total=mr.sum("amount")).write_view("totals/")
+            >>> mr.serve("totals/")["DE"]
+            {'country': 'DE', 'total': 60.5}
         """
         from mrcore.dataflow.unbounded.view_ends import folder_of
         from mrcore.dataflow.unbounded.view_writing import write_view
@@ -2489,6 +3188,12 @@ def concat(items: Iterable[Dataset[V]], *, how: str = "vertical") -> Dataset[V]:
 
     Args:
         how: ``diagonal`` also takes rows with different columns, which are null where they are missing.
+
+    Example:
+        >>> old = mr.from_dict({"id": [1]})
+        >>> new = mr.from_dict({"id": [2], "name": ["bob"]})
+        >>> mr.concat([old, new], how="diagonal").collect()
+        [{'id': 1, 'name': None}, {'id': 2, 'name': 'bob'}]
     """
     from mrcore.dataflow.methods.row_methods import concatenated
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class Inline(NamedTuple):
-    """Runs a job in this process, without workers.
+    """Runs a job in this process, without workers, so that a debugger and ``print()`` work in your functions.
 
     Args:
         memory: the job's memory budget, in bytes or as a size such as ``"1GiB"``; by default half of what is
@@ -29,6 +29,12 @@ class Inline(NamedTuple):
         tmp: folder for intermediate files; by default ``$TMPDIR`` or ``/tmp``.
         tmp_limit: the maximum total size of these files; by default unlimited.
         env, files: see :class:`Local`. The variables are set in this process while the job's functions run.
+
+    Example:
+        >>> mr.from_items([1, 2]).map(print).size(mr.Inline())
+        1
+        2
+        2
     """
 
     memory: int | str | None = None
@@ -39,10 +45,11 @@ class Inline(NamedTuple):
 
 
 class Local(NamedTuple):
-    """Runs a job on this machine, in worker processes.
+    """Runs a job on this machine, in worker processes. This is the default executor.
 
     Args:
-        workers: number of worker processes; by default one per core, and none for small input.
+        workers: number of worker processes; by default one per core, and none for a native job that reads up to about
+            32 MiB. Of Parquet, only the columns that the job reads count.
         memory: the memory budget of all the job's processes, in bytes or as a size such as ``"4GiB"``; by default half
             of what is available.
         tmp: folder for intermediate files; by default ``$TMPDIR`` or ``/tmp``.
@@ -59,6 +66,11 @@ class Local(NamedTuple):
         env: environment variables for the job's functions: a dict, or a list of names whose values are taken from this
             process. Values may be secrets: mrcore never displays them.
         files: paths of data files that every worker gets, up to 50 MiB together; see :func:`mrcore.data_file`.
+
+    Example:
+        >>> executor = mr.Local(workers=2, memory="1GiB")
+        >>> mr.read_text("book.txt").words().count().top(1).collect(executor)
+        [(b'the', 6)]
     """
 
     workers: int | None = None
@@ -94,6 +106,13 @@ class Cluster(NamedTuple):
 
     The other arguments are those of :class:`Local`; ``memory``, ``tmp`` and ``tmp_limit`` are for this process.
     Results that it fetches from workers do not count toward ``tmp_limit``.
+
+    Example:
+        This needs a cluster whose workers can read ``/data/corpus``.
+
+        >>> cluster = mr.Cluster("head.example.com", token_file="submit.token")  # doctest: +SKIP
+        >>> cluster.wait_for_workers(4, timeout=60)  # doctest: +SKIP
+        >>> mr.read_text("/data/corpus/").words().count().top(10).collect(cluster)  # doctest: +SKIP
     """
 
     coordinator: str = ""
@@ -137,6 +156,13 @@ class Dask(NamedTuple):
         address: of Dask's scheduler, such as ``"tcp://host:8786"``.
 
     The other arguments are those of :class:`Cluster`.
+
+    Example:
+        This needs a Dask cluster whose workers can read ``/data/corpus``.
+
+        >>> mr.read_text("/data/corpus/").words().count().top(10).collect(  # doctest: +SKIP
+        ...     mr.Dask("tcp://127.0.0.1:8786"),
+        ... )
     """
 
     address: str
@@ -161,6 +187,11 @@ class Ray(NamedTuple):
             ``ray.init`` keeps its connection.
 
     The other arguments are those of :class:`Cluster`.
+
+    Example:
+        This needs a Ray cluster whose nodes can read ``/data/corpus``.
+
+        >>> mr.read_text("/data/corpus/").words().count().top(10).collect(mr.Ray())  # doctest: +SKIP
     """
 
     address: str = "auto"

@@ -34,19 +34,53 @@ class MapReduce:
     The job's object is pickled when the job starts, and each task works on its own copy. So what a method keeps in
     ``self`` lives as long as its task.
 
+    A method yields pairs, returns an iterable of them, or returns one pair, as in ``return key, total``. Where a
+    returned tuple may as well mean several elements, it is flattened with a note.
+
     Attributes:
         combine: an aggregate, such as ``mr.Sum()``; ``reduce`` then gets its result as the only value. Or a method
             ``combine(self, key, values, ctx)`` that yields pairs of the same key. It is called on parts of a key's
             values, any number of times, so it must be associative, and the class must have ``reduce``, too.
-        encoding: of the text; records are then str. By default they are bytes.
+        encoding: of the text; records are then str, and invalid lines are errors. By default they are bytes. UTF-16,
+            EBCDIC, UTF-7 and ISO-2022 are refused.
         resources: what each task needs, such as ``{"memory": "2GiB", "cpu": 1}``; see :class:`mrcore.Local`.
         grouping_fields: for a secondary sort, how many first fields of a key, which is a tuple, make its group.
             ``reduce`` is called once for each group, and gets it in place of the key: the first field, or a tuple if
             there are several. So does ``partition``. The values come in the order of their whole keys, which
             ``values.items()`` yields with them. ``combine`` still applies to each whole key.
         descending_fields: the indexes of the fields of a key, which is a tuple, that sort from largest to smallest.
+            None comes first in them.
         map_only: if true, there is no shuffle, and the output is what ``map`` yields, in input order. ``reducers=0``
             does the same for one run, and leaves out ``combine`` and ``reduce``.
+
+    Example:
+        >>> class SecondsByPage(mr.MapReduce):
+        ...     encoding = "utf-8"
+        ...     combine = mr.Sum()
+        ...
+        ...     def map(self, line, ctx):
+        ...         user, page, seconds = line.split()
+        ...         yield page, int(seconds)
+        ...
+        >>> list(mr.run(SecondsByPage, "visits.txt").read())
+        [('/about', 125), ('/home', 495)]
+
+        A secondary sort gives ``reduce`` each user's visits with the longest first:
+
+        >>> class LongestVisit(mr.MapReduce):
+        ...     encoding = "utf-8"
+        ...     grouping_fields = 1
+        ...     descending_fields = [1]
+        ...
+        ...     def map(self, line, ctx):
+        ...         user, page, seconds = line.split()
+        ...         yield (user, int(seconds)), page
+        ...
+        ...     def reduce(self, user, pages, ctx):
+        ...         yield user, next(iter(pages))
+        ...
+        >>> list(mr.run(LongestVisit, "visits.txt").read())
+        [('ann', '/home'), ('bob', '/about'), ('cid', '/home')]
     """
 
     combine: Any = None
@@ -60,8 +94,20 @@ class MapReduce:
         """Yields pairs ``(key, value)`` for a record, which is a line without its LF, or the element of a dataset.
 
         Keys are bytes, str, numbers, bool, dates, times, or tuples of these. All keys of a job have the same type, but
-        None may stand anywhere, and sorts last. Values are anything that can be pickled; int, float, str, bytes and
-        tuples of these are the fastest.
+        None may stand anywhere, and sorts last. NaN, lone surrogates, times of day with a zone, and subclasses such as
+        named tuples are refused as keys. Values are anything that can be pickled; int, float, str, bytes and tuples of
+        these are the fastest.
+
+        Example:
+            >>> class WordCount(mr.MapReduce):
+            ...     combine = mr.Sum()
+            ...
+            ...     def map(self, line, ctx):
+            ...         for word in line.split():
+            ...             yield word, 1
+            ...
+            >>> dict(mr.run(WordCount, "book.txt").read())[b"river"]
+            2
         """
         raise NotImplementedError
 
@@ -70,20 +116,84 @@ class MapReduce:
 
         Without ``reduce``, the output is the pairs of each key and its aggregate; without an aggregate, all pairs,
         sorted by key.
+
+        Example:
+            >>> class PagesByUser(mr.MapReduce):
+            ...     encoding = "utf-8"
+            ...
+            ...     def map(self, line, ctx):
+            ...         user, page, seconds = line.split()
+            ...         yield user, page
+            ...
+            ...     def reduce(self, user, pages, ctx):
+            ...         yield user, len(set(pages))
+            ...
+            >>> list(mr.run(PagesByUser, "visits.txt").read())
+            [('ann', 2), ('bob', 2), ('cid', 1)]
         """
         raise NotImplementedError
 
     def setup(self, ctx: Context) -> None:
-        """Called before the first record or key of each task; ``ctx.phase`` is ``"map"`` or ``"reduce"``."""
+        r"""Called before the first record or key of each task; ``ctx.phase`` is ``"map"`` or ``"reduce"``.
+
+        Example:
+            >>> import re
+            >>> class Seconds(mr.MapReduce):
+            ...     combine = mr.Sum()
+            ...
+            ...     def setup(self, ctx):
+            ...         self.number = re.compile(rb"\d+")
+            ...
+            ...     def map(self, line, ctx):
+            ...         yield "seconds", int(self.number.search(line)[0])
+            ...
+            >>> list(mr.run(Seconds, "visits.txt").read())
+            [('seconds', 620)]
+        """
 
     def teardown(self, ctx: Context) -> Any:
         """Called after the last record or key of each task; ``ctx.phase`` is ``"map"`` or ``"reduce"``.
 
         It may yield pairs. In a map task they are shuffled with the others; in a reduce task they are written last.
+
+        Example:
+            >>> class LongestLine(mr.MapReduce):
+            ...     combine = mr.Max()
+            ...     longest = 0
+            ...
+            ...     def map(self, line, ctx):
+            ...         self.longest = max(self.longest, len(line))
+            ...         return []
+            ...
+            ...     def teardown(self, ctx):
+            ...         if ctx.phase == "map":
+            ...             yield "longest", self.longest
+            ...
+            >>> list(mr.run(LongestLine, "book.txt").read())
+            [('longest', 56)]
         """
 
     def partition(self, key: Any, reducers: int) -> int:
-        """Returns the number of the reducer for a key, taken modulo ``reducers``. By default a hash decides."""
+        r"""Returns the number of the reducer for a key, taken modulo ``reducers``. By default a hash decides.
+
+        Output to a single file has one partition.
+
+        Example:
+            >>> from pathlib import Path
+            >>> class AnnApart(mr.MapReduce):
+            ...     encoding = "utf-8"
+            ...     combine = mr.Sum()
+            ...
+            ...     def map(self, line, ctx):
+            ...         yield line.split()[0], 1
+            ...
+            ...     def partition(self, user, reducers):
+            ...         return 0 if user == "ann" else 1
+            ...
+            >>> result = mr.run(AnnApart, "visits.txt", "visits/", reducers=2)
+            >>> [Path(path).read_text() for path in result.outputs]
+            ['ann\t3\n', 'bob\t2\ncid\t1\n']
+        """
         raise NotImplementedError
 
     def map_batches(self, data: Any, offsets: Any) -> Any:
@@ -94,6 +204,17 @@ class MapReduce:
         Args:
             data: uint8 array with the bytes of the text as they were read. It is reused afterwards: copy what you keep.
             offsets: int64 array of shape (n, 2): record ``i`` is ``data[offsets[i, 0]:offsets[i, 1]]``.
+
+        Example:
+            >>> class Bytes(mr.MapReduce):
+            ...     combine = mr.Sum()
+            ...
+            ...     def map_batches(self, data, offsets):
+            ...         lengths = offsets[:, 1] - offsets[:, 0]
+            ...         yield "bytes in lines", int(lengths.sum())
+            ...
+            >>> list(mr.run(Bytes, "visits.txt").read())
+            [('bytes in lines', 76)]
         """
         raise NotImplementedError
 

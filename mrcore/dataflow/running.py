@@ -36,7 +36,7 @@ _OF_EXECUTOR = ("max_attempts", "skip_bad", "speculation", "timeout", "resources
 
 
 class RunOptions(TypedDict, total=False):
-    """The keyword arguments of :func:`run`."""
+    """The keyword arguments of :func:`run` and :func:`submit`, as a type for annotations."""
 
     reducers: int | None
     executor: Executor | None
@@ -94,13 +94,16 @@ def run(
     Args:
         job: a class derived from :class:`MapReduce`, or an instance. Or a list of sinks created with ``run=False``:
             shared work is computed once, and their outputs appear together or not at all. A list takes no other
-            arguments than ``executor`` and ``split``.
+            arguments than ``executor`` and ``split``, so resuming needs ``resume=True`` on each sink. Output to a
+            terminal or pipe cannot be taken back. Functions after the last shuffle run once for the ordered results,
+            and again for part files.
         inputs: files, folders, glob patterns, or ``-`` for standard input.
         output: a directory for part files, with ``_manifest.json`` and ``_SUCCESS``; or a file, with ``single`` or with
             a name such as ``out.tsv``. None: the pairs stay in memory, and ``result.read()`` gives them.
         reducers: number of part files; by default one per 256 MiB of input, in powers of two. 0: run only
             ``map``, and keep its output in input order, with a part file for each split.
-        executor: :class:`mrcore.Local` or :class:`mrcore.Inline`; by default ``mrcore.Local()``.
+        executor: where the job runs, such as :class:`mrcore.Inline` or :class:`mrcore.Cluster`; by default
+            ``mrcore.Local()``.
         split: bytes per map task, as a number or as text such as ``"64MiB"``; or ``"file"`` for one task per file.
         single: write one file, sorted as a whole.
         overwrite: replace existing output.
@@ -122,6 +125,23 @@ def run(
         UserCodeError: a method failed, or yielded something invalid; its traceback is attached as a note.
         SerializationError: the job's object or a value cannot be pickled.
         UsageError, InputError, OutputExistsError, BudgetError, DiskFullError, MrcoreError: see :mod:`mrcore.errors`.
+
+    Example:
+        >>> class VisitsByUser(mr.MapReduce):
+        ...     combine = mr.Sum()
+        ...
+        ...     def map(self, line, ctx):
+        ...         yield line.split()[0], 1
+        ...
+        >>> list(mr.run(VisitsByUser, "visits.txt", "visits/").read())
+        [(b'ann', 3), (b'bob', 2), (b'cid', 1)]
+
+        Several sinks as one job:
+
+        >>> counts = mr.read_text("book.txt").words().count()
+        >>> written, top = mr.run([counts.write_tsv("counts.tsv", run=False), counts.top(1).collect(run=False)])
+        >>> written.outputs, top.elements
+        (('counts.tsv',), [(b'the', 6)])
     """
     how = dict(locals())
     if _endless([job] if isinstance(job, Sink) else job):
@@ -150,11 +170,27 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
     Jobs that a program runs at the same time share one memory budget.
 
     Sinks of an unbounded dataset run as a stream. They take ``state=DIR`` and the other options of
-    :class:`mrcore.dataflow.streams.StreamOptions`, and their handle is a
-    :class:`mrcore.streaming.runner.handle.StreamHandle`, which can stop them. They share sources and operators.
+    :class:`StreamOptions`, and their handle is a :class:`StreamHandle`, which can stop them. They share sources and
+    operators, but a Python function before two different datasets runs once for each, unless ``named()`` declares its
+    columns.
 
     Raises:
         UsageError: an argument is invalid. ``handle.wait()`` raises all other errors.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> handle = mr.submit([sales.size(run=False), sales.write_parquet("sales.parquet", run=False)])
+        >>> size, written = handle.wait()
+        >>> size.number, written.outputs
+        (4, ('sales.parquet',))
+
+        A stream with two sinks:
+
+        >>> clicks = mr.read_csv("clicks/", follow=True).with_time("ts")
+        >>> minutes = clicks.window(mr.Tumbling("1m"))
+        >>> sinks = [minutes.len().write_csv("counts/", run=False), minutes.late().write_csv("late/", run=False)]
+        >>> mr.submit(sinks, state="state/").drain().rows
+        3
     """
     if isinstance(lone := resolved(job, options.get("state")), Sink) and not lone.end.is_bounded:
         job = [lone]

@@ -25,6 +25,13 @@ class Sink(NamedTuple):
         place: creates the writer of the output; returns None if the output goes to the caller.
         stream_end: the destination of a stream that does not write files.
         options: the options of a stream, as pairs of name and value.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sink = sales.write_csv("copy.csv", run=False)
+        >>> (result,) = mr.run([sink])
+        >>> result.outputs
+        ('copy.csv',)
     """
 
     end: End
@@ -49,7 +56,16 @@ class Sink(NamedTuple):
         return f"{show_chain(self.end.inputs[0], is_whole=is_whole)}.submit({self.stream_end.name})"
 
     def explain(self, executor: Executor | None = None) -> str:
-        """Returns the plan as text, as :meth:`mrcore.Dataset.explain` does for ``collect()``."""
+        """Returns the plan as text, as :meth:`mrcore.Dataset.explain` does for ``collect()``.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> print(sales.filter(year=2026).write_parquet("sales.parquet", run=False).explain())
+            write_parquet(single=True)
+            └ where((year == 2026))
+              └ read_csv('sales.csv')
+            ...
+        """
         return explain_end(self.end, executor)
 
 

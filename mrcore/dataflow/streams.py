@@ -39,7 +39,7 @@ STORE_EPOCH_US = 1_000_000
 
 
 class StreamOptions(TypedDict, total=False):
-    """The options of a stream, in addition to ``state``.
+    """The keyword arguments that a stream takes in addition to ``state``, in ``write_*()`` and ``submit()``.
 
     ``state`` is the directory from which the stream resumes after a stop or a crash; one stream at a time can use it.
     It may be a URL in an object store with conditional writes, such as ``s3://bucket/clicks/``. Any machine can then
@@ -52,7 +52,8 @@ class StreamOptions(TypedDict, total=False):
         sync: what survives a power failure: with ``epoch`` all that readers have seen; with ``interval`` all but about
             the last second. A process crash never loses or duplicates rows.
         epoch: the minimum interval between epochs; only a stop, a drain and a cut do not wait for it. By default, the
-            rows of a window are emitted as soon as it closes, and all other rows at most ten times a second.
+            rows of a window are emitted as soon as it closes, and all other rows at most ten times a second; a stream
+            with a backlog and a slow sink then makes larger epochs, of up to 10 seconds of reading.
         snapshot: the checkpoint interval for open windows. After a crash, later input is replayed.
         compact: merge the files of old epochs into files of up to this size, such as ``"256MiB"``. By default each
             epoch keeps its own. Only mrcore's readers see each row once at any moment.
@@ -72,6 +73,12 @@ class StreamOptions(TypedDict, total=False):
         standby: wait while another process holds the state, and take over when it stops or dies. With a state in a
             store, a crash is noticed within six seconds, and a process that has lost the state waits again. A
             standby ends when the stream was drained.
+
+    Example:
+        >>> counts = mr.read_csv("clicks/", follow=True).with_time("ts").window(mr.Tumbling("1m")).len()
+        >>> stream = counts.submit("counts/", state="state/", sync="epoch", skip_bad="1%")
+        >>> stream.drain().rows
+        3
     """
 
     sync: str

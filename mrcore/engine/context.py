@@ -50,19 +50,19 @@ _NO_FILE = Kind(
 def context() -> Context:
     """Returns the :class:`Context` of the task that is calling a function, with counters and the record's file.
 
-    >>> def parse(line):
-    ...     ctx = mr.context()
-    ...     ctx.counter("lines").add()
-    ...     return ctx.input.file, line
-    >>> with mr.capture_counters() as counters:
-    ...     pairs = mr.read_text("logs/").map(parse).collect()
-
     It works in all functions of a batch job, and in whatever they call. Counters count the calls of the attempts whose
     output is used, so retries add nothing. A note says if the plan repeats or leaves out calls, as ``sample()`` does.
     What the trial calls of ``map_batches()`` and ``verify()`` count is dropped.
 
     Raises:
         UsageError: no task of a batch job is running in this thread.
+
+    Example:
+        >>> def locate(line):
+        ...     return mr.context().input.file, line[:10]
+        ...
+        >>> mr.read_text("corpus/", encoding="utf-8").map(locate).take(2)
+        [('corpus/bees.txt', 'A bee that'), ('corpus/bread.txt', 'Good bread')]
     """
     current = _CURRENT.get()
     if current is None:
@@ -75,7 +75,16 @@ def context() -> Context:
 
 
 class Counter:
-    """A number that the tasks of a job add up. It is exact, because each task counts once."""
+    """A number that the tasks of a job add up; :meth:`Context.counter` returns one. Retries count only once.
+
+    Example:
+        >>> def measure(line):
+        ...     mr.context().counter("characters").add(len(line))
+        ...     return line
+        ...
+        >>> mr.read_text("visits.txt").map(measure).run().counters["characters"]
+        76
+    """
 
     __slots__ = ("value",)
 
@@ -108,7 +117,21 @@ class _EndedCounter(Counter):
 
 
 class RecordInput:
-    """The location of the current record."""
+    """The location of the current record, as ``ctx.input`` has it.
+
+    Attributes:
+        file: the record's file, as the job's inputs name it; ``-`` for standard input. It is None if the record does
+            not come straight from a file: in a reduce task, after any other step that stores elements, and for
+            ``from_items()``.
+
+    Example:
+        >>> def locate(line):
+        ...     where = mr.context().input
+        ...     return where.file, where.offset
+        ...
+        >>> mr.read_text("visits.txt").map(locate).take(2)
+        [('visits.txt', 0), ('visits.txt', 14)]
+    """
 
     __slots__ = ("_at", "file", "path")
 
@@ -176,6 +199,17 @@ class Context:
         traceparent: the W3C trace context of this attempt, for creating child spans; empty if the job is not traced.
         other_key: for JSON rows, the first key that was dropped because it is not a column, and its location.
         spec, env: of the task, for functions of mrcore's own; None in a trial call or a stream.
+
+    Example:
+        >>> class LinesByFile(mr.MapReduce):
+        ...     combine = mr.Sum()
+        ...
+        ...     def map(self, line, ctx):
+        ...         ctx.status(f"reading {ctx.input.file}")
+        ...         yield (ctx.phase, ctx.input.file), 1
+        ...
+        >>> list(mr.run(LinesByFile, ["book.txt", "visits.txt"]).read())
+        [(('map', 'book.txt'), 3), (('map', 'visits.txt'), 6)]
     """
 
     def __init__(self, task: int, phase: str, note: Callable[[str, str], None], traceparent: str = "") -> None:
@@ -204,6 +238,18 @@ class Context:
         Raises:
             UsageError: the name is not a printable str, is empty or too long, or belongs to a built-in counter;
                 or the task has too many counters.
+
+        Example:
+            >>> class LongVisits(mr.MapReduce):
+            ...     def map(self, line, ctx):
+            ...         user, page, seconds = line.split()
+            ...         if int(seconds) < 60:
+            ...             ctx.counter("too short").add()
+            ...         else:
+            ...             yield user, page
+            ...
+            >>> mr.run(LongVisits, "visits.txt").counters["too short"]
+            2
         """
         counter = self._counters.get(name)
         if counter is None:
@@ -236,7 +282,17 @@ class Context:
         self._note("status", plain_text(str(text)[:TEXT_MAX]))
 
     def log(self, text: str) -> None:
-        """Writes a line to the job's log, which is standard error."""
+        """Writes a line to the job's log, which is standard error.
+
+        Example:
+            >>> def check(line):
+            ...     if line.endswith(b" 300"):
+            ...         mr.context().log(f"a long visit: {line}")
+            ...     return line
+            ...
+            >>> mr.read_text("visits.txt").map(check).size()
+            6
+        """
         self._note("log", plain_text(str(text)[:TEXT_MAX]))
 
     def open(

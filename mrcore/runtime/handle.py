@@ -54,10 +54,17 @@ class JobHandle(Generic[R]):
     Attributes:
         id: the job's name in the history (``mrcore jobs``); empty while it has none.
         status: ``running``, ``succeeded``, ``failed``, ``cancelled`` or ``interrupted``.
-        progress: the job's progress: see :class:`mrcore.runtime.progress.meter.Progress`.
+        progress: see :attr:`progress`.
         outputs: paths of its output files, once it has succeeded.
         counters: its counters, once it has succeeded.
         history: its events so far, except those of consumed bytes; the first 10,000 and the last.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> handle = sales.submit("copy.csv")
+        >>> result = handle.wait(timeout=60)
+        >>> handle.status, handle.outputs, handle.counters["records_out"]
+        ('succeeded', ('copy.csv',), 4)
     """
 
     def __init__(self, work: Callable[[JobControl], R]) -> None:
@@ -78,7 +85,18 @@ class JobHandle(Generic[R]):
 
     @property
     def progress(self) -> Progress:
-        """The job's current progress."""
+        """The job's current progress.
+
+        Its attributes include ``stage``, the name of the running stage; ``number`` and ``stages``, its position and the
+        number of stages; ``share``, how much of it is done, from 0 to 1; ``done`` and ``tasks``, its completed tasks
+        and all of them; and ``bytes_in``, ``seconds``, ``workers`` and ``failed``.
+
+        Example:
+            >>> handle = mr.read_text("book.txt").words().count().submit()
+            >>> result = handle.wait()
+            >>> handle.progress.share, handle.progress.failed
+            (1.0, 0)
+        """
         return self.control.meter.now()
 
     @property
@@ -113,6 +131,11 @@ class JobHandle(Generic[R]):
             TimeoutError: the job is still running.
             JobCancelledError: the job was cancelled.
             MrcoreError: the job failed.
+
+        Example:
+            >>> handle = mr.read_text("book.txt").words().count().top(1).submit()
+            >>> list(handle.wait(timeout=60).read())
+            [(b'the', 6)]
         """
         if self._thread is None and not self._done.is_set():
             return self._run()
@@ -136,6 +159,17 @@ class JobHandle(Generic[R]):
         """Cancels the job without waiting, and removes its output. Does nothing if the job has ended.
 
         A function that runs in this process (``mr.Inline()``) is not interrupted: the job ends after its task.
+
+        Example:
+            >>> import time
+            >>> handle = mr.from_items(range(5)).map(lambda number: time.sleep(0.2)).submit()
+            >>> handle.cancel()
+            >>> try:
+            ...     handle.wait()
+            ... except mr.JobCancelledError:
+            ...     print(handle.status)
+            ...
+            cancelled
         """
         self.control.stop(JobCancelledError("cancelled: by its program"))
 
@@ -143,6 +177,12 @@ class JobHandle(Generic[R]):
         """Yields the job's events: those so far, then new ones until the job ends. Several callers may listen.
 
         An interrupt (Ctrl-C) while this waits interrupts the job, as in :meth:`wait`.
+
+        Example:
+            >>> handle = mr.read_text("book.txt").words().count().submit()
+            >>> names = [type(event).__name__ for event in handle.events()]
+            >>> names[-1]
+            'Ended'
         """
         import queue
 

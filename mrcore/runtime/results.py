@@ -36,7 +36,8 @@ class JobResult(NamedTuple):
 
     Attributes:
         outputs: paths of the files that were written.
-        counters: the job's counters; see :mod:`mrcore.runtime.counters`.
+        counters: your own counters, and built-in ones such as ``bytes_in``, ``records_in``, ``records_out``,
+            ``bytes_out``, ``records_skipped``, ``spills``, ``map_tasks`` and ``reduce_tasks``.
         seconds: the time of each phase, and the ``total``.
         used: ``memory_peak``, the most bytes that a task held; ``tmp_peak``, the most bytes of intermediate files.
             On a cluster also ``network_between_workers`` and ``network_to_driver``: the bytes of task outputs that were
@@ -49,6 +50,12 @@ class JobResult(NamedTuple):
         skipped: the rows and records that ``skip_bad`` skipped, each as a dict of ``file``, ``row`` or ``line``,
             ``byte``, ``column``, ``reason`` and ``text``; only the first ones if there are very many. A message has
             ``source``, ``partition`` and ``offset`` as its position.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> result = sales.filter(year=2026).write_csv("recent.csv")
+        >>> result.outputs, result.counters["records_in"], result.counters["records_out"]
+        (('recent.csv',), 4, 2)
     """
 
     outputs: tuple[str, ...]
@@ -78,7 +85,12 @@ class JobResult(NamedTuple):
 
     @property
     def types(self) -> tuple[tuple[str | None, ...], ...]:
-        """The column types of each output, as the manifest lists them; empty unless functions wrote pairs or text."""
+        """The column types of each output, as the manifest lists them; empty unless functions wrote pairs or text.
+
+        Example:
+            >>> mr.from_items([("a", 1.5)]).map(tuple).write_tsv("pairs/").types
+            (('str', 'float'),)
+        """
         return tuple(map(_types_of, self.readers))
 
     def read(self) -> Iterator[Any]:
@@ -86,7 +98,12 @@ class JobResult(NamedTuple):
 
         Raises:
             BadRecordError: the text is not in the dataset's encoding; native code writes it unchecked.
-            CorruptionError, InputError: see :func:`mrcore.formats.typed_text.read_typed`.
+            CorruptionError, InputError: a file of the output is corrupt, or cannot be read.
+
+        Example:
+            >>> result = mr.from_items([("a", 1), ("a", 2)]).reduce_by_key(mr.Mean()).write_tsv("means/")
+            >>> list(result.read())
+            [('a', 1.5)]
         """
         yield from self.elements or ()
         for path, read in zip(self.outputs, self.readers, strict=True):
@@ -107,6 +124,12 @@ class JobResults(tuple[JobResult, ...]):
     Attributes:
         outputs: paths of all files that were written.
         counters: the counters of the whole job.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> results = mr.run([sales.write_csv("a.csv", run=False), sales.head(1).write_csv("b.csv", run=False)])
+        >>> results.outputs, results.counters["records_out"], results[1].counters["records_out"]
+        (('a.csv', 'b.csv'), 5, 1)
     """
 
     __slots__ = ()

@@ -34,20 +34,26 @@ COLUMNS = (Column("id", "int"), Column("text", "string"))
 class SinkContract:
     """The tests of a sink. A subclass has two fixtures, which share a destination that is empty for each test.
 
-    >>> class TestLedger(mr.testing.SinkContract):
-    ...     @pytest.fixture
-    ...     def new_sink(self, database):
-    ...         return lambda: Ledger(database)
-    ...     @pytest.fixture
-    ...     def read_rows(self, database):
-    ...         return lambda: [{"id": id, "text": text} for id, text in database.rows()]
-
     ``new_sink()`` returns a new sink that is not open. ``read_rows()`` returns the committed rows in any order, as
     dicts with the columns ``id`` (int) and ``text`` (string). Tests of the cursor are skipped for a sink without one.
 
     Attributes:
         odd_texts: values that the sink has to keep as they are.
         many_rows: the size of a large epoch. If the sink commits an epoch in parts, make it larger than two of these.
+
+    Example:
+        ``Ledger`` is your sink, and ``database`` your fixture. pytest runs the inherited tests.
+
+        >>> import pytest
+        >>> class TestLedger(mr.testing.SinkContract):
+        ...     @pytest.fixture
+        ...     def new_sink(self, database):
+        ...         return lambda: Ledger(database)
+        ...
+        ...     @pytest.fixture
+        ...     def read_rows(self, database):
+        ...         return lambda: [{"id": number, "text": text} for number, text in database.rows()]
+        ...
     """
 
     odd_texts: Sequence[str | None] = (None, "", " ", "a,b", '"', "'); --", "a\nb", "a\r\n", "\\.", "\\N", "é€")

@@ -37,14 +37,6 @@ MEMORY = 16 << 20
 class SourceContract:
     """The tests of a source. A subclass has two fixtures, which share two partitions that are empty for each test.
 
-    >>> class TestJournal(mr.testing.SourceContract):
-    ...     @pytest.fixture
-    ...     def source(self, server):
-    ...         return Journal(server.address)
-    ...     @pytest.fixture
-    ...     def append(self, server):
-    ...         return lambda partition, values: server.add(partition, values)
-
     ``append(partition, values)`` adds messages to partition 0 or 1, in the order of ``source.partitions()``, and
     returns when a reader could get them.
 
@@ -52,6 +44,20 @@ class SourceContract:
         odd_values: messages that the source has to keep as they are.
         many: the number of messages in a long partition; more than one read returns.
         patience_s: how long a reader may stay pending.
+
+    Example:
+        ``Journal`` is your source, and ``server`` your fixture. pytest runs the inherited tests.
+
+        >>> import pytest
+        >>> class TestJournal(mr.testing.SourceContract):
+        ...     @pytest.fixture
+        ...     def source(self, server):
+        ...         return Journal(server.address)
+        ...
+        ...     @pytest.fixture
+        ...     def append(self, server):
+        ...         return lambda partition, values: server.add(partition, values)
+        ...
     """
 
     odd_values: Sequence[bytes] = (b"", b" ", b"a\nb", b"\r\n", b"\0", b"\xff\xfe", "é€".encode(), b"x" * 100_000)

@@ -126,19 +126,25 @@ class ReadOnlyStoreContract:
 
 
 class StoreContract(ReadOnlyStoreContract):
-    """The tests of a store that reads and writes. A subclass has the fixtures of :class:`ReadOnlyStoreContract`::
-
-        class TestMine(mr.testing.StoreContract):
-            @pytest.fixture
-            def store(self):
-                return MyStore("mine://bucket", mr.StoreSettings())
-
-            @pytest.fixture
-            def folder(self):
-                return f"tests/{uuid.uuid4()}/"
+    """The tests of a store that reads and writes. A subclass has the fixtures of :class:`ReadOnlyStoreContract`.
 
     Attributes:
         large_bytes: the size of an object that the store uploads in parts.
+
+    Example:
+        ``MyStore`` is your store. pytest runs the inherited tests.
+
+        >>> import uuid
+        >>> import pytest
+        >>> class TestMyStore(mr.testing.StoreContract):
+        ...     @pytest.fixture
+        ...     def store(self):
+        ...         return MyStore("mine://bucket", mr.StoreSettings())
+        ...
+        ...     @pytest.fixture
+        ...     def folder(self):
+        ...         return f"tests/{uuid.uuid4()}/"
+        ...
     """
 
     large_bytes = 11 << 20

@@ -56,6 +56,14 @@ def stream_source(columns: Mapping[str, str | type]) -> Dataset[dict[str, Any]]:
 
     Raises:
         UsageError: there are no columns, or a type is unknown.
+
+    Example:
+        >>> events = mr.testing.stream_source({"ts": "timestamp", "n": int}).with_time("ts")
+        >>> driver = mr.testing.StreamDriver(events.window(mr.Tumbling("1m")).agg(total=mr.sum("n")))
+        >>> driver.push({"n": 5}, time=0)
+        >>> driver.finish()
+        >>> [row["total"] for row in driver.rows()]
+        [5]
     """
     if not isinstance(columns, dict) or not columns:
         raise UsageError(f"stream_source(columns={columns!r}): write a dict of types, such as {{'user': str}}")
@@ -71,6 +79,20 @@ class StreamDriver:
 
     Raises:
         UsageError: the dataset has a transformation that streams do not have.
+
+    Example:
+        >>> clicks = mr.testing.stream_source({"ts": "timestamp", "user": str}).with_time("ts", disorder=None)
+        >>> driver = mr.testing.StreamDriver(clicks.window(mr.Tumbling("10s")).group_by("user").agg(n=mr.count()))
+        >>> driver.push({"user": "ann"}, time=3_000_000)
+        >>> driver.rows()  # the window is still open
+        []
+        >>> driver.advance(to=10_000_000)
+        >>> [(row["user"], row["n"], row["pane"]) for row in driver.rows()]
+        [('ann', 1, 'on_time')]
+        >>> driver.push({"user": "bob"}, time=4_000_000)
+        >>> [row["user"] for row in driver.late()]
+        ['bob']
+        >>> driver.finish()
     """
 
     def __init__(self, dataset: Dataset[Any]) -> None:
@@ -178,7 +200,19 @@ class StreamDriver:
         self._close()
 
     def idle(self, partition: int = 0, *, silence: str | Timedelta = "0s", source: Source = None) -> None:
-        """Marks a partition as idle for this long, so that it stops holding back the watermark."""
+        """Marks a partition as idle for this long, so that it stops holding back the watermark.
+
+        Example:
+            >>> events = mr.testing.stream_source({"ts": "timestamp"}).with_time("ts", disorder="0s", idle="1m")
+            >>> driver = mr.testing.StreamDriver(events.window(mr.Tumbling("10s")).len())
+            >>> driver.push({}, time=1_000_000, partition=1)
+            >>> driver.advance(0, to=15_000_000)
+            >>> driver.rows()  # partition 1 holds the window open
+            []
+            >>> driver.idle(1)
+            >>> [row["len"] for row in driver.rows()]
+            [1]
+        """
         clocks = [self._clock(one, partition) for one in self._numbers_of(source)]
         rested = parse_duration(silence, "silence")
         for number, clock in clocks:

@@ -35,12 +35,12 @@ _BEGINNING = datetime.datetime(1970, 1, 1)
 
 
 class AsOf(NamedTuple):
-    """What an answer is made of.
+    """How current the answers of a :class:`ServedView` are.
 
     Attributes:
-        version: of the view; each switch makes a new one.
+        version: of the view; each ``write_view()`` makes a new one.
         cut: the batch part has the input up to the end of this epoch; None: the view has no batch part or no stream.
-        epoch: the answer has the input up to the end of this one; None: the view has no stream.
+        epoch: the answers have the input up to the end of this epoch; None: the view has no stream.
         watermark: windows up to this time had closed by then; None: none had, or the rows have no time. The stream was
             drained if it is ``datetime.max``.
     """

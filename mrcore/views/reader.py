@@ -33,17 +33,38 @@ class _Gone(Exception):
 
 
 class ServedView:
-    """A view in a folder, as :func:`mrcore.serve` returns it. Any thread may ask.
+    """A view in a folder, as :func:`mrcore.serve` returns it. It is thread-safe.
+
+    ``view[key]`` returns the value of a key, and ``key in view`` tests for one. After ``count()``, a key is a word as
+    bytes or str, and its value is a number. Of rows, a key is the value of the column of ``group_by``, or a tuple for
+    several columns, with the start of the window first; its value is the row.
 
     Each answer is as of one epoch, and never of an earlier one than the answer before, as long as the view has the same
-    stream. The methods are those of :class:`mrcore.views.moment.Moment`.
+    stream.
 
     Args:
         folder: absolute path.
 
     Raises:
+        UsageError: a key has another form than those of the view.
         InputError: there is no view.
-        CorruptionError: a file of it is damaged or gone.
+        CorruptionError: one of its files is corrupt or missing.
+
+    Example:
+        >>> result = mr.read_text("book.txt").words().count().write_view("words/")
+        >>> view = mr.serve("words/")
+        >>> view["miller"], view.get("baker", 0)
+        (2, 0)
+        >>> view.top(2)
+        [(b'the', 6), (b'The', 2)]
+        >>> view.prefix("mill")
+        [(b'mill', 1), (b'mill,', 1), (b'miller', 2)]
+        >>> view.scan("a", "b")
+        [(b'all', 1), (b'and', 2)]
+        >>> next(view.elements("r"))
+        (b'ran', 2)
+        >>> view.now().as_of.version
+        1
     """
 
     __iter__ = None  # else Python would ask for the keys 0, 1, 2 and so on
@@ -58,7 +79,7 @@ class ServedView:
         self._fresh = self._look()  # a moment, and until when it needs no look
 
     def now(self) -> Moment:
-        """Returns the view as it is now, for several questions whose answers must fit together."""
+        """Returns a snapshot of the view, which has the same methods, for several answers from the same epoch."""
         moment, until_s = self._fresh
         if monotonic() < until_s:
             return moment
@@ -68,7 +89,7 @@ class ServedView:
 
     @property
     def as_of(self) -> AsOf:
-        """The version, the cut, the epoch and the watermark of the view as it is now."""
+        """The version, the cut, the epoch and the watermark of the view as it is now; see :class:`AsOf`."""
         return self.now().as_of
 
     def __getitem__(self, key: Any) -> Any:
@@ -82,19 +103,37 @@ class ServedView:
         return key in self.now()
 
     def scan(self, start: Any = None, stop: Any = None, limit: int = 1000) -> list[Any]:
-        """Returns elements in the order of their keys, from one on, up to another one without it."""
+        """Returns elements in key order, in the form of :meth:`mrcore.Dataset.collect`.
+
+        Args:
+            start: the first key, or the leading columns of a composite key. None starts at the first row.
+            stop: the exclusive upper bound. None scans to the end.
+            limit: the maximum number of elements; :meth:`elements` has no limit.
+        """
         return self.now().scan(start, stop, limit)
 
     def elements(self, start: Any = None, stop: Any = None) -> Iterator[Any]:
-        """Yields the same without a limit."""
+        """Yields the elements of :meth:`scan`, without a limit."""
         return self.now().elements(start, stop)
 
     def prefix(self, beginning: Any, limit: int = 1000) -> list[Any]:
-        """Returns the elements whose keys begin so."""
+        """Returns the elements whose keys have a prefix, in key order.
+
+        Args:
+            beginning: the start of a word; or the leading columns of a key, of which the last one may be partial if it
+                is text. So ``("DE", "")`` finds all cities of ``"DE"``, and ``"DE"`` also finds those of ``"DEU"``.
+            limit: the maximum number of elements.
+        """
         return self.now().prefix(beginning, limit)
 
     def top(self, count: int, by: str | None = None, *, prefix: Any = None) -> list[Any]:
-        """Returns the elements with the largest values."""
+        """Returns the elements with the largest values, largest first, and ties in key order, without nulls and NaN.
+
+        Args:
+            count: the number of elements, up to 1,000.
+            by: the column to rank rows by; optional if there is only one beside the key.
+            prefix: rank only the keys with this prefix; see :meth:`prefix`.
+        """
         return self.now().top(count, by, prefix=prefix)
 
     def __repr__(self) -> str:

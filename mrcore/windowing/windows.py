@@ -27,7 +27,9 @@ class Tumbling:
 
     Args:
         size: the window length, such as ``"10s"``, ``"1w"``, ``"1mo"``, ``"1q"`` or ``"1y"``. Windows count from
-            1970-01-01T00:00, so those of ``"7d"`` start on Thursdays. Those of weeks start on Mondays.
+            1970-01-01T00:00, so those of ``"7d"`` start on Thursdays. Those of weeks start on Mondays. Months have no
+            fixed length, so they cannot be mixed with other units, and ``gap``, ``grace`` and ``disorder`` do not take
+            them.
         offset: moves all starts, such as ``"6h"``, or ``"-1d"`` for weeks from Sunday. Windows of months may also
             move by months.
         zone: a time zone such as ``"Europe/Berlin"``. Windows then span calendar days there, which have 23 or 25
@@ -35,6 +37,19 @@ class Tumbling:
 
     Raises:
         UsageError: an argument is not a duration, or a zone is given and the size is not a whole number of days.
+
+    Example:
+        >>> clicks = mr.read_csv("clicks/").with_time("ts")
+        >>> clicks.window(mr.Tumbling("1m")).len().show()
+        window_start         window_end           len
+        timestamp            timestamp            int
+        2026-03-02 10:00:00  2026-03-02 10:01:00  3
+        2026-03-02 10:01:00  2026-03-02 10:02:00  1
+        2026-03-02 10:02:00  2026-03-02 10:03:00  1
+        >>> clicks.window(mr.Tumbling("1d", zone="Europe/Berlin")).len().show()
+        window_start         window_end           len
+        timestamp            timestamp            int
+        2026-03-01 23:00:00  2026-03-02 23:00:00  5
     """
 
     size: int | Period  # microseconds, unless it has weeks or months
@@ -66,6 +81,16 @@ class Sliding:
     Raises:
         UsageError: an argument is not a duration; ``every`` exceeds the size, which would drop events; or only one of
             the two has months.
+
+    Example:
+        >>> clicks = mr.read_csv("clicks/").with_time("ts")
+        >>> clicks.window(mr.Sliding("2m", every="1m")).len().show()
+        window_start         window_end           len
+        timestamp            timestamp            int
+        2026-03-02 09:59:00  2026-03-02 10:01:00  3
+        2026-03-02 10:00:00  2026-03-02 10:02:00  4
+        2026-03-02 10:01:00  2026-03-02 10:03:00  2
+        2026-03-02 10:02:00  2026-03-02 10:04:00  1
     """
 
     size: int | Period
@@ -92,8 +117,20 @@ class Sessions:
 
     An event exactly ``gap`` after the last one still joins its session. A session ends ``gap`` after its last event.
 
+    A session stays open while the watermark is exactly at its end, so the sessions of a key do not depend on other keys
+    as long as no row is further behind than ``disorder``.
+
     Raises:
         UsageError: the gap is not a duration.
+
+    Example:
+        >>> clicks = mr.read_csv("clicks/").with_time("ts")
+        >>> clicks.window(mr.Sessions("1m")).group_by("user").len().show()
+        window_start         window_end           user    len
+        timestamp            timestamp            string  int
+        2026-03-02 10:00:20  2026-03-02 10:01:20  bob     1
+        2026-03-02 10:00:01  2026-03-02 10:02:10  ann     3
+        2026-03-02 10:02:30  2026-03-02 10:03:30  bob     1
     """
 
     gap: int

@@ -80,7 +80,16 @@ class Expr(NumberMethods, Operand):
 
     It takes ``+ - * / // % **``, comparisons, and ``& | ~`` for and, or and not, which need parentheses around
     comparisons. ``docs/reference/expressions.md`` says what each does with nulls, zeros and NaN. Methods such as
-    :meth:`sum` aggregate it. Its column is named after its leftmost one, unless it has an :meth:`alias`.
+    :meth:`sum` aggregate its values. The result is named after the leftmost column in the expression, unless it has an
+    :meth:`alias`.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> cents = (mr.col("amount") * 100).cast(int).alias("cents")
+        >>> sales.filter((mr.col("year") == 2026) & (mr.col("amount") > 10)).select("country", cents).show()
+        country  cents
+        string   int
+        DE       1250
     """
 
     __slots__ = ("_texts",)
@@ -217,18 +226,41 @@ class Expr(NumberMethods, Operand):
         return call("not", self)
 
     def alias(self, name: str) -> Expr:
-        """Names the column that the expression makes."""
+        """Names the column that the expression makes.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.select("country", (mr.col("amount") * 2).alias("doubled")).head(2).show()
+            country  doubled
+            string   float
+            DE       80.0
+            FR       14.5
+        """
         if not isinstance(name, str):
             raise UsageError(f"alias({name!r}): a column name must be a str")
         return self._like(self._calls, name)
 
     @property
     def name(self) -> NameMethods:
-        """Derives the name of each column from its own, as in ``mr.all().sum().name.suffix("_sum")``."""
+        """The methods that derive the name of each result from that of its column; see :class:`NameMethods`.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.select(mr.col("year", "amount").max().name.suffix("_max")).show()
+            year_max  amount_max
+            int       float
+            2026      40.0
+        """
         return NameMethods(self)
 
     def exclude(self, *columns: str | Iterable[str]) -> Expr:
-        """Leaves some columns out of several, as in ``mr.all().exclude("id")``."""
+        """Leaves some columns out of an expression that stands for several.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.select(mr.all().exclude("year")).columns
+            ['country', 'amount']
+        """
         names = _names("exclude", columns)
 
         def change(leaf: Col | Lit) -> Expression:
@@ -237,23 +269,68 @@ class Expr(NumberMethods, Operand):
         return Expr(with_leaves(self._calls, change), self._name)
 
     def abs(self) -> Expr:
-        """The absolute value."""
+        """The absolute value.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [-3, 0, 2]})
+            >>> rows.with_columns(size=mr.col("x").abs()).show()
+            x    size
+            int  int
+            -3   3
+            0    0
+            2    2
+        """
         return call("absolute", self)
 
     def is_null(self) -> Expr:
-        """Whether the value is null."""
+        """Whether the value is null.
+
+        Example:
+            >>> rows = mr.from_dict({"name": ["ann", "bob"], "age": [31, None]})
+            >>> rows.filter(mr.col("age").is_null()).collect()
+            [{'name': 'bob', 'age': None}]
+        """
         return call("is_null", self)
 
     def is_not_null(self) -> Expr:
-        """Whether the value is not null."""
+        """Whether the value is not null.
+
+        Example:
+            >>> rows = mr.from_dict({"name": ["ann", "bob"], "age": [31, None]})
+            >>> rows.filter(mr.col("age").is_not_null()).collect()
+            [{'name': 'ann', 'age': 31}]
+        """
         return ~self.is_null()
 
     def not_(self) -> Expr:
-        """The same as ``~``."""
+        """Negates a condition, as ``~`` does. Null stays null.
+
+        Example:
+            >>> rows = mr.from_dict({"paid": [True, False, None]})
+            >>> rows.select(due=mr.col("paid").not_()).collect()
+            [{'due': False}, {'due': True}, {'due': None}]
+        """
         return ~self
 
     def fill_null(self, value: Any = None, strategy: str | None = None) -> Expr:
-        """Replaces null with a value, or by a strategy: forward, backward, zero, one, min, max or mean."""
+        """Replaces null with a value, or with what a strategy gives.
+
+        Args:
+            value: a constant or an expression.
+            strategy: instead of a value: ``forward``, ``backward``, ``zero``, ``one``, ``min``, ``max`` or ``mean``.
+
+        Example:
+            >>> rows = mr.from_dict({"day": [1, 2, 3], "x": [10, None, 30]})
+            >>> rows.with_columns(
+            ...     zero=mr.col("x").fill_null(0),
+            ...     previous=mr.col("x").fill_null(strategy="forward"),
+            ... ).show()
+            day  x    zero  previous
+            int  int  int   int
+            1    10   10    10
+            2         0     10
+            3    30   30    30
+        """
         if strategy in ("forward", "backward") and value is None:
             return self.forward_fill() if strategy == "forward" else self.backward_fill()
         if (value is None) == (strategy is None) or strategy not in (None, "zero", "one", "min", "max", "mean"):
@@ -267,6 +344,11 @@ class Expr(NumberMethods, Operand):
 
         Raises:
             UsageError: there are more than 1,000,000, or they take more than 32 MiB.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.filter(mr.col("country").is_in(["FR", "IT"])).collect()
+            [{'country': 'FR', 'year': 2025, 'amount': 7.25}]
         """
         remedy = "read them as rows, and use join(those, on=..., how='semi')"
         if isinstance(values, Expr) and values._rows is not None:
@@ -285,34 +367,97 @@ class Expr(NumberMethods, Operand):
         return self._like(Call(IS_IN, (self._calls, made)), self._name)
 
     def between(self, least: Any, most: Any) -> Expr:
-        """Whether the value is between ``least`` and ``most``, inclusive."""
+        """Whether the value is between ``least`` and ``most``, inclusive.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.filter(mr.col("amount").between(8, 12.5)).show()
+            country  year  amount
+            string   int   float
+            DE       2026  12.5
+            DE       2026  8.0
+        """
         return call("and", self >= least, self <= most)
 
     def is_between(self, lower_bound: Any, upper_bound: Any, closed: str = "both") -> Expr:
-        """Whether the value is in an interval that has ``both`` bounds, the ``left``, the ``right`` or ``none``."""
+        """Whether the value is in an interval.
+
+        Args:
+            closed: which bounds belong to the interval: ``both``, ``left``, ``right`` or ``none``.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [1, 2, 3]})
+            >>> rows.with_columns(inside=mr.col("x").is_between(1, 3, closed="left")).show()
+            x    inside
+            int  bool
+            1    True
+            2    True
+            3    False
+        """
         if closed not in ("both", "left", "right", "none"):
             raise UsageError(f"is_between(closed={closed!r}): use 'both', 'left', 'right' or 'none'")
         above = self >= lower_bound if closed in ("both", "left") else self > lower_bound
         return call("and", above, self <= upper_bound if closed in ("both", "right") else self < upper_bound)
 
     def contains(self, text: Any) -> Expr:
-        """Whether the string contains a substring."""
+        """Whether the string contains a substring. For a regular expression, use :meth:`StringMethods.contains`.
+
+        Example:
+            >>> rows = mr.from_dict({"file": ["notes.txt", "data.csv", "README"]})
+            >>> rows.with_columns(has_dot=mr.col("file").contains(".")).show()
+            file       has_dot
+            string     bool
+            notes.txt  True
+            data.csv   True
+            README     False
+        """
         return call("contains", self, text)
 
     def starts_with(self, text: Any) -> Expr:
-        """Whether the string starts with a prefix."""
+        """Whether the string starts with a prefix.
+
+        Example:
+            >>> rows = mr.from_dict({"file": ["notes.txt", "data.csv", "README"]})
+            >>> rows.filter(mr.col("file").starts_with("data")).collect()
+            [{'file': 'data.csv'}]
+        """
         return call("starts_with", self, text)
 
     def ends_with(self, text: Any) -> Expr:
-        """Whether the string ends with a suffix."""
+        """Whether the string ends with a suffix.
+
+        Example:
+            >>> rows = mr.from_dict({"file": ["notes.txt", "data.csv", "README"]})
+            >>> rows.filter(mr.col("file").ends_with(".txt")).collect()
+            [{'file': 'notes.txt'}]
+        """
         return call("ends_with", self, text)
 
     def like(self, pattern: Any) -> Expr:
-        """SQL ``LIKE``: ``%`` matches any text, and ``_`` one character."""
+        """SQL ``LIKE``: ``%`` matches any text, and ``_`` one character.
+
+        Example:
+            >>> rows = mr.from_dict({"file": ["notes.txt", "data.csv", "README"]})
+            >>> rows.with_columns(matches=mr.col("file").like("____.%")).show()
+            file       matches
+            string     bool
+            notes.txt  False
+            data.csv   True
+            README     False
+        """
         return call("like", self, pattern)
 
     def date(self, format: str | None = None) -> Expr:  # noqa: A002 - the name that Polars and pandas have
-        """The date of a timestamp, or of a string such as ``2026-01-31``; ``format`` is as for :meth:`timestamp`."""
+        """The date of a timestamp, or of a string such as ``2026-01-31``; ``format`` is as for :meth:`timestamp`.
+
+        Example:
+            >>> rows = mr.from_dict({"text": ["31/01/2026", "01/02/2026"]})
+            >>> rows.with_columns(day=mr.col("text").date("%d/%m/%Y")).show()
+            text        day
+            string      date
+            31/01/2026  2026-01-31
+            01/02/2026  2026-02-01
+        """
         from mrcore.formats.schemas.time_formats import checked_format
 
         return call("to_date", self) if format is None else call("parse_date", self, checked_format(format))
@@ -323,37 +468,102 @@ class Expr(NumberMethods, Operand):
         Args:
             format: a ``strptime`` format, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for the order of
                 day and month. None: common formats, with the order inferred from the column's first values.
+
+        Example:
+            >>> rows = mr.from_dict({"text": ["2026-01-31T12:30:00+01:00", "2026-02-01"]})
+            >>> rows.with_columns(utc=mr.col("text").timestamp()).show()
+            text                       utc
+            string                     timestamp
+            2026-01-31T12:30:00+01:00  2026-01-31 11:30:00
+            2026-02-01                 2026-02-01 00:00:00
         """
         from mrcore.formats.schemas.time_formats import checked_format
 
         return call("to_timestamp", self) if format is None else call("parse_timestamp", self, checked_format(format))
 
     def year(self) -> Expr:
-        """The year of a date or timestamp."""
+        """The year of a date or timestamp.
+
+        Example:
+            >>> rows = mr.from_dict({"ts": ["2026-01-31T12:30:45"]})
+            >>> rows.with_columns(year=mr.col("ts").timestamp().year()).show()
+            ts                   year
+            string               int
+            2026-01-31T12:30:45  2026
+        """
         return call("year", self)
 
     def month(self) -> Expr:
-        """The month of a date or timestamp, from 1 to 12."""
+        """The month of a date or timestamp, from 1 to 12.
+
+        Example:
+            >>> rows = mr.from_dict({"ts": ["2026-01-31T12:30:45"]})
+            >>> rows.with_columns(month=mr.col("ts").timestamp().month()).show()
+            ts                   month
+            string               int
+            2026-01-31T12:30:45  1
+        """
         return call("month", self)
 
     def day(self) -> Expr:
-        """The day of the month, starting at 1."""
+        """The day of the month, starting at 1.
+
+        Example:
+            >>> rows = mr.from_dict({"ts": ["2026-01-31T12:30:45"]})
+            >>> rows.with_columns(day=mr.col("ts").timestamp().day()).show()
+            ts                   day
+            string               int
+            2026-01-31T12:30:45  31
+        """
         return call("day", self)
 
     def hour(self) -> Expr:
-        """The hour of a timestamp; 0 for a date."""
+        """The hour of a timestamp; 0 for a date.
+
+        Example:
+            >>> rows = mr.from_dict({"ts": ["2026-01-31T12:30:45"]})
+            >>> rows.with_columns(hour=mr.col("ts").timestamp().hour()).show()
+            ts                   hour
+            string               int
+            2026-01-31T12:30:45  12
+        """
         return call("hour", self)
 
     def minute(self) -> Expr:
-        """The minute of a timestamp; 0 for a date."""
+        """The minute of a timestamp; 0 for a date.
+
+        Example:
+            >>> rows = mr.from_dict({"ts": ["2026-01-31T12:30:45"]})
+            >>> rows.with_columns(minute=mr.col("ts").timestamp().minute()).show()
+            ts                   minute
+            string               int
+            2026-01-31T12:30:45  30
+        """
         return call("minute", self)
 
     def second(self) -> Expr:
-        """The second of a timestamp, without its fraction; 0 for a date."""
+        """The second of a timestamp, without its fraction; 0 for a date.
+
+        Example:
+            >>> rows = mr.from_dict({"ts": ["2026-01-31T12:30:45"]})
+            >>> rows.with_columns(second=mr.col("ts").timestamp().second()).show()
+            ts                   second
+            string               int
+            2026-01-31T12:30:45  45
+        """
         return call("second", self)
 
     def length(self) -> Expr:
-        """The length of a string in characters, or of a binary value in bytes."""
+        """The length of a string in characters, or of a binary value in bytes.
+
+        Example:
+            >>> rows = mr.from_dict({"city": ["Köln", "Paris"]})
+            >>> rows.with_columns(length=mr.col("city").length()).show()
+            city    length
+            string  int
+            Köln    4
+            Paris   5
+        """
         return call("length", self)
 
     def tokens(self, tokenizer: str | PathLike[str]) -> Expr:
@@ -361,33 +571,96 @@ class Expr(NumberMethods, Operand):
 
         Args:
             tokenizer: a ``tokenizer.json`` or its folder, or the name of a model such as ``openai-community/gpt2``.
+
+        Example:
+            This downloads the tokenizer from the Hugging Face Hub.
+
+            >>> crawl = mr.read_jsonl("crawl/")  # doctest: +SKIP
+            >>> crawl.select("id", tokens=mr.col("text").tokens("openai-community/gpt2")).show()  # doctest: +SKIP
         """
         from mrcore.formats.text.token_counts import definition_of, digest_of, tokenizer_name
 
         return call("text.token_count", self, name := tokenizer_name(tokenizer), digest_of(definition_of(name)))
 
     def substr(self, start: Any, length: Any = INT_MAX) -> Expr:
-        """The substring that starts at character ``start``, counted from 1 as in SQL."""
+        """The substring that starts at character ``start``, counted from 1 as in SQL.
+
+        Example:
+            >>> rows = mr.from_dict({"code": ["DE-2026-17"]})
+            >>> rows.with_columns(year=mr.col("code").substr(4, 4), rest=mr.col("code").substr(9)).show()
+            code        year    rest
+            string      string  string
+            DE-2026-17  2026    17
+        """
         return call("part", self, start, length)
 
     def split_part(self, delimiter: Any, number: Any) -> Expr:
-        """One field of a delimited string, counted from 1, or from -1 at the end; empty if out of range."""
+        """One field of a delimited string, counted from 1, or from -1 at the end; empty if out of range.
+
+        Example:
+            >>> rows = mr.from_dict({"code": ["DE-2026-17"]})
+            >>> rows.with_columns(
+            ...     first=mr.col("code").split_part("-", 1),
+            ...     last=mr.col("code").split_part("-", -1),
+            ... ).show()
+            code        first   last
+            string      string  string
+            DE-2026-17  DE      17
+        """
         return call("split_part", self, delimiter, number)
 
     def strip(self) -> Expr:
-        """The string without leading and trailing spaces, tabs and newlines."""
+        """The string without leading and trailing spaces, tabs and newlines.
+
+        Example:
+            >>> rows = mr.from_dict({"name": ["  ann ", "bob"]})
+            >>> rows.select(mr.col("name").strip()).collect()
+            [{'name': 'ann'}, {'name': 'bob'}]
+        """
         return call("strip", self)
 
     def lower(self) -> Expr:
-        """The string in lower case."""
+        """The string in lower case. Characters are mapped one to one.
+
+        Example:
+            >>> rows = mr.from_dict({"street": ["Große Straße"]})
+            >>> rows.with_columns(lower=mr.col("street").lower()).show()
+            street        lower
+            string        string
+            Große Straße  große straße
+        """
         return call("lower", self)
 
     def upper(self) -> Expr:
-        """The string in upper case, with the same number of characters."""
+        """The string in upper case, with the same number of characters.
+
+        So ``ß`` does not become ``SS``, as it does with :meth:`StringMethods.to_uppercase`.
+
+        Example:
+            >>> rows = mr.from_dict({"street": ["Große Straße"]})
+            >>> rows.with_columns(upper=mr.col("street").upper()).show()
+            street        upper
+            string        string
+            Große Straße  GROßE STRAßE
+        """
         return call("upper", self)
 
     def replace(self, old: Any, new: Any = ...) -> Expr:
-        """The string with each ``old`` in it replaced by ``new``. A dict, numbers or lists map whole values."""
+        """Replaces each ``old`` in a string with ``new``. Given a dict, numbers or lists, it replaces whole values.
+
+        An empty ``old`` matches nothing.
+
+        Example:
+            >>> rows = mr.from_dict({"code": ["DE", "DE-BY"]})
+            >>> rows.with_columns(
+            ...     part=mr.col("code").replace("DE", "Germany"),
+            ...     whole=mr.col("code").replace({"DE": "Germany"}),
+            ... ).show()
+            code    part        whole
+            string  string      string
+            DE      Germany     Germany
+            DE-BY   Germany-BY  DE-BY
+        """
         if new is not ... and isinstance(old, list | int | float):
             olds = old if isinstance(old, list) else [old]
             news = new if isinstance(new, list) else [new] * len(olds)
@@ -404,18 +677,39 @@ class Expr(NumberMethods, Operand):
         return call("replace", self, old, new)
 
     def round(self, places: int = 0) -> Expr:
-        """Rounds to ``places`` decimal places (to tens, hundreds and so on if negative); ties go to even."""
+        """Rounds to ``places`` decimal places (to tens, hundreds and so on if negative); ties go to even.
+
+        It keeps the type, and takes at most 22 places.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [2.5, 3.5, 1234.567]})
+            >>> rows.with_columns(
+            ...     whole=mr.col("x").round(),
+            ...     cents=mr.col("x").round(2),
+            ...     hundreds=mr.col("x").round(-2),
+            ... ).show()
+            x         whole   cents    hundreds
+            float     float   float    float
+            2.5       2.0     2.5      0.0
+            3.5       4.0     3.5      0.0
+            1234.567  1235.0  1234.57  1200.0
+        """
         if type(places) is not int or not -PLACES_MAX <= places <= PLACES_MAX:
             raise UsageError(f"round({places!r}): use an integer from -{PLACES_MAX} to {PLACES_MAX}")
         return call("round", self, places)
 
     def extract(self, pattern: str, group: int | str | None = None) -> Expr:
-        """The match of a regular expression, or null: by default its first group, or else the whole match.
+        r"""The match of a regular expression, or null: by default its first group, or else the whole match.
 
         The pattern has the syntax of ``re``. With look-around or backreferences, Python evaluates it, which is slower.
 
         Raises:
             UsageError: the pattern does not parse, or has no such group.
+
+        Example:
+            >>> rows = mr.from_dict({"line": ["GET /index 200", "timeout"]})
+            >>> rows.select(status=mr.col("line").extract(r" (\d{3})$")).collect()
+            [{'status': '200'}, {'status': None}]
         """
         from mrcore.engine.functions.row_makers import compiled_pattern
 
@@ -428,47 +722,134 @@ class Expr(NumberMethods, Operand):
     # ---- aggregates ------------------------------------------------------------------------------
 
     def len(self) -> Expr:
-        """The number of values, with nulls."""
+        """The number of values, including nulls.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [4, None, 4, 7]})
+            >>> rows.select(all=mr.col("x").len(), not_null=mr.col("x").count()).show()
+            all  not_null
+            int  int
+            4    3
+        """
         return self._aggregate("len")
 
     def count(self) -> Expr:
-        """The number of non-null values."""
+        """The number of non-null values.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [4, None, 4, 7]})
+            >>> rows.select(mr.col("x").count()).collect()
+            [{'x': 3}]
+        """
         return self._aggregate("count")
 
     def null_count(self) -> Expr:
-        """The number of nulls."""
+        """The number of nulls.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [4, None, 4, 7]})
+            >>> rows.select(mr.col("x").null_count()).collect()
+            [{'x': 1}]
+        """
         return self._aggregate("null_count")
 
     def n_unique(self) -> Expr:
-        """The number of distinct values; null counts as one."""
+        """The number of distinct values; null counts as one.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [4, None, 4, 7]})
+            >>> rows.select(mr.col("x").n_unique()).collect()
+            [{'x': 3}]
+        """
         return self._aggregate("n_unique")
 
     def approx_n_unique(self) -> Expr:
-        """An estimate of :meth:`n_unique` by a HyperLogLog sketch."""
+        """An estimate of :meth:`n_unique` by a HyperLogLog sketch.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [number % 1000 for number in range(5000)]})
+            >>> rows.select(exact=mr.col("x").n_unique(), estimate=mr.col("x").approx_n_unique()).show()
+            exact  estimate
+            int    int
+            1000   999
+        """
         return self._aggregate("approx_n_unique")
 
     def sum(self) -> Expr:
-        """The sum of the non-null values; 0 if there are none. True counts as 1."""
+        """The sum of the non-null values; 0 if there are none. True counts as 1.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").agg(mr.col("amount").sum(), large=(mr.col("amount") > 10).sum()).show()
+            country  amount  large
+            string   float   int
+            DE       60.5    2
+            FR       7.25    0
+        """
         return self._aggregate("sum")
 
     def mean(self) -> Expr:
-        """The mean of the non-null values."""
+        """The mean of the non-null values.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("year").agg(mr.col("amount").mean()).show()
+            year  amount
+            int   float
+            2025  23.625
+            2026  10.25
+        """
         return self._aggregate("mean")
 
     def min(self) -> Expr:
-        """The smallest non-null value; NaN only if there is no other."""
+        """The smallest non-null value; NaN only if there is no other.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("year").agg(mr.col("amount").min()).show()
+            year  amount
+            int   float
+            2025  7.25
+            2026  8.0
+        """
         return self._aggregate("min")
 
     def max(self) -> Expr:
-        """The largest non-null value; NaN only if there is no other."""
+        """The largest non-null value; NaN only if there is no other.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("year").agg(mr.col("amount").max()).show()
+            year  amount
+            int   float
+            2025  40.0
+            2026  12.5
+        """
         return self._aggregate("max")
 
     def median(self) -> Expr:
-        """The median of the non-null values."""
+        """The median of the non-null values.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").agg(mr.col("amount").median()).show()
+            country  amount
+            string   float
+            DE       12.5
+            FR       7.25
+        """
         return self._aggregate("median")
 
     def quantile(self, quantile: float, interpolation: str = "nearest") -> Expr:
-        """A quantile from 0 to 1, as a float: the ``nearest`` value, or a ``linear`` interpolation between two."""
+        """A quantile from 0 to 1, as a float: the ``nearest`` value, or a ``linear`` interpolation between two.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [10, 20, 30, 40]})
+            >>> rows.select(nearest=mr.col("x").quantile(0.75), linear=mr.col("x").quantile(0.75, "linear")).show()
+            nearest  linear
+            float    float
+            30.0     32.5
+        """
         if interpolation not in _QUANTILES:
             remedy = "use 'nearest' or 'linear'; mr.quantile('column', 0.95) is SQL's percentile_disc"
             raise UsageError(f"quantile(interpolation={interpolation!r}): {remedy}")
@@ -477,41 +858,114 @@ class Expr(NumberMethods, Operand):
         return self._aggregate("quantile", (_QUANTILES[interpolation], repr(float(quantile))))
 
     def std(self, ddof: int = 1) -> Expr:
-        """The standard deviation: of a sample, or with ``ddof=0`` of a population."""
+        """The standard deviation: of a sample, or with ``ddof=0`` of a population.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [1, 3, 5]})
+            >>> rows.select(sample=mr.col("x").std(), population=mr.col("x").std(ddof=0).round(3)).show()
+            sample  population
+            float   float
+            2.0     1.633
+        """
         return self._aggregate("std", whole_number(ddof, 0, "ddof"))
 
     def var(self, ddof: int = 1) -> Expr:
-        """The variance: of a sample, or with ``ddof=0`` of a population."""
+        """The variance: of a sample, or with ``ddof=0`` of a population.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [1, 3, 5]})
+            >>> rows.select(sample=mr.col("x").var(), population=mr.col("x").var(ddof=0).round(3)).show()
+            sample  population
+            float   float
+            4.0     2.667
+        """
         return self._aggregate("var", whole_number(ddof, 0, "ddof"))
 
     def first(self, *, ignore_nulls: bool = False) -> Expr:
-        """The first value in input order."""
+        """The first value in input order. It may be null, unless ``ignore_nulls`` is true.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [None, 4, 7, None]})
+            >>> rows.select(first=mr.col("x").first(), first_known=mr.col("x").first(ignore_nulls=True)).collect()
+            [{'first': None, 'first_known': 4}]
+        """
         return (self.drop_nulls() if ignore_nulls else self)._aggregate("first")
 
     def last(self, *, ignore_nulls: bool = False) -> Expr:
-        """The last value in input order."""
+        """The last value in input order. It may be null, unless ``ignore_nulls`` is true.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [None, 4, 7, None]})
+            >>> rows.select(last=mr.col("x").last(), last_known=mr.col("x").last(ignore_nulls=True)).collect()
+            [{'last': None, 'last_known': 7}]
+        """
         return (self.drop_nulls() if ignore_nulls else self)._aggregate("last")
 
     def implode(self) -> Expr:
-        """The list of all values, with nulls. In ``agg()``, an expression without an aggregate stands for this."""
+        """Collects all values into a list, including nulls. In ``agg()``, an expression without an aggregate does this.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").agg(mr.col("amount").implode()).show()
+            country  amount
+            string   json
+            DE       [40.0, 12.5, 8.0]
+            FR       [7.25]
+        """
         return self._aggregate("implode")
 
     def any(self) -> Expr:
-        """Whether any value is true."""
+        """Whether any value is true.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").agg(has_large=(mr.col("amount") > 10).any()).show()
+            country  has_large
+            string   bool
+            DE       True
+            FR       False
+        """
         return self._aggregate("any")
 
     def all(self) -> Expr:
-        """Whether no value is false."""
+        """Whether no value is false.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("year").agg(only_germany=(mr.col("country") == "DE").all()).show()
+            year  only_germany
+            int   bool
+            2025  False
+            2026  True
+        """
         return self._aggregate("all")
 
     def filter(self, condition: Expr) -> Expr:
-        """Restricts the values of the aggregate that follows, as in ``col("v").filter(col("v") > 0).mean()``."""
+        """Restricts the aggregate that follows to the rows for which a condition is true, as ``FILTER`` does in SQL.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> recent = mr.col("amount").filter(mr.col("year") == 2026)
+            >>> sales.group_by("country").agg(total=mr.col("amount").sum(), recent=recent.sum()).show()
+            country  total  recent
+            string   float  float
+            DE       60.5   20.5
+            FR       7.25   0.0
+        """
         values, *earlier = self._calls.arguments if isinstance(self._calls, Filtered) else (self.unresolved,)
         condition = functools.reduce(operator.and_, map(Expr, earlier), expression_of(condition))
         return self._like(Filtered(f"{show(values)}.filter()", "filter", (values, condition.unresolved)), self._name)
 
     def drop_nulls(self) -> Expr:
-        """Leaves nulls out of the aggregate that follows."""
+        """Leaves nulls out of the aggregate that follows.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [4, None, 4, 7]})
+            >>> rows.select(with_null=mr.col("x").n_unique(), without=mr.col("x").drop_nulls().n_unique()).show()
+            with_null  without
+            int        int
+            3          2
+        """
         if isinstance(self._calls, Reshaped):
             return self._reshaped("drop_nulls")
         values = self._calls.arguments[0] if isinstance(self._calls, Filtered) else self._calls
@@ -522,15 +976,27 @@ class Expr(NumberMethods, Operand):
         order_by: str | Expr | Iterable[str | Expr] | None = None, descending: bool | Sequence[bool] = False,
         nulls_last: bool | Sequence[bool] = False,
     ) -> Expr:  # fmt: skip
-        """Computes aggregates and window functions within each group, as in ``col("v").sum().over("k")``.
+        """Computes aggregates and window functions within each group, and keeps every row.
 
         The rows keep their order. An ``over()`` inside another one, or inside ``agg()``, divides the outer groups.
 
         Args:
             partition_by: names or expressions. Null is a key like any other.
-            order_by: in which functions such as :meth:`shift` and :meth:`first` take the rows of a group. Ties keep
-                their order.
+            order_by: the order in which functions such as :meth:`shift` and :meth:`first` take the rows of a group.
+                Ties keep their order.
             descending, nulls_last: as for :meth:`Dataset.sort`.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> total = mr.col("amount").sum().over("country")
+            >>> next_smaller = mr.col("amount").shift().over("country", order_by="amount")
+            >>> sales.with_columns(total=total, next_smaller=next_smaller).show()
+            country  year  amount  total  next_smaller
+            string   int   float   float  float
+            DE       2025  40.0    60.5   12.5
+            FR       2025  7.25    7.25
+            DE       2026  12.5    60.5   8.0
+            DE       2026  8.0     60.5
         """
         keys = _window_keys("over", [key for key in partition_by if key is not None], is_optional=order_by is not None)
         order: tuple[OrderKey, ...] = ()
@@ -550,19 +1016,59 @@ class Expr(NumberMethods, Operand):
         return self._like(with_all_leaves(self._calls, change), self._name)
 
     def is_duplicated(self) -> Expr:
-        """Whether another row has the same value in this column."""
+        """Whether another row has the same value in this column.
+
+        Example:
+            >>> rows = mr.from_dict({"user": ["ann", "bob", "ann"]})
+            >>> rows.with_columns(repeated=mr.col("user").is_duplicated()).show()
+            user    repeated
+            string  bool
+            ann     True
+            bob     False
+            ann     True
+        """
         return self._among_equals("is_duplicated", "len") > 1
 
     def is_unique(self) -> Expr:
-        """Whether no other row has the same value in this column."""
+        """Whether no other row has the same value in this column.
+
+        Example:
+            >>> rows = mr.from_dict({"user": ["ann", "bob", "ann"]})
+            >>> rows.with_columns(once=mr.col("user").is_unique()).show()
+            user    once
+            string  bool
+            ann     False
+            bob     True
+            ann     False
+        """
         return self._among_equals("is_unique", "len") == 1
 
     def is_first_distinct(self) -> Expr:
-        """Whether no earlier row has the same value in this column."""
+        """Whether no earlier row has the same value in this column.
+
+        Example:
+            >>> rows = mr.from_dict({"user": ["ann", "bob", "ann"]})
+            >>> rows.with_columns(first_visit=mr.col("user").is_first_distinct()).show()
+            user    first_visit
+            string  bool
+            ann     True
+            bob     True
+            ann     False
+        """
         return self._among_equals("is_first_distinct", "row_number") == 1
 
     def is_last_distinct(self) -> Expr:
-        """Whether no later row has the same value in this column."""
+        """Whether no later row has the same value in this column.
+
+        Example:
+            >>> rows = mr.from_dict({"user": ["ann", "bob", "ann"]})
+            >>> rows.with_columns(last_visit=mr.col("user").is_last_distinct()).show()
+            user    last_visit
+            string  bool
+            ann     False
+            bob     True
+            ann     True
+        """
         return self._among_equals("is_last_distinct", "row_number", is_reversed=True) == 1
 
     def _among_equals(self, shown: str, method: str, *, is_reversed: bool = False) -> Expr:
@@ -574,7 +1080,19 @@ class Expr(NumberMethods, Operand):
     # ---- in the order of rows --------------------------------------------------------------------
 
     def shift(self, n: int = 1, *, fill_value: Any = None) -> Expr:
-        """The value ``n`` rows earlier, or later if ``n`` is negative; ``fill_value`` if there is no such row."""
+        """The value ``n`` rows earlier, or later if ``n`` is negative; ``fill_value`` if there is no such row.
+
+        This is ``lag`` and ``lead`` of SQL. Add :meth:`over` to stay within a group.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [10, 15, 12]})
+            >>> rows.with_columns(previous=mr.col("x").shift(), next=mr.col("x").shift(-1, fill_value=0)).show()
+            x    previous  next
+            int  int       int
+            10             15
+            15   10        12
+            12   15        0
+        """
         if fill_value is not None:
             has_row = self.is_null().shift(n).is_not_null()
             return self._like(call("choose", has_row, self.shift(n), fill_value)._calls, self._name)
@@ -582,51 +1100,189 @@ class Expr(NumberMethods, Operand):
         return self._ordered("shift", WindowOptions(n < 0, count))
 
     def diff(self, n: int = 1) -> Expr:
-        """The value minus that ``n`` rows earlier."""
+        """The value minus the value ``n`` rows earlier.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [10, 15, 12]})
+            >>> rows.with_columns(change=mr.col("x").diff()).show()
+            x    change
+            int  int
+            10
+            15   5
+            12   -3
+        """
         return self - self.shift(n)
 
     def pct_change(self, n: int = 1) -> Expr:
-        """The change since ``n`` rows earlier, as a fraction of the value there; null if that is 0."""
+        """The change since ``n`` rows earlier, as a fraction of the value there; null if that is 0.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [10, 15, 12]})
+            >>> rows.with_columns(growth=mr.col("x").pct_change()).show()
+            x    growth
+            int  float
+            10
+            15   0.5
+            12   -0.2
+        """
         return self.diff(n) / self.shift(n)
 
     def forward_fill(self) -> Expr:
-        """The last value so far that is not null."""
+        """Replaces null with the last value before it that is not null.
+
+        Example:
+            >>> rows = mr.from_dict({"day": [1, 2, 3, 4], "x": [None, 10, None, 30]})
+            >>> rows.with_columns(filled=mr.col("x").forward_fill()).show()
+            day  x    filled
+            int  int  int
+            1
+            2    10   10
+            3         10
+            4    30   30
+        """
         return self._ordered("forward_fill", WindowOptions(), "fill")
 
     def backward_fill(self) -> Expr:
-        """The next value that is not null."""
+        """Replaces null with the next value that is not null.
+
+        Example:
+            >>> rows = mr.from_dict({"day": [1, 2, 3, 4], "x": [None, 10, None, 30]})
+            >>> rows.with_columns(filled=mr.col("x").backward_fill()).show()
+            day  x    filled
+            int  int  int
+            1         10
+            2    10   10
+            3         30
+            4    30   30
+        """
         return self._ordered("backward_fill", WindowOptions(is_reversed=True), "fill")
 
     def cum_sum(self, *, reverse: bool = False) -> Expr:
-        """The sum of the values so far; null for a null."""
+        """The running total: the sum of the values so far, or from the end with ``reverse``. It is null for a null.
+
+        Floats are added in the order of the rows. An int sum beyond 64 bits fails the job.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [3, 1, 4]})
+            >>> rows.with_columns(so_far=mr.col("x").cum_sum(), remaining=mr.col("x").cum_sum(reverse=True)).show()
+            x    so_far  remaining
+            int  int     int
+            3    3       8
+            1    4       5
+            4    8       4
+        """
         return self._ordered("cum_sum", WindowOptions(bool(reverse)))
 
     def cum_min(self, *, reverse: bool = False) -> Expr:
-        """The smallest value so far; null for a null."""
+        """The smallest value so far; null for a null.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [3, 1, 4]})
+            >>> rows.with_columns(lowest=mr.col("x").cum_min()).show()
+            x    lowest
+            int  int
+            3    3
+            1    1
+            4    1
+        """
         return self._ordered("cum_min", WindowOptions(bool(reverse)))
 
     def cum_max(self, *, reverse: bool = False) -> Expr:
-        """The largest value so far; null for a null."""
+        """The largest value so far; null for a null.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [3, 1, 4]})
+            >>> rows.with_columns(highest=mr.col("x").cum_max()).show()
+            x    highest
+            int  int
+            3    3
+            1    3
+            4    4
+        """
         return self._ordered("cum_max", WindowOptions(bool(reverse)))
 
     def cum_count(self, *, reverse: bool = False) -> Expr:
-        """The number of non-null values so far."""
+        """The number of non-null values so far.
+
+        Example:
+            >>> rows = mr.from_dict({"day": [1, 2, 3], "x": [10, None, 30]})
+            >>> rows.with_columns(known=mr.col("x").cum_count()).show()
+            day  x    known
+            int  int  int
+            1    10   1
+            2         1
+            3    30   2
+        """
         return self._ordered("cum_count", WindowOptions(bool(reverse)))
 
     def rolling_sum(self, window_size: int, *, min_samples: int | None = None) -> Expr:
-        """The sum of the last ``window_size`` rows; null unless all, or ``min_samples``, have a value."""
+        """The moving sum of the last ``window_size`` rows, including this one.
+
+        Up to a width of 10,000 rows, floats are added in the order of the rows, at a cost that grows with the width.
+        The sum of a wider frame, or of a span of time, is exact and then rounded. An int sum beyond 64 bits fails the
+        job.
+
+        Args:
+            min_samples: the result is null if fewer rows have a value; by default ``window_size``.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [1, 5, 3, 4]})
+            >>> rows.with_columns(
+            ...     full=mr.col("x").rolling_sum(3),
+            ...     partial=mr.col("x").rolling_sum(3, min_samples=1),
+            ... ).show()
+            x    full  partial
+            int  int   int
+            1          1
+            5          6
+            3    9     9
+            4    12    12
+        """
         return self._rolling("rolling_sum", window_size, min_samples)
 
     def rolling_mean(self, window_size: int, *, min_samples: int | None = None) -> Expr:
-        """Their mean; see :meth:`rolling_sum`."""
+        """The moving average of the last ``window_size`` rows; see :meth:`rolling_sum`.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [1, 5, 3, 4]})
+            >>> rows.with_columns(mean=mr.col("x").rolling_mean(2)).show()
+            x    mean
+            int  float
+            1
+            5    3.0
+            3    4.0
+            4    3.5
+        """
         return self._rolling("rolling_mean", window_size, min_samples)
 
     def rolling_min(self, window_size: int, *, min_samples: int | None = None) -> Expr:
-        """Their smallest value; see :meth:`rolling_sum`."""
+        """The smallest value of the last ``window_size`` rows; see :meth:`rolling_sum`.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [1, 5, 3, 4]})
+            >>> rows.with_columns(lowest=mr.col("x").rolling_min(2)).show()
+            x    lowest
+            int  int
+            1
+            5    1
+            3    3
+            4    3
+        """
         return self._rolling("rolling_min", window_size, min_samples)
 
     def rolling_max(self, window_size: int, *, min_samples: int | None = None) -> Expr:
-        """Their largest value; see :meth:`rolling_sum`."""
+        """The largest value of the last ``window_size`` rows; see :meth:`rolling_sum`.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [1, 5, 3, 4]})
+            >>> rows.with_columns(highest=mr.col("x").rolling_max(2)).show()
+            x    highest
+            int  int
+            1
+            5    5
+            3    5
+            4    4
+        """
         return self._rolling("rolling_max", window_size, min_samples)
 
     def rolling_sum_by(
@@ -634,36 +1290,96 @@ class Expr(NumberMethods, Operand):
     ) -> Expr:
         """The sum of the rows whose time lies within ``window_size`` before that of this row.
 
-        The rows need not be sorted, and those with equal times have the same result. It is null if the time is.
+        The rows need not be sorted, and those with equal times have the same result. A row whose time is null gets
+        null.
 
         Args:
             by: dates, timestamps, or ints.
             window_size: a duration such as ``"2h"`` or ``"1mo"``; for ints, a size such as ``"3i"``.
             min_samples: the result is null if fewer rows have a value.
             closed: which ends belong to the window: ``right``, ``left``, ``both`` or ``none``.
+
+        Example:
+            >>> rows = mr.from_dict({"day": ["2026-03-01", "2026-03-02", "2026-03-05"], "x": [1, 5, 3]})
+            >>> rows.with_columns(two_days=mr.col("x").rolling_sum_by(mr.col("day").date(), "2d")).show()
+            day         x    two_days
+            string      int  int
+            2026-03-01  1    1
+            2026-03-02  5    6
+            2026-03-05  3    3
         """
         return self._rolling_by("rolling_sum", by, window_size, min_samples, closed)
 
     def rolling_mean_by(
         self, by: str | Expr, window_size: str | datetime.timedelta, *, min_samples: int = 1, closed: str = "right"
     ) -> Expr:
-        """Their mean; see :meth:`rolling_sum_by`."""
+        """The mean of the rows whose time lies within ``window_size`` before this row; see :meth:`rolling_sum_by`.
+
+        Example:
+            >>> rows = mr.from_dict({"day": ["2026-03-01", "2026-03-02", "2026-03-05"], "x": [1, 5, 3]})
+            >>> rows.with_columns(two_days=mr.col("x").rolling_mean_by(mr.col("day").date(), "2d")).show()
+            day         x    two_days
+            string      int  float
+            2026-03-01  1    1.0
+            2026-03-02  5    3.0
+            2026-03-05  3    3.0
+        """
         return self._rolling_by("rolling_mean", by, window_size, min_samples, closed)
 
     def rolling_min_by(
         self, by: str | Expr, window_size: str | datetime.timedelta, *, min_samples: int = 1, closed: str = "right"
     ) -> Expr:
-        """Their smallest value; see :meth:`rolling_sum_by`."""
+        """The smallest value within ``window_size`` before the time of this row; see :meth:`rolling_sum_by`.
+
+        Example:
+            >>> rows = mr.from_dict({"day": ["2026-03-01", "2026-03-02", "2026-03-05"], "x": [1, 5, 3]})
+            >>> rows.with_columns(week=mr.col("x").rolling_min_by(mr.col("day").date(), "7d")).show()
+            day         x    week
+            string      int  int
+            2026-03-01  1    1
+            2026-03-02  5    1
+            2026-03-05  3    1
+        """
         return self._rolling_by("rolling_min", by, window_size, min_samples, closed)
 
     def rolling_max_by(
         self, by: str | Expr, window_size: str | datetime.timedelta, *, min_samples: int = 1, closed: str = "right"
     ) -> Expr:
-        """Their largest value; see :meth:`rolling_sum_by`."""
+        """The largest value within ``window_size`` before the time of this row; see :meth:`rolling_sum_by`.
+
+        Example:
+            >>> rows = mr.from_dict({"day": ["2026-03-01", "2026-03-02", "2026-03-05"], "x": [1, 5, 3]})
+            >>> rows.with_columns(week=mr.col("x").rolling_max_by(mr.col("day").date(), "7d")).show()
+            day         x    week
+            string      int  int
+            2026-03-01  1    1
+            2026-03-02  5    5
+            2026-03-05  3    5
+        """
         return self._rolling_by("rolling_max", by, window_size, min_samples, closed)
 
     def rank(self, method: str = "average", *, descending: bool = False) -> Expr:
-        """The rank from 1. Ties get their ``average``, ``min`` or ``max``; or it is ``dense`` or ``ordinal``."""
+        """The rank of the value, counted from 1.
+
+        Args:
+            method: what ties get: the ``average``, ``min`` or ``max`` of their ranks; with ``dense``, one rank, after
+                which there is no gap; with ``ordinal``, different ranks in input order.
+            descending: the largest value has rank 1.
+
+        Example:
+            >>> rows = mr.from_dict({"points": [7, 9, 9, 4]})
+            >>> points = mr.col("points")
+            >>> rows.with_columns(
+            ...     place=points.rank("min", descending=True),
+            ...     dense=points.rank("dense", descending=True),
+            ... ).show()
+            points  place  dense
+            int     int    int
+            7       3      2
+            9       1      1
+            9       1      1
+            4       4      3
+        """
         if method not in ("average", "min", "max", "dense", "ordinal"):
             raise UsageError(f"rank({method!r}): use 'average', 'min', 'max', 'dense' or 'ordinal'")
         return self._ordered("rank", WindowOptions(bool(descending)), f"rank_{method}")
@@ -695,15 +1411,38 @@ class Expr(NumberMethods, Operand):
     # ---- as the only column of select() ----------------------------------------------------------
 
     def unique(self, *, maintain_order: bool = False) -> Expr:
-        """The distinct values."""
+        """The distinct values; with ``maintain_order``, in the order of their first rows.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.select(mr.col("country").unique(maintain_order=True)).collect()
+            [{'country': 'DE'}, {'country': 'FR'}]
+        """
         return self._reshaped("unique", maintain_order=maintain_order)
 
     def sort(self, *, descending: bool = False, nulls_last: bool = False) -> Expr:
-        """The values in order."""
+        """The values in sorted order. To sort whole rows, use :meth:`Dataset.sort`.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.select(mr.col("amount").sort(descending=True)).show()
+            amount
+            float
+            40.0
+            12.5
+            8.0
+            7.25
+        """
         return self._reshaped("sort", by="*", descending=descending, nulls_last=nulls_last)
 
     def head(self, n: int = 10) -> Expr:
-        """The first ``n`` values."""
+        """The first ``n`` values.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.select(mr.col("amount").head(2)).collect()
+            [{'amount': 40.0}, {'amount': 7.25}]
+        """
         return self._reshaped("head", n=n)
 
     def _reshaped(self, method: str, **keywords: Any) -> Expr:
@@ -737,35 +1476,66 @@ class Expr(NumberMethods, Operand):
 
     @property
     def dt(self) -> TimeMethods:
-        """The methods of dates and timestamps, such as ``col("ts").dt.truncate("1h")``."""
+        """The methods of dates and timestamps; see :class:`TimeMethods`.
+
+        Example:
+            >>> mr.read_csv("clicks/").select(mr.col("ts").dt.truncate("1m")).head(1).show()
+            ts
+            timestamp
+            2026-03-02 10:00:00
+        """
         from mrcore.dataflow.namespaces.times import TimeMethods
 
         return TimeMethods(self)
 
     @property
     def list(self) -> ListMethods:
-        """The methods of lists, such as ``col("tags").list.len()``."""
+        """The methods of lists; see :class:`ListMethods`.
+
+        Example:
+            >>> mr.from_dict({"tags": [["red", "new"]]}).select(mr.col("tags").list.len()).collect()
+            [{'tags': 2}]
+        """
         from mrcore.dataflow.namespaces.lists import ListMethods
 
         return ListMethods(self)
 
     @property
     def struct(self) -> StructMethods:
-        """The methods of structs, such as ``col("user").struct.field("name")``."""
+        """The methods of structs; see :class:`StructMethods`.
+
+        Example:
+            >>> mr.read_jsonl("events.jsonl").select(mr.col("user").struct.field("name")).take(1)
+            [{'name': 'ann'}]
+        """
         from mrcore.dataflow.namespaces.structs import StructMethods
 
         return StructMethods(self)
 
     @property
     def str(self) -> StringMethods:
-        """The methods of strings, such as ``col("name").str.to_lowercase()``."""
+        """The methods of strings; see :class:`StringMethods`.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.select(mr.col("country").str.to_lowercase()).take(1)
+            [{'country': 'de'}]
+        """
         from mrcore.dataflow.namespaces.strings import StringMethods
 
         return StringMethods(self)
 
 
 class NameMethods:
-    """``col("a").name``: methods that derive the name of a column."""
+    """``col("a").name``: methods that derive the name of a column.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.select(mr.all().n_unique().name.prefix("distinct_")).show()
+        distinct_country  distinct_year  distinct_amount
+        int               int            int
+        2                 2              4
+    """
 
     __slots__ = ("_values",)
 
@@ -773,11 +1543,28 @@ class NameMethods:
         self._values = values
 
     def prefix(self, prefix: str) -> Expr:
-        """Puts a text before the name."""
+        """Puts a text before the name.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.select(mr.col("year", "amount").min().name.prefix("min_")).show()
+            min_year  min_amount
+            int       float
+            2025      7.25
+        """
         return self._values.alias(f"{prefix}{self._values.output_name}")
 
     def suffix(self, suffix: str) -> Expr:
-        """Appends a text to the name."""
+        """Appends a text to the name.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.with_columns(mr.col("amount").round().name.suffix("_rounded")).head(2).show()
+            country  year  amount  amount_rounded
+            string   int   float   float
+            DE       2025  40.0    40.0
+            FR       2025  7.25    7.0
+        """
         return self._values.alias(f"{self._values.output_name}{suffix}")
 
     if not TYPE_CHECKING:
@@ -799,6 +1586,18 @@ def col(name: Any, *more_names: Any) -> Expr:
 
     Several names, ``"*"``, a regular expression such as ``"^price_.*$"``, or a type such as ``mr.Int64`` repeat the
     expression for each column.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> mr.read_jsonl("events.jsonl").select(name=mr.col("user.name"), doubled=mr.col("amount") * 2).head(2).show()
+        name    doubled
+        string  float
+        ann     80.0
+        cid     14.5
+        >>> sales.select(mr.col(mr.Int64, mr.Float64).max()).show()
+        year  amount
+        int   float
+        2026  40.0
     """
     if isinstance(name, str) and not _is_type(name) and not more_names and not is_pattern(name):
         return Expr(Col(name))
@@ -808,23 +1607,57 @@ def col(name: Any, *more_names: Any) -> Expr:
 
 @explains_calls()
 def all_columns() -> Expr:
-    """``mr.all()``: each column, as in ``select(mr.all().n_unique())``; in ``agg()``, each but the keys."""
+    """Stands for each column; in ``agg()``, for each column but the keys.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.select(mr.all().n_unique()).show()
+        country  year  amount
+        int      int   int
+        2        2     4
+    """
     return Expr(Columns("*", ("*",), is_named=False), EACH)
 
 
 def exclude(*columns: str | Iterable[str]) -> Expr:
-    """Returns each column but these."""
+    """Stands for each column but these.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.select(mr.exclude("country").max()).show()
+        year  amount
+        int   float
+        2026  40.0
+    """
     return col("*").exclude(*columns)
 
 
 @explains_calls()
 def row_count() -> Expr:
-    """``mr.len()``: the number of rows, as an aggregate whose column is named ``len``."""
+    """The number of rows, as an aggregate whose column is named ``len``.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.group_by("country").agg(mr.len()).show()
+        country  len
+        string   int
+        DE       3
+        FR       1
+    """
     return Expr(aggregated("len", Lit(1)), "len")
 
 
 def n_unique(*columns: str) -> Expr:
-    """Returns ``col(*columns).n_unique()``."""
+    """The number of distinct values of each of these columns: ``col(*columns).n_unique()``.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.group_by("country").agg(mr.n_unique("year")).show()
+        country  year
+        string   int
+        DE       2
+        FR       1
+    """
     return col(*columns).n_unique()
 
 
@@ -894,6 +1727,14 @@ def lit(value: bool | int | float | str | bytes | datetime.date | datetime.timed
     """Returns a literal: the same value for each row. Next to an expression, plain values need no ``lit``.
 
     A ``datetime`` with a time zone is converted to UTC.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.with_columns(currency=mr.lit("EUR")).head(2).show()
+        country  year  amount  currency
+        string   int   float   string
+        DE       2025  40.0    EUR
+        FR       2025  7.25    EUR
     """
     if isinstance(value, datetime.timedelta):
         return Expr(Call("dt.from_microseconds", (_literal(value // datetime.timedelta(microseconds=1)),)))
@@ -929,7 +1770,16 @@ def _entry_of(value: Any) -> Any:
 
 
 def coalesce(*values: Any) -> Expr:
-    """Returns the first non-null argument."""
+    """Returns the first non-null argument.
+
+    Example:
+        >>> rows = mr.from_dict({"nickname": ["Annie", None], "name": ["Ann", "Bob"]})
+        >>> rows.with_columns(shown=mr.coalesce(mr.col("nickname"), mr.col("name"))).show()
+        nickname  name    shown
+        string    string  string
+        Annie     Ann     Annie
+                  Bob     Bob
+    """
     if not values:
         raise UsageError("coalesce() needs at least one column or value")
     if len(values) == 1 and isinstance(values[0], list | tuple):
@@ -946,7 +1796,14 @@ def coalesce(*values: Any) -> Expr:
 
 @explains_methods
 class When:
-    """The beginning of ``mr.when(condition).then(value).otherwise(other)``."""
+    """The beginning of a conditional expression, which :func:`when` returns. Continue with :meth:`then`.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> large = mr.when(mr.col("amount") > 10).then("large")
+        >>> sales.select("amount", size=large).take(2)
+        [{'amount': 40.0, 'size': 'large'}, {'amount': 7.25, 'size': None}]
+    """
 
     __slots__ = ("_cases", "_condition")
 
@@ -965,7 +1822,20 @@ class When:
 
 @explains_methods
 class Then(Expr):
-    """A conditional expression up to its last ``then``. Without :meth:`otherwise`, it is null for all other rows."""
+    """A conditional expression up to its last ``then``. Without :meth:`otherwise`, it is null for all other rows.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> amount = mr.col("amount")
+        >>> size = mr.when(amount > 20).then("large").when(amount > 10).then("medium").otherwise("small")
+        >>> sales.select("amount", size=size).show()
+        amount  size
+        float   string
+        40.0    large
+        7.25    small
+        12.5    medium
+        8.0     small
+    """
 
     __slots__ = ("_cases",)
 
@@ -1000,9 +1870,20 @@ class Then(Expr):
 
 
 def when(condition: Any = True, *more: Any, **constraints: Any) -> When:
-    """Starts a conditional expression: ``mr.when(mr.col("n") > 9).then("many").otherwise("few")``.
+    """Starts a conditional expression, like ``CASE WHEN`` in SQL. Continue with :meth:`When.then`.
 
     With several conditions, or with ``column=value``, all must hold.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> rate = mr.when(country="DE", year=2026).then(0.19).otherwise(0.2)
+        >>> sales.with_columns(rate=rate).show()
+        country  year  amount  rate
+        string   int   float   float
+        DE       2025  40.0    0.2
+        FR       2025  7.25    0.2
+        DE       2026  12.5    0.19
+        DE       2026  8.0     0.19
     """
     return When(None, all_of("when", (condition, *more), constraints))
 

@@ -37,11 +37,16 @@ def _horizontal(function: FunctionT) -> FunctionT:
 
 @_horizontal
 def concat_str(exprs: Any, *more_exprs: Any, separator: str = "", ignore_nulls: bool = False) -> Expr:
-    """Joins values into one string: ``mr.concat_str("year", "country", separator="-")``.
+    """Joins several values of a row into one string.
 
     Args:
         exprs: expressions or names of columns, or a list of them. Other types are converted as by ``cast(str)``.
         ignore_nulls: leave nulls out, with their separators. By default, a null makes the result null.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.select(key=mr.concat_str("year", "country", separator="-")).take(2)
+        [{'key': '2025-DE'}, {'key': '2025-FR'}]
     """
     if not isinstance(separator, str):
         raise UsageError(f"concat_str() needs a str as separator, got {separator!r}")
@@ -53,13 +58,37 @@ def concat_str(exprs: Any, *more_exprs: Any, separator: str = "", ignore_nulls: 
 
 @_horizontal
 def min_horizontal(*exprs: Any) -> Expr:
-    """The least of several values of a row: expressions, or names of columns. Nulls and NaN are left out."""
+    """The least of several values of a row: expressions, or names of columns. Nulls and NaN are left out.
+
+    Ints become floats beside floats.
+
+    Example:
+        >>> rows = mr.from_dict({"a": [1, 8, None], "b": [4, 5, 6]})
+        >>> rows.with_columns(least=mr.min_horizontal("a", "b")).show()
+        a    b    least
+        int  int  int
+        1    4    1
+        8    5    5
+             6    6
+    """
     return functools.reduce(functools.partial(call, "math.least"), exprs)  # type: ignore[no-any-return]
 
 
 @_horizontal
 def max_horizontal(*exprs: Any) -> Expr:
-    """The greatest of several values of a row: expressions, or names of columns. Nulls and NaN are left out."""
+    """The greatest of several values of a row: expressions, or names of columns. Nulls and NaN are left out.
+
+    Ints become floats beside floats.
+
+    Example:
+        >>> rows = mr.from_dict({"a": [1, 8, None], "b": [4, 5, 6]})
+        >>> rows.with_columns(greatest=mr.max_horizontal("a", "b")).show()
+        a    b    greatest
+        int  int  int
+        1    4    4
+        8    5    8
+             6    6
+    """
     return functools.reduce(functools.partial(call, "math.greatest"), exprs)  # type: ignore[no-any-return]
 
 
@@ -69,6 +98,15 @@ def sum_horizontal(*exprs: Any, ignore_nulls: bool = True) -> Expr:
 
     Args:
         ignore_nulls: a null counts as 0; otherwise it makes the result null.
+
+    Example:
+        >>> rows = mr.from_dict({"a": [1, 8, None], "b": [4, 5, 6]})
+        >>> rows.with_columns(total=mr.sum_horizontal("a", "b")).show()
+        a    b    total
+        int  int  int
+        1    4    5
+        8    5    13
+             6    6
     """
     numbers = [call("math.addend", one) for one in exprs]
     return functools.reduce(operator.add, [one.fill_null(0) for one in numbers] if ignore_nulls else numbers)
@@ -76,11 +114,23 @@ def sum_horizontal(*exprs: Any, ignore_nulls: bool = True) -> Expr:
 
 @_horizontal
 def any_horizontal(*exprs: Any) -> Expr:
-    """Whether one of several conditions is true: ``mr.any_horizontal(mr.all().is_null())``."""
+    """Whether at least one of several conditions is true.
+
+    Example:
+        >>> rows = mr.from_dict({"a": [1, 8, None], "b": [4, 5, 6]})
+        >>> rows.filter(mr.any_horizontal(mr.all().is_null())).collect()
+        [{'a': None, 'b': 6}]
+    """
     return functools.reduce(operator.or_, exprs)  # type: ignore[no-any-return]
 
 
 @_horizontal
 def all_horizontal(*exprs: Any) -> Expr:
-    """Whether all of several conditions are true."""
+    """Whether all of several conditions are true.
+
+    Example:
+        >>> rows = mr.from_dict({"a": [1, 8, None], "b": [4, 5, 6]})
+        >>> rows.filter(mr.all_horizontal(mr.all() > 4)).collect()
+        [{'a': 8, 'b': 5}]
+    """
     return functools.reduce(operator.and_, exprs)  # type: ignore[no-any-return]

@@ -43,64 +43,199 @@ class NumberMethods(Operand):
         return call("math.pow", base, self)
 
     def pow(self, exponent: Any) -> Expr:
-        """The value to a power, as ``**``. Of two ints it is an int, unless the exponent is a negative literal."""
+        """The value to a power, as ``**``. Of two ints it is an int, unless the exponent is a negative literal.
+
+        An int result fails beyond 64 bits, or with a negative exponent in a column. The last digit of a float comes
+        from the C library, as for :meth:`exp` and logarithms.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [2, 4]})
+            >>> rows.with_columns(cube=mr.col("x").pow(3), inverse=mr.col("x").pow(-1)).show()
+            x    cube  inverse
+            int  int   float
+            2    8     0.5
+            4    64    0.25
+        """
         is_negative = type(exponent) is int and exponent < 0
         return call("math.pow", self, float(exponent) if is_negative else value_or_column(exponent))
 
     def sqrt(self) -> Expr:
-        """The square root; NaN for a negative number."""
+        """The square root; NaN for a negative number.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [9, -1]})
+            >>> rows.with_columns(root=mr.col("x").sqrt()).show()
+            x    root
+            int  float
+            9    3.0
+            -1   nan
+        """
         return call("math.sqrt", self)
 
     def exp(self) -> Expr:
-        """e to the power of the value."""
+        """e to the power of the value.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [0, 1]})
+            >>> rows.with_columns(exp=mr.col("x").exp().round(3)).show()
+            x    exp
+            int  float
+            0    1.0
+            1    2.718
+        """
         return call("math.exp", self)
 
     def log(self, base: Any = math.e) -> Expr:
-        """The logarithm; minus infinity for 0, and NaN for a negative number."""
+        """The logarithm, by default the natural one; minus infinity for 0, and NaN for a negative number.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [8, 0]})
+            >>> rows.with_columns(bits=mr.col("x").log(2)).show()
+            x    bits
+            int  float
+            8    3.0
+            0    -inf
+        """
         return call("math.log", self, value_or_column(base))
 
     def log10(self) -> Expr:
-        """The logarithm to base 10, which is exact for powers of 10."""
+        """The logarithm to base 10, which is exact for powers of 10.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [1000.0, 0.01]})
+            >>> rows.with_columns(magnitude=mr.col("x").log10()).show()
+            x       magnitude
+            float   float
+            1000.0  3.0
+            0.01    -2.0
+        """
         return call("math.log10", self)
 
     def log1p(self) -> Expr:
-        """The natural logarithm of 1 plus the value."""
+        """The natural logarithm of 1 plus the value.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [0, 1]})
+            >>> rows.with_columns(log=mr.col("x").log1p().round(3)).show()
+            x    log
+            int  float
+            0    0.0
+            1    0.693
+        """
         return call("math.log1p", self)
 
     def floor(self) -> Expr:
-        """Rounds down to a whole number, and keeps the type."""
+        """Rounds down to a whole number, and keeps the type.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [2.7, -2.7]})
+            >>> rows.with_columns(floor=mr.col("x").floor()).show()
+            x      floor
+            float  float
+            2.7    2.0
+            -2.7   -3.0
+        """
         return call("math.floor", self)
 
     def ceil(self) -> Expr:
-        """Rounds up to a whole number, and keeps the type."""
+        """Rounds up to a whole number, and keeps the type.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [2.7, -2.7]})
+            >>> rows.with_columns(ceil=mr.col("x").ceil()).show()
+            x      ceil
+            float  float
+            2.7    3.0
+            -2.7   -2.0
+        """
         return call("math.ceil", self)
 
     def sign(self) -> Expr:
-        """-1, 0 or 1, in the type of the value; NaN for NaN."""
+        """-1, 0 or 1, in the type of the value; NaN for NaN.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [-5, 0, 12]})
+            >>> rows.with_columns(sign=mr.col("x").sign()).show()
+            x    sign
+            int  int
+            -5   -1
+            0    0
+            12   1
+        """
         return call("math.sign", self)
 
     def clip(self, lower_bound: Any = None, upper_bound: Any = None) -> Expr:
-        """The value, or the bound that it is beyond. A null is no bound, and NaN stays."""
+        """Limits the value to a range. A bound that is null does not apply, and NaN stays NaN.
+
+        Ints become floats beside floats.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [-5, 0, 12]})
+            >>> rows.with_columns(clipped=mr.col("x").clip(0, 10)).show()
+            x    clipped
+            int  int
+            -5   0
+            0    0
+            12   10
+        """
         return call("math.clip", self, value_or_column(lower_bound), value_or_column(upper_bound))
 
     def is_nan(self) -> Expr:
-        """Whether the number is NaN; null for null."""
+        """Whether the number is NaN; null for null.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [1.5, float("nan"), float("inf")]})
+            >>> rows.with_columns(is_nan=mr.col("x").is_nan()).show()
+            x      is_nan
+            float  bool
+            1.5    False
+            nan    True
+            inf    False
+        """
         return call("math.is_nan", self)
 
     def is_not_nan(self) -> Expr:
-        """Whether the number is not NaN; null for null."""
+        """Whether the number is not NaN; null for null.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [1.5, float("nan"), float("inf")]})
+            >>> rows.filter(mr.col("x").is_not_nan()).collect()
+            [{'x': 1.5}, {'x': inf}]
+        """
         return ~self.is_nan()
 
     def is_finite(self) -> Expr:
-        """Whether the number is neither infinite nor NaN."""
+        """Whether the number is neither infinite nor NaN.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [1.5, float("nan"), float("inf")]})
+            >>> rows.filter(mr.col("x").is_finite()).collect()
+            [{'x': 1.5}]
+        """
         return call("math.is_finite", self)
 
     def is_infinite(self) -> Expr:
-        """Whether the number is plus or minus infinity."""
+        """Whether the number is plus or minus infinity.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [1.5, float("nan"), float("inf")]})
+            >>> rows.with_columns(is_infinite=mr.col("x").is_infinite()).show()
+            x      is_infinite
+            float  bool
+            1.5    False
+            nan    False
+            inf    True
+        """
         return call("math.is_infinite", self)
 
     def fill_nan(self, value: Any) -> Expr:
-        """Replaces NaN by a number, or by null if ``value`` is None."""
+        """Replaces NaN by a number, or by null if ``value`` is None.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [1.5, float("nan"), float("inf")]})
+            >>> rows.select(mr.col("x").fill_nan(None)).collect()
+            [{'x': 1.5}, {'x': None}, {'x': inf}]
+        """
         return call("choose", self.is_nan(), value, self)
 
     def hash(self, seed: int = 0) -> Expr:
@@ -108,6 +243,17 @@ class NumberMethods(Operand):
 
         It is the same on every machine and in every release, but not that of Polars. Equal numbers have the same hash,
         whatever their types. It is not cryptographic.
+
+        It is the upper 63 bits of XXH3-64 for strings and bytes, and of SplitMix64 for other values.
+
+        Example:
+            >>> rows = mr.from_dict({"user": ["ann", "bob", "ann"]})
+            >>> rows.with_columns(bucket=mr.col("user").hash() % 10).show()
+            user    bucket
+            string  int
+            ann     4
+            bob     8
+            ann     4
         """
         if type(seed) is not int or not 0 <= seed <= INT_MAX:
             raise UsageError(f"hash({seed!r}): the seed must be an int from 0 to 2**63 - 1")
@@ -115,6 +261,10 @@ class NumberMethods(Operand):
 
     def cast(self, kind: Any, *, strict: bool = False, narrow: bool = False) -> Expr:
         """Converts the value to ``int`` (dropping the fraction), ``float``, ``str``, ``bool``, ``bytes`` or a time.
+
+        To ``int``, NaN gives null, a value beyond 64 bits fails, and booleans are 1 and 0. To ``str``, the result is
+        the text that ``write_csv`` writes; to ``bytes``, the UTF-8 of text. ``mr.Datetime("ms")`` truncates; other time
+        units and precisions are ignored.
 
         Args:
             kind: such a type, ``datetime.date``, ``datetime.datetime``, a type of Polars such as ``pl.Int64``, or a
@@ -125,6 +275,11 @@ class NumberMethods(Operand):
                 range of a type such as ``mr.Int8`` fails too; by default it is kept, with a note.
             narrow: give Parquet and Arrow output the width of a type such as ``mr.Int8`` or ``mr.Float32``. Floats are
                 rounded to it, and ints beyond its range cannot be converted. By default, numbers have 64 bits.
+
+        Example:
+            >>> rows = mr.from_dict({"text": ["12", "n/a"], "price": [9.99, -1.5]})
+            >>> rows.select(mr.col("text").cast(int), mr.col("price").cast(int)).collect()
+            [{'text': 12, 'price': 9}, {'text': None, 'price': -1}]
         """
         if _family_of(kind) == "list":
             from mrcore.dataflow.namespaces.lists import cast_elements

@@ -21,7 +21,17 @@ if TYPE_CHECKING:
 
 @explains_methods
 class Series(Expr):
-    """A column of a dataset. It is an expression, except that an aggregate runs a job and returns the value."""
+    """A column of a dataset, as ``dataset["name"]`` returns it.
+
+    It has the methods of :class:`mrcore.Expr`, except that an aggregate runs a job and returns the value.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales["amount"].sum()
+        67.75
+        >>> sales[sales["amount"] > 20].collect()
+        [{'country': 'DE', 'year': 2025, 'amount': 40.0}]
+    """
 
     __slots__ = ("_rows",)
     _rows: Dataset[Any]
@@ -46,15 +56,36 @@ class Series(Expr):
         return self.to_frame()._repr_html_()
 
     def to_frame(self) -> Dataset[dict[str, Any]]:
-        """Returns a dataset of this one column."""
+        """Returns a dataset of this one column.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales["country"].to_frame().take(2)
+            [{'country': 'DE'}, {'country': 'FR'}]
+        """
         return self._rows.select(self)
 
     def to_list(self) -> list[Any]:
-        """Runs a job and returns the values."""
+        """Runs a job and returns the values.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> (sales["amount"] * 2).to_list()
+            [80.0, 14.5, 25.0, 16.0]
+        """
         return [row[self._name] for row in self.to_frame().collect()]
 
     def value_counts(self, *, sort: bool = False, name: str = "count") -> Dataset[dict[str, Any]]:
-        """Returns each distinct value with its count; with ``sort``, the most frequent first."""
+        """Returns each distinct value with its count; with ``sort``, the most frequent first.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales["country"].value_counts(sort=True).show()
+            country  count
+            string   int
+            DE       3
+            FR       1
+        """
         counts = self.to_frame().group_by(column(self._name)).agg(row_count().alias(name))
         return counts.sort(name, descending=True) if sort else counts
 

@@ -14,13 +14,30 @@ from mrcore.errors import UsageError
 
 @explains_calls()
 def from_epoch(column: str | Expr, time_unit: str = "s") -> Expr:
-    """Returns the timestamps of numbers that count ``s``, ``ms``, ``us`` or ``ns`` since 1970; of ``d``, the dates."""
+    """Converts numbers that count ``s``, ``ms``, ``us`` or ``ns`` since 1970 to timestamps, and ``d`` to dates.
+
+    Example:
+        >>> rows = mr.from_dict({"ms": [0, 1772445600000]})
+        >>> rows.with_columns(time=mr.from_epoch("ms", time_unit="ms")).show()
+        ms             time
+        int            timestamp
+        0              1970-01-01 00:00:00
+        1772445600000  2026-03-02 10:00:00
+    """
     return call("dt.from_epoch", _values(column), epoch_unit(time_unit))
 
 
 @explains_calls()
 def date(year: int | str | Expr, month: int | str | Expr, day: int | str | Expr) -> Expr:
-    """Returns a date of ints, expressions or names of columns. One that the calendar lacks fails the job."""
+    """Builds a date from ints, expressions or names of columns. A date that does not exist fails the job.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.select("year", last_day=mr.date("year", 12, 31)).head(1).show()
+        year  last_day
+        int   date
+        2025  2025-12-31
+    """
     return _of_parts(calendar.date, (year, month, day))
 
 
@@ -30,7 +47,16 @@ def datetime(
     minute: int | str | Expr | None = None, second: int | str | Expr | None = None,
     microsecond: int | str | Expr | None = None,
 ) -> Expr:  # fmt: skip
-    """Returns a timestamp in UTC; see :func:`date`."""
+    """Builds a timestamp in UTC from ints, expressions or names of columns; see :func:`date`.
+
+    Example:
+        >>> rows = mr.from_dict({"hour": [9, 17]})
+        >>> rows.with_columns(time=mr.datetime(2026, 3, 2, "hour", 30)).show()
+        hour  time
+        int   timestamp
+        9     2026-03-02 09:30:00
+        17    2026-03-02 17:30:00
+    """
     clock = [0 if one is None else one for one in (hour, minute, second, microsecond)]
     return _of_parts(calendar.datetime, (year, month, day, *clock))
 
@@ -40,7 +66,15 @@ def duration(
     *, weeks: float = 0, days: float = 0, hours: float = 0, minutes: float = 0, seconds: float = 0,
     milliseconds: float = 0, microseconds: float = 0,
 ) -> calendar.timedelta:  # fmt: skip
-    """Returns a ``datetime.timedelta``, to add to times or to compare with their difference."""
+    """Returns a ``datetime.timedelta``, to add to times or to compare with their difference.
+
+    Example:
+        >>> rows = mr.from_dict({"ordered": ["2026-02-27T10:00:00"]})
+        >>> rows.with_columns(due=mr.col("ordered").timestamp() + mr.duration(days=2, hours=6)).show()
+        ordered              due
+        string               timestamp
+        2026-02-27T10:00:00  2026-03-01 16:00:00
+    """
     try:
         return calendar.timedelta(days, seconds, microseconds, milliseconds, minutes, hours, weeks)
     except (TypeError, ValueError, OverflowError):

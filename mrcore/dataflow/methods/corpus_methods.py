@@ -46,20 +46,38 @@ class CorpusMethods:
     ) -> Self:  # fmt: skip
         """Removes each document that equals or resembles a kept one, and preserves the order of the others.
 
-        >>> mr.read_jsonl("crawl/").dedup(near=0.8, keep="longest").write_like("unique/")
+        Equal texts are found by their XXH3-128, which is not a cryptographic hash. With ``normalize`` and ``near``,
+        words are those of the ``unicode`` tokenizer in lower case, except that each character of a script without
+        spaces (Han, Kana, Thai, Lao, Khmer, Myanmar, the Tai scripts, Javanese, Balinese, Yi and some rarer ones) is a
+        word. Digits and accents count. Texts without words are compared exactly, and a text shorter than ``ngram`` is
+        one shingle. Each bucket of a band holds its first 64 kept documents, which bounds the work on template pages.
 
         Args:
-            field: the column of the text, such as ``page.body``. Exact duplicates may also be found by integers.
-            of: ``documents``; or ``paragraphs`` or ``lines``, which are removed from their texts.
+            field: the column of the text, such as ``page.body``. Exact duplicates may also be found by integers; an
+                integer equals the string of its digits.
+            of: ``documents``; or ``paragraphs`` or ``lines``, which are removed from their texts. Paragraphs stand
+                between blank lines, which stay. A document that becomes empty is removed.
             near: the Jaccard similarity of word shingles from which documents are duplicates; None: equal texts.
             normalize: compare words, without case, punctuation and spacing, as ``near`` does.
-            keep: ``first``, ``longest``, ``max:COLUMN`` or ``min:COLUMN``. Nulls rank last, and ties by position.
+            keep: ``first``, ``longest``, ``max:COLUMN`` or ``min:COLUMN``. ``longest`` counts characters. Numbers rank
+                before strings, null and NaN last, and ties by position.
             within: compare only documents with the same value in this column.
             against: documents that rank first and count as kept, but are not in the result.
-            against_field: their text column, by default ``field``; or several, which count alone and joined.
-            ngram, bands, rows, seed: of MinHash; by default 5, 14, 8 and 0 for ``near=0.8``.
+            against_field: their text column, by default ``field``; or several, which are used as in
+                :meth:`decontaminate`.
+            ngram, bands, rows, seed: of MinHash; by default 5, 14, 8 and 0 for ``near=0.8``. For another similarity,
+                the default is the most rows with which 112 hashes find nine in ten pairs at that similarity.
             clusters: ``checked``, the default; or ``components``, which keeps one of each connected component.
             unicode_form: compare texts in ``NFC``, ``NFD``, ``NFKC`` or ``NFKD``. The result keeps them as they are.
+
+        Example:
+            The document ``p4`` is ``p1`` with one more word.
+
+            >>> crawl = mr.read_jsonl("crawl/")
+            >>> crawl.dedup().field("id").collect()
+            ['p1', 'p2', 'p3', 'p4', 'p5']
+            >>> crawl.dedup(near=0.8, keep="longest").field("id").collect()
+            ['p2', 'p3', 'p4', 'p5']
         """
         from mrcore.corpus import steps
 
@@ -76,13 +94,20 @@ class CorpusMethods:
     ) -> Self:  # fmt: skip
         """Removes the documents that fail a quality rule. The presets are for English prose.
 
-        >>> mr.read_jsonl("crawl/").quality("gopher", min_words=20).write_like("good/")
-
         Args:
             rules: ``gopher``, ``c4`` or ``fineweb``, or several. The last two also remove lines.
             limits: the limit of a rule by its name, or ``"off"``.
             stop_words: the words for the rule of that name, or its limit.
             words: ``blanks``; or ``punctuation``, where each mark is a word. By default as the preset has it.
+
+        Example:
+            The document ``p5`` has a single word, and ``p3`` has fewer than 61.
+
+            >>> crawl = mr.read_jsonl("crawl/")
+            >>> crawl.quality("gopher").field("id").collect()
+            ['p1', 'p2', 'p3', 'p4']
+            >>> crawl.quality("gopher", min_words=61).field("id").collect()
+            ['p1', 'p4']
         """
         from mrcore.corpus.quality_rules import quality_rules
         from mrcore.corpus.steps import Quality, field_of
@@ -101,13 +126,27 @@ class CorpusMethods:
     ) -> Self:  # fmt: skip
         """Removes the documents that share ``n`` consecutive words with a test example, ignoring case and punctuation.
 
-        >>> mr.read_jsonl("crawl/").decontaminate("evals/", against_field=["question", "answer"]).write_like("clean/")
+        The index takes 48 bytes for each word of the examples. If it exceeds a quarter of a task's memory, the corpus
+        is searched in several passes.
 
         Args:
-            against: the examples. One of fewer than ``n`` words must match whole, and is unchecked below 8 words.
-                In scripts without spaces, so many characters count as a word as translate an English one.
-            against_field: their text column, by default ``field``; or several, which count alone and joined.
-            ignore_common: ignore the n-grams that more than so many documents have. It costs another pass.
+            against: the examples. One of fewer than ``n`` words must match whole, and is unchecked below 8 words. In
+                scripts without spaces, one word is 1.6 characters of Han, 1.7 of Yi or syllables of Tibetan, 3.3 of
+                Kana, 5 of Thai, Lao, Khmer and others, or 6 of Myanmar. An example that ends in such a script is
+                checked from the equivalent of 6 words.
+            against_field: their text column, by default ``field``. Of several columns, each is an example, and so is
+                every selection of them, joined by spaces in the given order; of more than 8, only adjacent ones are
+                joined. Missing columns are left out. A column may hold numbers, lists or chat messages, whose items are
+                joined and do not count alone.
+            ignore_common: ignore the n-grams that more than so many documents have. It costs another pass, and is off
+                by default, because a much-copied test is common too.
+
+        Example:
+            The document ``p2`` contains a question of the quiz.
+
+            >>> crawl = mr.read_jsonl("crawl/")
+            >>> crawl.decontaminate("evals/", against_field="question").field("id").collect()
+            ['p1', 'p3', 'p4', 'p5']
         """
         from mrcore.corpus.steps import Decontaminate, against_fields, field_of
 
@@ -122,15 +161,30 @@ class CorpusMethods:
     ) -> Self:  # fmt: skip
         """Labels each document with a fastText model, such as one for languages, and removes the unwanted ones.
 
-        >>> mr.read_warc("crawl/").classify("lid.176.ftz", keep="en,de", min=0.65, column="lang").write_like("kept/")
+        Labels equal those of fastText except for near ties, and probabilities agree within 0.0001. Line ends count as
+        spaces, and as in fastText, the word ``</s>`` ends a text. A text of which the model knows nothing has the label
+        None.
 
         Args:
-            model: a ``.bin`` or ``.ftz`` file; or ``OWNER/NAME`` or ``OWNER/NAME/FILE`` on the Hugging Face Hub.
+            model: a ``.bin`` or ``.ftz`` file; or ``OWNER/NAME`` or ``OWNER/NAME/FILE`` on the Hugging Face Hub, where
+                ``NAME@REVISION`` pins a revision. It may be any supervised model, with any loss. The workers of a
+                machine map one copy, and a cluster gets it from the driver.
             keep: the labels to keep, without ``__label__``.
             min: the least probability of the label.
             label: take the probability of this label, instead of the best one's.
             column: add the label under this name, and its probability as ``NAME_score``. It is ``label`` if nothing
                 is to be removed.
+
+        Example:
+            This needs fastText's language model ``lid.176.ftz`` in the current folder.
+
+            >>> pages = mr.read_warc("wet/").classify(  # doctest: +SKIP
+            ...     "lid.176.ftz",
+            ...     keep="en,de",
+            ...     min=0.65,
+            ...     column="lang",
+            ... )
+            >>> pages.select("url", "lang", "lang_score").show()  # doctest: +SKIP
         """
         from mrcore.corpus.classifier import classify_step
 
@@ -141,9 +195,12 @@ class CorpusMethods:
         min: float | None = None, max: float | None = None, field: Field = "text", batch_size: int = 32,
         memory: int | str | None = None, version: str | int | None = None,
     ) -> Self:  # fmt: skip
-        """Scores documents with any Python model, and removes those outside the limits. Records still pass through.
+        """Scores documents with any Python model, and removes those outside the limits.
 
-        >>> mr.read_jsonl("crawl/").score(lambda texts: [text.count("?") for text in texts], max=10).write_like("out/")
+        Scores may also be bools, and may come in a list, an array or a tensor. In Parquet, numbers become floats and
+        dicts structs, in which lists of numbers stay lists and other nested values become JSON text. The driver makes
+        no object of the class, unless it runs the tasks itself. An exception in the model fails the job, and names the
+        batch. :meth:`write_like` may follow, as after the other corpus steps.
 
         Args:
             model: a class, of which each worker makes one object; or a function. It is called with a list of texts,
@@ -153,9 +210,18 @@ class CorpusMethods:
                 identity.
             column: add the score under this name. It is ``score`` if nothing is to be removed.
             min, max: the limits of a number, or of the member ``score`` of a dict. None is outside them.
-            batch_size: the most texts in a call. The batches are the same for any workers.
+            batch_size: the most texts in a call. A batch also ends at each MiB of input or each row group, so the
+                batches, and the floats that padding gives, are the same for any workers.
             memory: what the model takes in each worker, which is set aside from the budget.
             version: change it when the model changes in a way that its code and ``args`` do not show.
+
+        Example:
+            >>> crawl = mr.read_jsonl("crawl/")
+            >>> def sentences(texts) -> list[float]:
+            ...     return [text.count(".") for text in texts]
+            ...
+            >>> crawl.score(sentences, column="sentences", min=1).select("id", "sentences").take(2)
+            [{'id': 'p1', 'sentences': 4.0}, {'id': 'p2', 'sentences': 3.0}]
         """
         from mrcore.corpus.scoring import score_step
 
@@ -167,10 +233,19 @@ class CorpusMethods:
     ) -> Self:  # fmt: skip
         """Removes the documents whose URL is on a list, or whose host or one of its parent domains is.
 
-        >>> mr.read_warc("crawl/").block(domains="adult/domains", urls=["example.com/ads"]).write_like("allowed/")
+        A domain matches a host and all hosts below it, in any case, and also in Punycode. A URL matches whole, ignoring
+        scheme, user, port, ``www.``, fragment and last slash. A document without a URL stays. Files may be compressed
+        or have comments, and hosts files work. The workers share 8 bytes for each entry.
 
         Args:
             domains, urls: a file with an entry in each line; or a list of entries, in which ``Path`` objects are files.
+
+        Example:
+            The file ``blocked.txt`` lists ``site4.example``.
+
+            >>> pages = mr.read_warc("wet/").block(domains="blocked.txt", urls=["site0.example/0"])
+            >>> pages.field("url").collect()
+            ['https://site1.example/1', 'https://site2.example/2', 'https://site3.example/3']
         """
         from mrcore.corpus.blocklist import block_step
 
@@ -181,17 +256,28 @@ class CorpusMethods:
     ) -> Self:
         """Replaces e-mail addresses and public IPv4 addresses in the texts. That is no anonymization.
 
-        >>> mr.read_jsonl("crawl/").mask(email="<email>", ip=None).write_like("masked/")
-
         Args:
             email, ip: what replaces them; None keeps them.
+
+        Example:
+            >>> mr.from_dict({"text": ["Write to ann@mail.org."]}).mask(email="<email>").collect()
+            [{'text': 'Write to <email>.'}]
         """
         from mrcore.corpus.masking import mask_step
 
         return self._curate(mask_step(field, email, ip))
 
     def shuffle(self, seed: int = 0) -> Self:
-        """Puts rows or lines in a random order, which depends only on the seed and their positions in the input."""
+        """Puts rows or lines in a random order, which depends only on the seed and their positions in the input.
+
+        The order is the same for any number of part files, which have the compression of the first compressed input.
+        Lines are not parsed, so they may hold any bytes. Parquet and Arrow files must have one schema.
+
+        Example:
+            >>> crawl = mr.read_jsonl("crawl/")
+            >>> crawl.shuffle(seed=1).field("id").collect()
+            ['p5', 'p4', 'p1', 'p2', 'p3']
+        """
         from mrcore.corpus.steps import Shuffle
 
         return self._curate(Shuffle(seed))
@@ -207,12 +293,16 @@ class CorpusMethods:
     ) -> Dataset[dict[str, Any]]:
         """Runs a job, and returns a row with the size of the corpus, its share of duplicates and its text lengths.
 
-        >>> mr.read_jsonl("crawl/").stats(by="source").show()
-
         Args:
             by: return a row for each value of this column.
             tokens: also count tokens, as :meth:`mrcore.Expr.tokens` does.
             special_as_text: count text that spells a special token as text, as :meth:`write_tokens` does.
+
+        Example:
+            >>> crawl = mr.read_jsonl("crawl/")
+            >>> crawl.stats().collect()
+            [{'documents': 5, 'bytes': 1229, 'characters': 1229, 'words': 244, 'empty': 0, 'duplicate_share': 0.0,
+             'length_p10': 5, 'length_p50': 306, 'length_p90': 314, 'length_p99': 314}]
         """
         from mrcore.corpus.elements import FOR_NUMBERS, measured
         from mrcore.corpus.planning import ended
@@ -240,14 +330,39 @@ class CorpusMethods:
         come from JSON lines, text, Parquet, Arrow, :func:`read_warc` or :func:`read_documents`, through :meth:`where`,
         :meth:`sample` and corpus steps. Other arguments are those of :meth:`write_tsv`.
 
+        JSON lines keep their bytes, and keys other than the text are checked only for structure. A missing LF is added,
+        blank lines and a byte order mark are dropped, and UTF-16 and JSON arrays become UTF-8 lines. Parquet and Arrow
+        keep their schema and codec, except that INT96 becomes microseconds and INTERVAL plain bytes; they need the
+        extra ``arrow``.
+
+        A file is written even if it is empty, in zstd if mrcore cannot write its codec. Its name is its path below the
+        named directory or the fixed part of a pattern, else its base name; names that collide are refused. A shuffle or
+        a single output file loses the columns of Hive partitions.
+
         Args:
             mark: remove nothing, and add the verdict as a last column of this name.
             by: report the totals for each value of this column.
             reducers: the number of files after :meth:`shuffle`.
             report: a directory or a URL for the reports, instead of ``path``. It is committed with the records.
-            partition_by: write the files into a folder for each value of this column, such as ``lang=en/``.
-            html: add ``_report.html``, which shows what each step removed, with examples.
-            tokenizer: with which that page counts tokens instead of bytes.
+                ``overwrite`` and ``resume`` apply to both places, and ``_skipped.jsonl`` is written to both.
+            partition_by: write the files into a folder for each value of this column, such as ``lang=en/``. JSON lines
+                keep the column; Parquet and Arrow leave it to the folder's name. It cannot be combined with a shuffle
+                or ``mark``.
+            html: add ``_report.html``, which shows what each step removed, with examples. It groups by source (``by``,
+                else the column ``source``, else the first folder or the file's name) and by language (the label of the
+                first :meth:`classify`, else the column ``language`` or ``lang``). It costs a pass that applies the
+                rules again and tokenizes removed documents, but runs no model. The page has no scripts, and masks its
+                examples if the chain has :meth:`mask`.
+            tokenizer: makes that page count tokens instead of bytes; see :meth:`write_tokens`.
+
+        Example:
+            >>> import os
+            >>> crawl = mr.read_jsonl("crawl/")
+            >>> result = crawl.quality("gopher").dedup(near=0.8).write_like("clean/")
+            >>> sorted(os.listdir("clean"))
+            ['_SUCCESS', '_identity', '_manifest.json', '_removed.jsonl', '_report.json', 'a.jsonl']
+            >>> result.counters["documents_removed"]
+            2
         """
         from mrcore.corpus.sources import write_step
 
@@ -267,8 +382,6 @@ class CorpusMethods:
     ) -> JobResult:  # fmt: skip
         """Tokenizes the kept documents, and writes shards for a trainer, each with a map back to its documents.
 
-        >>> mr.read_jsonl("clean/").write_tokens("shards/", "openai-community/gpt2", eos="<|endoftext|>", seed=1)
-
         Text that spells a special token stays text. The reports and other arguments are those of :meth:`write_like`.
 
         Args:
@@ -280,6 +393,17 @@ class CorpusMethods:
             bos: the token or id before each document; True: that of ``tokenizer_config.json``.
             dtype: of the ids; by default ``uint16`` if the vocabulary allows it.
             shard_tokens: a shard ends with the document that reaches so many tokens, such as ``100M``; by default 2^30.
+
+        Example:
+            This downloads the tokenizer from the Hugging Face Hub.
+
+            >>> crawl = mr.read_jsonl("crawl/")  # doctest: +SKIP
+            >>> result = crawl.write_tokens(  # doctest: +SKIP
+            ...     "shards/",
+            ...     "openai-community/gpt2",
+            ...     eos="<|endoftext|>",
+            ...     seed=1,
+            ... )
         """
         from mrcore.corpus.sources import write_step
         from mrcore.corpus.tokens.options import names_token_file, tokens_plan
@@ -325,6 +449,12 @@ class CorpusMethods:
             workers, memory, cache: one value or several; every combination runs ``repeat`` times.
             peers: shell commands to time as well, by name.
             baseline: an earlier ``bench.json`` to compare with.
+
+        Example:
+            This runs the job many times, and its figures depend on the machine.
+
+            >>> counts = mr.read_text("corpus/").words().count()  # doctest: +SKIP
+            >>> report = counts.bench("bench/", workers=[1, 2], repeat=3)  # doctest: +SKIP
         """
         from mrcore.bench.function import bench_function
         from mrcore.plan.explain import show_steps

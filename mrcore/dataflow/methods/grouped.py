@@ -44,7 +44,17 @@ _NUMERIC = (*NUMBERS, *DECIMALS, *WIDE_DECIMALS, "uint64")
 
 @explains_methods
 class Grouped(Generic[DatasetT]):
-    """The result of :meth:`mrcore.Dataset.group_by`. :meth:`agg` or :meth:`top` turns it into a dataset."""
+    """Rows in groups, as :meth:`mrcore.Dataset.group_by` returns them. Each method turns them into a dataset.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.group_by("country", "year").agg(total=mr.col("amount").sum()).show()
+        country  year  total
+        string   int   float
+        DE       2025  40.0
+        DE       2026  20.5
+        FR       2025  7.25
+    """
 
     __slots__ = ("_by", "_make", "_plan", "_replaced", "_unkeyed")
 
@@ -89,17 +99,24 @@ class Grouped(Generic[DatasetT]):
     def agg(self, /, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
         """Returns one row per group: the key columns, then one column for each aggregate.
 
-        >>> sales.group_by("country").agg(mr.len(), mr.col("amount").sum(), top=mr.col("amount").max())
-
         Objects such as ``mr.sum("v")`` follow SQL instead of Polars: all of them ignore nulls, and the sum of no values
         is null. A sum or mean of floats is the float nearest to the exact result.
 
         Args:
             aggregates: expressions with aggregates, or lists of them.
-            results: the same by output column.
+            results: such expressions, or aggregates such as ``mr.sum("v")``, by the name of their output column.
 
         Raises:
             UsageError: an argument is not a column aggregate, or a column does not exist or has the wrong type.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> amount = mr.col("amount")
+            >>> sales.group_by("country").agg(mr.len(), amount.sum(), spread=amount.max() - amount.min()).show()
+            country  len  amount  spread
+            string   int  float   float
+            DE       3    60.5    32.0
+            FR       1    7.25    0.0
         """
         is_plain = not aggregates and are_plain(results) and all(self._replaced.values())
         if not is_plain:
@@ -138,8 +155,6 @@ class Grouped(Generic[DatasetT]):
     ) -> Dataset[Any]:  # fmt: skip
         """Runs a function with state and event-time timers on the rows of each key, in the order of their times.
 
-        >>> orders.with_time("ts").group_by("user").process(Cart(), schema="user string, total int", name="cart")
-
         The results depend on the input alone, and a batch job gives the same ones. A stream calls the function when
         the watermark has passed a row, so results come ``disorder`` later. A row behind the watermark of its own file
         is late: it is counted, and goes to :meth:`late`. State that does not fit in memory spills to disk.
@@ -149,10 +164,26 @@ class Grouped(Generic[DatasetT]):
             schema: the columns of the dicts that it yields, as for :func:`mrcore.read_csv`. A missing key is null.
                 None: it may yield any objects, as :meth:`mrcore.Dataset.flat_map` does.
             ttl: a key's state expires when it has had no row for so long, in event time.
-            name: by which an upgrade finds the state, and which the status shows.
+            name: names the operator in a stream's status. An upgrade finds its state by it.
 
         Raises:
             UsageError: the rows have no event time (see :meth:`mrcore.Dataset.with_time`), or unknown columns.
+
+        Example:
+            >>> class NumberClicks(mr.KeyedProcess):
+            ...     def on_row(self, key, row, ctx):
+            ...         ctx.state = (ctx.state or 0) + 1
+            ...         yield {"user": key, "number": ctx.state}
+            ...
+            >>> clicks = mr.read_csv("clicks/").with_time("ts")
+            >>> clicks.group_by("user").process(NumberClicks(), schema="user string, number int").show()
+            user    number
+            string  int
+            ann     1
+            bob     1
+            ann     2
+            ann     3
+            bob     2
         """
         from mrcore.dataflow.methods.keyed_methods import process
 
@@ -165,49 +196,139 @@ class Grouped(Generic[DatasetT]):
         return self._make(process(self._plan, self._by, function, schema, ttl, name))
 
     def late(self) -> Dataset[Any]:
-        """Returns the rows that arrive too late for :meth:`process`; see :meth:`mrcore.Dataset.late`."""
+        """Returns the rows that arrive too late for :meth:`process`; see :meth:`mrcore.Dataset.late`.
+
+        Example:
+            >>> events = mr.from_dict({"second": [10, 60, 20], "user": ["ann", "ann", "bob"]})
+            >>> events.with_time("second", unit="s", disorder="5s").group_by("user").late().collect()
+            [{'second': 20, 'user': 'bob'}]
+        """
         return self._make(self._unkeyed[0]).late()
 
     def len(self, name: str = "len") -> Dataset[dict[str, Any]]:
-        """Returns the number of rows of each group."""
+        """Returns the number of rows of each group.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").len("orders").collect()
+            [{'country': 'DE', 'orders': 3}, {'country': 'FR', 'orders': 1}]
+        """
         if not isinstance(name, str):
             raise UsageError(f"len({name!r}): a column name must be a str")
         return self.agg(**{name: Count()})
 
     def count(self) -> Dataset[dict[str, Any]]:
-        """The same as ``len("count")``."""
+        """The same as ``len("count")``.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").count().collect()
+            [{'country': 'DE', 'count': 3}, {'country': 'FR', 'count': 1}]
+        """
         return self.len("count")
 
     def sum(self) -> Dataset[dict[str, Any]]:
-        """Returns the sum of each other column."""
+        """Returns the sum of each other column.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.drop("year").group_by("country").sum().show()
+            country  amount
+            string   float
+            DE       60.5
+            FR       7.25
+        """
         return self._of_each("sum")
 
     def mean(self) -> Dataset[dict[str, Any]]:
-        """Returns the mean of each other column."""
+        """Returns the mean of each other column.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.drop("country").group_by("year").mean().show()
+            year  amount
+            int   float
+            2025  23.625
+            2026  10.25
+        """
         return self._of_each("mean")
 
     def median(self) -> Dataset[dict[str, Any]]:
-        """Returns the median of each other column."""
+        """Returns the median of each other column.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.drop("year").group_by("country").median().show()
+            country  amount
+            string   float
+            DE       12.5
+            FR       7.25
+        """
         return self._of_each("median")
 
     def min(self) -> Dataset[dict[str, Any]]:
-        """Returns the minimum of each other column."""
+        """Returns the minimum of each other column.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").min().show()
+            country  year  amount
+            string   int   float
+            DE       2025  8.0
+            FR       2025  7.25
+        """
         return self._of_each("min")
 
     def max(self) -> Dataset[dict[str, Any]]:
-        """Returns the maximum of each other column."""
+        """Returns the maximum of each other column.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").max().show()
+            country  year  amount
+            string   int   float
+            DE       2026  40.0
+            FR       2025  7.25
+        """
         return self._of_each("max")
 
     def first(self) -> Dataset[dict[str, Any]]:
-        """Returns the first row of each group."""
+        """Returns the first row of each group.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").first().show()
+            country  year  amount
+            string   int   float
+            DE       2025  40.0
+            FR       2025  7.25
+        """
         return self._of_each("first")
 
     def last(self) -> Dataset[dict[str, Any]]:
-        """Returns the last row of each group."""
+        """Returns the last row of each group.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").last().show()
+            country  year  amount
+            string   int   float
+            DE       2026  8.0
+            FR       2025  7.25
+        """
         return self._of_each("last")
 
     def n_unique(self) -> Dataset[dict[str, Any]]:
-        """Returns the number of distinct values of each other column."""
+        """Returns the number of distinct values of each other column.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").n_unique().show()
+            country  year  amount
+            string   int   int
+            DE       2     3
+            FR       1     1
+        """
         return self._of_each("n_unique")
 
     def _of_each(self, method: str) -> Dataset[dict[str, Any]]:
@@ -229,7 +350,17 @@ class Grouped(Generic[DatasetT]):
         return self.agg(getattr(all_columns(), method)())
 
     def head(self, n: int = 5) -> Dataset[dict[str, Any]]:
-        """Returns the first ``n`` rows of each group, with the keys as the first columns."""
+        """Returns the first ``n`` rows of each group, with the keys as the first columns.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").head(2).show()
+            country  year  amount
+            string   int   float
+            DE       2025  40.0
+            DE       2026  12.5
+            FR       2025  7.25
+        """
         from mrcore.dataflow.expr.selection import column_names
         from mrcore.dataflow.methods.row_methods import restored
 
@@ -238,8 +369,6 @@ class Grouped(Generic[DatasetT]):
 
     def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> Dataset[dict[str, Any]]:
         """Returns the top-N rows of each group, largest first. Groups are sorted by key.
-
-        >>> mr.read_csv("sales.csv").group_by("country").top(3, "amount").collect()
 
         Ties keep their input order, so ``top(1, "time")`` gives the first of the latest rows. Null is less than all
         values, and NaN is the largest number. The ``count`` rows of one group must fit in memory.
@@ -251,6 +380,15 @@ class Grouped(Generic[DatasetT]):
 
         Raises:
             UsageError: a column does not exist, or has values of several types.
+
+        Example:
+            >>> sales = mr.read_csv("sales.csv")
+            >>> sales.group_by("country").top(2, "amount").show()
+            country  year  amount
+            string   int   float
+            DE       2025  40.0
+            DE       2026  12.5
+            FR       2025  7.25
         """
         from mrcore.plan.nodes import Best
 

@@ -62,11 +62,12 @@ class KafkaMethods:
     ) -> JobResult | Sink | StreamResult:  # fmt: skip
         """Writes each element as a message to an existing Kafka topic. It needs the ``kafka`` extra.
 
-        >>> counts.write_kafka("broker:9092", "counts", key="user", state="state/")
-
         A stream writes each row exactly once, in transactions, for consumers with ``isolation.level=read_committed``.
         It waits for as long as the brokers are unavailable. A batch job sends its result when that is complete, from
         the process that started it, and may repeat messages after an outage.
+
+        Messages have no headers, and carry the time of sending. Each update of a result is a message; replaced sessions
+        get no tombstones. A stream commits a transaction for each epoch, or for each 100,000 rows of a longer one.
 
         Args:
             brokers: ``host:port``, or several of these in a list or with commas.
@@ -77,7 +78,8 @@ class KafkaMethods:
                 header. ``text``: a line of text; of rows, the only column, or the only one that is not in ``key``.
                 It is written like a key, so null gives a tombstone.
             encode: instead of ``format``, a function from an element to bytes, a str, or None for a tombstone. It may
-                be called more than once for an element.
+                be called more than once for an element. ``skip_bad`` does not cover it: correct the function and
+                restart.
             config: settings of librdkafka, such as ``security.protocol``, ``sasl.password`` or ``compression.type``.
                 They take precedence over those in the file that ``MRCORE_KAFKA_CONFIG`` names, and are never stored.
             delivery: ``exactly_once``, the default of streams; or ``at_least_once``, which uses no transactions, and is
@@ -92,6 +94,13 @@ class KafkaMethods:
             AuthenticationError: the cluster refuses the login or the access.
             Unavailable: no broker answers at the first start, after a stop, or for a minute in a batch job.
             MrcoreError: a message is larger than the topic allows.
+
+        Example:
+            This needs a Kafka broker with the topic ``counts``, and runs until it is interrupted.
+
+            >>> clicks = mr.read_csv("clicks/", follow=True).with_time("ts")  # doctest: +SKIP
+            >>> counts = clicks.window(mr.Tumbling("1m")).group_by("user").agg(n=mr.count())  # doctest: +SKIP
+            >>> counts.write_kafka("localhost:9092", "counts", key="user", state="state/")  # doctest: +SKIP
         """
         from mrcore.connectors.kafka.clients import Brokers, checked_topic, confluent
         from mrcore.connectors.kafka.sink import KafkaSink, TransactionalKafkaSink

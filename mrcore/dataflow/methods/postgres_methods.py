@@ -49,8 +49,6 @@ class PostgresMethods:
     ) -> JobResult | Sink | StreamResult:  # fmt: skip
         """Appends the rows to a PostgreSQL table, or upserts them by a key, exactly once. Needs the extra ``postgres``.
 
-        >>> counts.write_postgres("postgresql://app@db/shop", "counts", key=["window_start", "user"], state="state/")
-
         A stream commits one transaction per epoch, and a batch job one in all. Each also stores a cursor in the table
         ``mrcore_cursors``, which is created in the same schema. A stream waits out an outage, and a batch job waits for
         a minute. The table is checked before any input is read: columns are matched by name, and further ones get
@@ -71,6 +69,17 @@ class PostgresMethods:
             UsageError: the table does not fit the rows, the server refuses a row, or its cursor does not fit the state.
             AuthenticationError: the server refuses the login.
             Unavailable: the server cannot be reached.
+
+        Example:
+            This needs a PostgreSQL server with the database ``shop``.
+
+            >>> totals = mr.read_csv("sales.csv").group_by("country").agg(total=mr.sum("amount"))  # doctest: +SKIP
+            >>> totals.write_postgres(  # doctest: +SKIP
+            ...     "postgresql://localhost/shop",
+            ...     "totals",
+            ...     key="country",
+            ...     create=True,
+            ... )
         """
         from mrcore.dataflow.external_sinks import write_to
         from mrcore.dataflow.postgres_rows import postgres_sink

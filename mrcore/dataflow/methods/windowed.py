@@ -27,6 +27,14 @@ class Windowed:
 
     Its aggregates make a row for each window and key that has rows: ``window_start`` and ``window_end``, which are
     timestamps in UTC, the columns of the key, and the aggregates. Rows are sorted by the window's end, then by key.
+
+    Example:
+        >>> clicks = mr.read_csv("clicks/").with_time("ts")
+        >>> clicks.window(mr.Tumbling("2m")).agg(n=mr.count()).show()
+        window_start         window_end           n
+        timestamp            timestamp            int
+        2026-03-02 10:00:00  2026-03-02 10:02:00  4
+        2026-03-02 10:02:00  2026-03-02 10:04:00  1
     """
 
     __slots__ = ("_make", "_name", "_plan", "_when", "_windows")
@@ -60,6 +68,15 @@ class Windowed:
 
         Raises:
             UsageError: there is no such column, or one is named twice.
+
+        Example:
+            >>> clicks = mr.read_csv("clicks/").with_time("ts")
+            >>> clicks.window(mr.Tumbling("2m")).group_by("user").len().show()
+            window_start         window_end           user    len
+            timestamp            timestamp            string  int
+            2026-03-02 10:00:00  2026-03-02 10:02:00  ann     3
+            2026-03-02 10:00:00  2026-03-02 10:02:00  bob     1
+            2026-03-02 10:02:00  2026-03-02 10:04:00  bob     1
         """
         groups = WindowGroups(self._plan, (), self._make, self._windows, self._when, self._name)._keyed(
             columns, computed
@@ -73,11 +90,13 @@ class Windowed:
 
         They are as they were before :meth:`mrcore.Dataset.window`. So each row that has a time is in a window, or here.
 
-        >>> clicks = events.window(mr.Tumbling("10s"), grace="1m")
-        >>> clicks.late().write_csv("late/")
-
         Raises:
             UsageError: the windows are sessions: use :meth:`WindowGroups.late`.
+
+        Example:
+            >>> events = mr.from_dict({"second": [10, 70, 50, 200, 20]}).with_time("second", unit="s", disorder="0s")
+            >>> events.window(mr.Tumbling("1m"), grace="30s").late().collect()
+            [{'second': 20}]
         """
         from mrcore.plan.late_rows import late_rows
 
@@ -86,17 +105,46 @@ class Windowed:
         return self._make(late_rows(self._plan, _step_of(self._windows, self._when), repr(self._windows)))
 
     def agg(self, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
-        """Returns a row for each window: its start, its end, and the aggregates; see :meth:`Grouped.agg`."""
+        """Returns a row for each window: its start, its end, and the aggregates; see :meth:`Grouped.agg`.
+
+        Example:
+            >>> clicks = mr.read_csv("clicks/").with_time("ts")
+            >>> clicks.window(mr.Tumbling("1m")).agg(n=mr.len(), users=mr.col("user").n_unique()).show()
+            window_start         window_end           n    users
+            timestamp            timestamp            int  int
+            2026-03-02 10:00:00  2026-03-02 10:01:00  3    2
+            2026-03-02 10:01:00  2026-03-02 10:02:00  1    1
+            2026-03-02 10:02:00  2026-03-02 10:03:00  1    1
+        """
         return self.group_by().agg(*aggregates, **results)
 
     def len(self, name: str = "len") -> Dataset[dict[str, Any]]:
-        """Returns the number of rows of each window."""
+        """Returns the number of rows of each window.
+
+        Example:
+            >>> clicks = mr.read_csv("clicks/").with_time("ts")
+            >>> clicks.window(mr.Tumbling("1h")).len("clicks").show()
+            window_start         window_end           clicks
+            timestamp            timestamp            int
+            2026-03-02 10:00:00  2026-03-02 11:00:00  5
+        """
         return self.group_by().len(name)
 
 
 @explains_methods
 class WindowGroups(Grouped[Any]):
-    """The groups of each window."""
+    """The groups of each window, as :meth:`Windowed.group_by` returns them.
+
+    It has the methods of :class:`Grouped`, such as :meth:`Grouped.agg`, except ``process()`` and ``top()``.
+
+    Example:
+        >>> clicks = mr.read_csv("clicks/").with_time("ts")
+        >>> clicks.window(mr.Tumbling("1h")).group_by("user").agg(last=mr.col("ts").max()).show()
+        window_start         window_end           user    last
+        timestamp            timestamp            string  string
+        2026-03-02 10:00:00  2026-03-02 11:00:00  ann     2026-03-02T10:01:10
+        2026-03-02 10:00:00  2026-03-02 11:00:00  bob     2026-03-02T10:02:30
+    """
 
     __slots__ = ("_name", "_when", "_windows")
 
@@ -131,10 +179,13 @@ class WindowGroups(Grouped[Any]):
     def late(self) -> Dataset[Any]:
         """Returns the rows that arrive too late for the windows of their key; see :meth:`Windowed.late`.
 
-        >>> visits = events.window(mr.Sessions("30m")).group_by("user")
-        >>> visits.late().write_csv("late/")
-
         For sessions, they are found in Python, which holds all rows of a key in memory.
+
+        Example:
+            >>> events = mr.from_dict({"second": [100, 300, 10], "user": ["ann", "ann", "bob"]})
+            >>> timed = events.with_time("second", unit="s", disorder="0s")
+            >>> timed.window(mr.Sessions("30s")).group_by("user").late().collect()
+            [{'second': 10, 'user': 'bob'}]
         """
         if isinstance(self._windows, Sessions):
             return self._make(LateForSessions(self._plan, self._by, self._windows.gap, self._when[0]))

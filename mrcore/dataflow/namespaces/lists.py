@@ -44,9 +44,19 @@ def cast_elements(lists: Operand, kind: Any) -> Expr:
 
 
 class ListMethods(Namespace):
-    """``col("tags").list``: the methods of lists. Of a null they give null.
+    """``col("tags").list``: the methods of lists. They give null for a null.
 
     An index or a length is an int, an expression, or the name of a column. Negative indices count from the end.
+
+    ``sort``, ``reverse`` and ``unique`` take 16 bytes for each element.
+
+    Example:
+        >>> rows = mr.from_dict({"x": [[3, 1, 2], [5]]})
+        >>> rows.with_columns(length=mr.col("x").list.len(), first=mr.col("x").list[0]).show()
+        x          length  first
+        json       int     int
+        [3, 1, 2]  3       3
+        [5]        1       5
     """
 
     __slots__ = ()
@@ -55,11 +65,32 @@ class ListMethods(Namespace):
         return self._call(f"list.{name}", *arguments, "")  # the plan fills in the type of the elements
 
     def len(self) -> Expr:
-        """The number of elements, nulls included."""
+        """The number of elements, nulls included.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, None, 2], []]})
+            >>> rows.with_columns(length=mr.col("x").list.len()).show()
+            x             length
+            json          int
+            [3, None, 2]  3
+            []            0
+        """
         return self._of_elements("len")
 
     def get(self, index: int | str | Expr, *, null_on_oob: bool = False) -> Expr:
-        """The element at an index, counted from 0. One out of bounds is an error, or null with ``null_on_oob``."""
+        """The element at an index, counted from 0. One out of bounds is an error, or null with ``null_on_oob``.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, 1, 2], [5]]})
+            >>> rows.with_columns(
+            ...     second=mr.col("x").list.get(1, null_on_oob=True),
+            ...     last=mr.col("x").list.get(-1),
+            ... ).show()
+            x          second  last
+            json       int     int
+            [3, 1, 2]  1       2
+            [5]                5
+        """
         return self._of_elements("get", _whole("get", index), bool(null_on_oob))
 
     def __getitem__(self, index: int | str | Expr) -> Expr:
@@ -71,64 +102,199 @@ class ListMethods(Namespace):
         raise UsageError("an expression has no elements until a job runs: explode() gives a row for each")
 
     def first(self) -> Expr:
-        """The first element; null if there is none."""
+        """The first element; null if there is none.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, 1, 2], []]})
+            >>> rows.with_columns(first=mr.col("x").list.first()).show()
+            x          first
+            json       int
+            [3, 1, 2]  3
+            []
+        """
         return self.get(0, null_on_oob=True)
 
     def last(self) -> Expr:
-        """The last element; null if there is none."""
+        """The last element; null if there is none.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, 1, 2], []]})
+            >>> rows.with_columns(last=mr.col("x").list.last()).show()
+            x          last
+            json       int
+            [3, 1, 2]  2
+            []
+        """
         return self.get(-1, null_on_oob=True)
 
     def contains(self, item: Any, *, nulls_equal: bool = True) -> Expr:
-        """Whether an element equals a value or an expression. Without ``nulls_equal``, a null item gives null."""
+        """Whether an element equals a value or an expression. Without ``nulls_equal``, a null item gives null.
+
+        Example:
+            >>> rows = mr.from_dict({"tags": [["red", "new"], ["blue"]]})
+            >>> rows.with_columns(is_new=mr.col("tags").list.contains("new")).show()
+            tags            is_new
+            json            bool
+            ['red', 'new']  True
+            ['blue']        False
+        """
         return self._of_elements("contains", item, bool(nulls_equal))
 
     def join(self, separator: str | Expr, *, ignore_nulls: bool = True) -> Expr:
-        """The strings with a separator between them. Without ``ignore_nulls``, a null among them gives null."""
+        """The strings with a separator between them. Without ``ignore_nulls``, a null among them gives null.
+
+        Example:
+            >>> rows = mr.from_dict({"tags": [["red", "new"], ["blue"]]})
+            >>> rows.with_columns(text=mr.col("tags").list.join(", ")).show()
+            tags            text
+            json            string
+            ['red', 'new']  red, new
+            ['blue']        blue
+        """
         return self._of_elements("join", _text("list.join", separator), bool(ignore_nulls))
 
     def sum(self) -> Expr:
-        """The sum of the numbers, or how many truth values are true; 0 if there are none."""
+        """The sum of the numbers, or how many truth values are true; 0 if there are none.
+
+        A sum that overflows is an error.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, 1, 2], []]})
+            >>> rows.with_columns(sum=mr.col("x").list.sum()).show()
+            x          sum
+            json       int
+            [3, 1, 2]  6
+            []         0
+        """
         return self._of_elements("sum")
 
     def mean(self) -> Expr:
-        """The mean of the numbers; null if there are none."""
+        """The mean of the numbers; null if there are none.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, 1, 2], []]})
+            >>> rows.with_columns(mean=mr.col("x").list.mean()).show()
+            x          mean
+            json       float
+            [3, 1, 2]  2.0
+            []
+        """
         return self._of_elements("mean")
 
     def min(self) -> Expr:
-        """The least element. Nulls do not count, and NaN only if there is nothing else."""
+        """The least element. Nulls do not count, and NaN only if there is nothing else.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, None, 2]]})
+            >>> rows.with_columns(min=mr.col("x").list.min()).show()
+            x             min
+            json          int
+            [3, None, 2]  2
+        """
         return self._of_elements("min")
 
     def max(self) -> Expr:
-        """The largest element. Nulls do not count, and NaN only if there is nothing else."""
+        """The largest element. Nulls do not count, and NaN only if there is nothing else.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, None, 2]]})
+            >>> rows.with_columns(max=mr.col("x").list.max()).show()
+            x             max
+            json          int
+            [3, None, 2]  3
+        """
         return self._of_elements("max")
 
     def head(self, n: int | str | Expr = 5) -> Expr:
-        """A list of the first ``n`` elements."""
+        """A list of the first ``n`` elements.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, 1, 2], [5]]})
+            >>> rows.with_columns(head=mr.col("x").list.head(2)).show()
+            x          head
+            json       json
+            [3, 1, 2]  [3, 1]
+            [5]        [5]
+        """
         return self._of_elements("slice", 0, _whole("head", n))
 
     def tail(self, n: int | str | Expr = 5) -> Expr:
-        """A list of the last ``n`` elements."""
+        """A list of the last ``n`` elements.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, 1, 2], [5]]})
+            >>> rows.with_columns(tail=mr.col("x").list.tail(2)).show()
+            x          tail
+            json       json
+            [3, 1, 2]  [1, 2]
+            [5]        [5]
+        """
         count = _whole("tail", n)
         return self._of_elements("slice", -count, count)
 
     def slice(self, offset: int | str | Expr, length: int | str | Expr | None = None) -> Expr:
-        """A list of ``length`` elements from an index on; by default of all that follow."""
+        """A list of ``length`` elements from an index on; by default of all that follow.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, 1, 2], [5]]})
+            >>> rows.with_columns(rest=mr.col("x").list.slice(1), middle=mr.col("x").list.slice(1, 1)).show()
+            x          rest    middle
+            json       json    json
+            [3, 1, 2]  [1, 2]  [1]
+            [5]        []      []
+        """
         return self._of_elements("slice", _whole("slice", offset), -1 if length is None else _whole("slice", length))
 
     def reverse(self) -> Expr:
-        """The list in reverse order."""
+        """The list in reverse order.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, 1, 2], [5]]})
+            >>> rows.with_columns(reversed=mr.col("x").list.reverse()).show()
+            x          reversed
+            json       json
+            [3, 1, 2]  [2, 1, 3]
+            [5]        [5]
+        """
         return self._of_elements("reverse")
 
     def sort(self, *, descending: bool = False, nulls_last: bool = False) -> Expr:
-        """The sorted list. Strings sort by code point, and NaN is the largest float."""
+        """The sorted list. Strings sort by code point, and NaN is the largest float.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, None, 1, 2]]})
+            >>> rows.with_columns(
+            ...     up=mr.col("x").list.sort(),
+            ...     down=mr.col("x").list.sort(descending=True, nulls_last=True),
+            ... ).show()
+            x                up               down
+            json             json             json
+            [3, None, 1, 2]  [None, 1, 2, 3]  [3, 2, 1, None]
+        """
         return self._of_elements("sort", bool(descending), bool(nulls_last))
 
     def unique(self, *, maintain_order: bool = False) -> Expr:
-        """The list without repeated elements. It always keeps their order, whatever ``maintain_order`` says."""
+        """The list without repeated elements. It always keeps their order, whatever ``maintain_order`` says.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, 1, 3, None]]})
+            >>> rows.with_columns(unique=mr.col("x").list.unique()).show()
+            x                unique
+            json             json
+            [3, 1, 3, None]  [3, 1, None]
+        """
         return self._of_elements("unique")
 
     def n_unique(self) -> Expr:
-        """The number of different elements. Null is one of them."""
+        """The number of different elements. Null is one of them.
+
+        Example:
+            >>> rows = mr.from_dict({"x": [[3, 1, 3, None]]})
+            >>> rows.with_columns(distinct=mr.col("x").list.n_unique()).show()
+            x                distinct
+            json             int
+            [3, 1, 3, None]  3
+        """
         return self._of_elements("n_unique")
 
 
@@ -140,12 +306,18 @@ class SplittingMethods(Namespace):
     def split(self, by: str | Expr, *, inclusive: bool = False, literal: bool = True, strict: bool = True) -> Expr:
         """The list of the parts between separators. An empty separator splits into characters.
 
-        >>> mr.col("path").str.split("/").list.last()
-
         Args:
             inclusive: each part keeps the separator that ends it.
             literal: if false, ``by`` is a regular expression.
             strict: a pattern that does not parse is always an error, so this must be true.
+
+        Example:
+            >>> rows = mr.from_dict({"path": ["docs/guides/cli.md"]})
+            >>> parts = mr.col("path").str.split("/")
+            >>> rows.select(parts=parts, file=parts.list.last()).show()
+            parts                         file
+            json                          string
+            ['docs', 'guides', 'cli.md']  cli.md
         """
         if not strict:
             raise UsageError("str.split(strict=False): a faulty pattern is always an error: remove strict=")
@@ -156,14 +328,27 @@ class SplittingMethods(Namespace):
         return self._call("list.split", _text("str.split", by), bool(inclusive), "string")
 
     def splitn(self, by: str | Expr, n: int) -> NoReturn:
-        """Not supported, because expressions make no structs. Use ``split(by).list.get(i, null_on_oob=True)``."""
+        """Not supported, because expressions make no structs. Use ``split(by).list.get(i, null_on_oob=True)``.
+
+        Example:
+            >>> rows = mr.from_dict({"setting": ["color=red", "verbose"]})
+            >>> rows.select(value=mr.col("setting").str.split("=").list.get(1, null_on_oob=True)).collect()
+            [{'value': 'red'}, {'value': None}]
+        """
         raise UsageError(
             f"str.splitn() makes a struct, which expressions do not: with parts = mr.col(...).str.split({by!r}), a "
             f"field is parts.list.get(0, null_on_oob=True), the last one parts.list.slice({n} - 1).list.join({by!r})"
         )
 
     def split_exact(self, by: str | Expr, n: int, *, inclusive: bool = False) -> NoReturn:
-        """Not supported, because expressions make no structs. Use ``split(by).list.get(i, null_on_oob=True)``."""
+        """Not supported, because expressions make no structs. Use ``split(by).list.get(i, null_on_oob=True)``.
+
+        Example:
+            >>> rows = mr.from_dict({"setting": ["color=red", "verbose"]})
+            >>> parts = mr.col("setting").str.split("=")
+            >>> rows.select(name=parts.list.get(0), value=parts.list.get(1, null_on_oob=True)).collect()
+            [{'name': 'color', 'value': 'red'}, {'name': 'verbose', 'value': None}]
+        """
         raise UsageError(
             "str.split_exact() makes a struct, which expressions do not: make a column of each field, as with "
             f"mr.col(...).str.split({by!r}).list.get(0, null_on_oob=True)"

@@ -57,26 +57,58 @@ class PatternMethods(Namespace):
     __slots__ = ()
 
     def contains(self, pattern: str | Expr, *, literal: bool = False, strict: bool = True) -> Expr:
-        """Whether a regular expression matches anywhere in the string.
+        r"""Whether a regular expression matches anywhere in the string.
 
         Args:
             literal: the pattern is plain text, and may be an expression.
             strict: if false, an invalid pattern gives null instead of an error.
+
+        Example:
+            >>> rows = mr.from_dict({"line": ["error 404", "ok."]})
+            >>> rows.with_columns(
+            ...     number=mr.col("line").str.contains(r"\d+"),
+            ...     dot=mr.col("line").str.contains(".", literal=True),
+            ... ).show()
+            line       number  dot
+            string     bool    bool
+            error 404  True    False
+            ok.        False   True
         """
         if literal:
             return self._call("contains", pattern)
         return self._search("contains", pattern, literal=False, strict=strict)
 
     def find(self, pattern: str, *, literal: bool = False, strict: bool = True) -> Expr:
-        """The offset of the first match in characters, from 0, or null. The options are those of :meth:`contains`."""
+        r"""The offset of the first match in characters, from 0, or null. The options are those of :meth:`contains`.
+
+        Example:
+            >>> rows = mr.from_dict({"line": ["error 404", "ok."]})
+            >>> rows.select(offset=mr.col("line").str.find(r"\d")).collect()
+            [{'offset': 6}, {'offset': None}]
+        """
         return self._search("find", pattern, literal=literal, strict=strict)
 
     def count_matches(self, pattern: str, *, literal: bool = False) -> Expr:
-        """The number of matches that do not overlap."""
+        r"""The number of matches that do not overlap.
+
+        Example:
+            >>> rows = mr.from_dict({"text": ["3 apples, 12 pears", "none"]})
+            >>> rows.with_columns(numbers=mr.col("text").str.count_matches(r"\d+")).show()
+            text                numbers
+            string              int
+            3 apples, 12 pears  2
+            none                0
+        """
         return self._call("regex.count_matches", checked_pattern("count_matches", pattern, literal=literal))
 
     def extract(self, pattern: str, group_index: int = 1) -> Expr:
-        """What a group has matched in the first match, or null. Group 0 is the whole match."""
+        r"""What a group has matched in the first match, or null. Group 0 is the whole match.
+
+        Example:
+            >>> rows = mr.from_dict({"text": ["3 apples, 12 pears", "none"]})
+            >>> rows.select(pears=mr.col("text").str.extract(r"(\d+) pears")).collect()
+            [{'pears': '12'}, {'pears': None}]
+        """
         names = polars_pattern(checked_pattern("extract", pattern)).names
         if type(group_index) is not int or group_index < 0:
             number = names.index(str(group_index)) if str(group_index) in filter(None, names) else 1
@@ -90,28 +122,58 @@ class PatternMethods(Namespace):
         return self._nulls()
 
     def extract_all(self, pattern: str) -> Expr:
-        """The list of all matches that do not overlap."""
+        r"""The list of all matches that do not overlap.
+
+        Example:
+            >>> rows = mr.from_dict({"text": ["3 apples, 12 pears", "none"]})
+            >>> rows.with_columns(numbers=mr.col("text").str.extract_all(r"\d+")).show()
+            text                numbers
+            string              json
+            3 apples, 12 pears  ['3', '12']
+            none                []
+        """
         return self._call("regex.extract_all", checked_pattern("extract_all", pattern))
 
     def extract_groups(self, pattern: str) -> Expr:
-        """An object with the groups of the first match, by name or number. For columns, use :meth:`extract`."""
+        r"""An object with the groups of the first match, by name or number. For columns, use :meth:`extract`.
+
+        Example:
+            >>> rows = mr.from_dict({"email": ["ann@example.com"]})
+            >>> rows.select(parts=mr.col("email").str.extract_groups(r"(?P<user>\w+)@(?P<host>.+)")).collect()
+            [{'parts': {'user': 'ann', 'host': 'example.com'}}]
+        """
         if len(polars_pattern(checked_pattern("extract_groups", pattern)).names) == 1:
             raise UsageError(f"str.extract_groups({pattern[:_SHOWN_MAX]!r}): it has no group: write (?P<name>...)")
         return self._call("regex.extract_groups", pattern)
 
     def replace(self, pattern: str, value: str, *, literal: bool = False, n: int = 1) -> Expr:
-        """Replaces the first ``n`` matches; all if ``n`` is negative.
+        r"""Replaces the first ``n`` matches; all if ``n`` is negative.
 
         Args:
             value: in it, ``$1`` and ``${name}`` stand for groups, and ``$$`` for a dollar sign.
             literal: the pattern and the value are plain text.
+
+        Example:
+            >>> rows = mr.from_dict({"name": ["Lovelace, Ada"]})
+            >>> rows.with_columns(swapped=mr.col("name").str.replace(r"(\w+), (\w+)", "$2 $1")).show()
+            name           swapped
+            string         string
+            Lovelace, Ada  Ada Lovelace
         """
         if type(n) is not int:
             raise UsageError(f"str.replace(): n must be an integer, such as 1, not {n!r}")
         return self._replace("replace", pattern, value, max(-1, min(n, 1 << 31)), literal=literal)
 
     def replace_all(self, pattern: str | Expr, value: str | Expr, *, literal: bool = False) -> Expr:
-        """Replaces all matches; see :meth:`replace`. With ``literal``, pattern and value may be expressions."""
+        r"""Replaces all matches; see :meth:`replace`. With ``literal``, pattern and value may be expressions.
+
+        Example:
+            >>> rows = mr.from_dict({"phone": ["+49 (30) 123-456"]})
+            >>> rows.with_columns(digits=mr.col("phone").str.replace_all(r"\D", "")).show()
+            phone             digits
+            string            string
+            +49 (30) 123-456  4930123456
+        """
         if literal and (isinstance(pattern, Operand) or isinstance(value, Operand)):
             return self._call("replace", pattern, value)
         return self._replace("replace_all", pattern, value, -1, literal=literal)

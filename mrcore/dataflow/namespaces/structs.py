@@ -14,12 +14,26 @@ if TYPE_CHECKING:
 
 
 class StructMethods(Namespace):
-    """``col("user").struct``: the methods of structs, and of the objects in JSON."""
+    """``col("user").struct``: the methods of structs, and of the objects in JSON.
+
+    Example:
+        >>> events = mr.read_jsonl("events.jsonl")
+        >>> events.group_by(mr.col("user").struct["country"]).len().show()
+        country  len
+        string   int
+        DE       3
+        FR       1
+    """
 
     __slots__ = ()
 
     def field(self, name: str) -> Expr:
-        """The field with this name, which is also the name of the result. Of a null it is null."""
+        """The field with this name, which is also the name of the result. It is null for a null.
+
+        Example:
+            >>> mr.read_jsonl("events.jsonl").select(mr.col("user").struct.field("name"), "amount").take(2)
+            [{'name': 'ann', 'amount': 40.0}, {'name': 'cid', 'amount': 7.25}]
+        """
         if not isinstance(name, str):
             raise UsageError(f"struct.field({name!r}): pass the name of one field; unnest() makes columns of all")
         if (group := _extracted_group(self._values, name)) is not None:

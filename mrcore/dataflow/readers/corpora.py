@@ -19,13 +19,25 @@ if TYPE_CHECKING:
 def read_warc(paths: Path | Iterable[Path], *, all_files: bool = False) -> Dataset[dict[str, Any]]:
     """Reads the documents of WET and WARC files as rows of ``id``, ``url``, ``date`` and ``text``.
 
-    >>> mr.read_warc("crawl/").quality("gopher").write_like("good/")
-
     The text of a web page is its main content, for which WARC files need the extra ``html``. Responses are removed
     by the rules ``http_status``, ``not_html`` and ``no_text``. Malformed records follow the executor's ``skip_bad``.
 
+    A page's charset is that of its byte order mark, its HTTP header or its ``meta`` tag; else UTF-8, or a guess. A
+    record is malformed if it is truncated, not in its encoding or too large; with ``skip_bad``, reading continues at
+    the next record. A page that the crawler has cut off is kept.
+
+    One worker reads each file, and a chain keeps the uncompressed documents among its temporary files.
+    :meth:`Dataset.write_like` writes ``NAME.warc.gz`` as ``NAME.jsonl.gz``.
+
     Args:
         all_files: as for :func:`read_text`.
+
+    Example:
+        >>> mr.read_warc("wet/").select("url", mr.col("text").str.head(20)).head(2).show()
+        url                      text
+        string                   string
+        https://site0.example/0  Good bread needs onl
+        https://site1.example/1  Der Zug fährt am Mor
     """
     from mrcore.corpus.sources import extracted
 
@@ -36,12 +48,21 @@ def read_warc(paths: Path | Iterable[Path], *, all_files: bool = False) -> Datas
 def read_documents(paths: Path | Iterable[Path], *, all_files: bool = False) -> Dataset[dict[str, Any]]:
     """Reads each file as one row of ``id`` and ``text``. The id is its path below the folder that is named.
 
-    >>> mr.read_documents("books/**/*.txt").dedup(near=0.8).write_like("unique/")
-
     A file that is not UTF-8, or has more than 128 MiB, follows the executor's ``skip_bad``.
+
+    Only hidden files are left out. :meth:`Dataset.write_like` writes the documents as JSON lines, in parts of about 32
+    MiB.
 
     Args:
         all_files: as for :func:`read_text`.
+
+    Example:
+        >>> mr.read_documents("corpus/").select("id", mr.col("text").str.head(15)).show()
+        id         text
+        string     string
+        bees.txt   A bee that has
+        bread.txt  Good bread need
+        tides.txt  The moon pulls
     """
     from mrcore.corpus.sources import extracted
 
@@ -55,8 +76,6 @@ def mix(
 ) -> Dataset[Any]:  # fmt: skip
     """Takes a share of a token budget from each source, and shuffles the documents.
 
-    >>> mr.mix({"web/": 0.7, "code/": 0.3}, tokens="10B").write_tokens("shards/", "openai-community/gpt2")
-
     A source is repeated for whole epochs, and a seeded sample fills the rest of its share, to within one document.
     For shards, the budget includes the start and end tokens.
 
@@ -66,6 +85,12 @@ def mix(
         tokens: the budget, such as ``500M`` or ``10B``.
         tokenizer: see :meth:`Dataset.write_tokens`, which may name it instead.
         max_epochs: a source that would be repeated more often is an error.
+
+    Example:
+        This downloads the tokenizer from the Hugging Face Hub.
+
+        >>> mixed = mr.mix({"crawl/": 1.0}, tokens=500)  # doctest: +SKIP
+        >>> result = mixed.write_tokens("shards/", "openai-community/gpt2", eos="<|endoftext|>")  # doctest: +SKIP
     """
     from mrcore.corpus.mixing import mix_step
     from mrcore.corpus.planning import curated

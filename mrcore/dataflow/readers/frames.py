@@ -34,10 +34,11 @@ _REMEDIES = {
 def from_arrow(data: Any) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of Arrow data. It needs the ``arrow`` extra.
 
-    >>> mr.from_arrow(duckdb.sql("select * from range(3)")).collect()
-
     This call reads all rows, batch by batch, into a file in ``$TMPDIR``. The file is removed with the last dataset
     derived from this one. Types are those of :func:`mrcore.read_ipc`.
+
+    Categoricals and enums become their values, and sort as such. Times with a zone are in UTC. Mixed Python objects,
+    pandas periods and 128-bit ints are an error that names the column.
 
     Args:
         data: a ``pyarrow.Table``, ``RecordBatch`` or ``RecordBatchReader``, a list of batches, or any object with
@@ -46,13 +47,24 @@ def from_arrow(data: Any) -> Dataset[dict[str, Any]]:
     Raises:
         UsageError: it is none of these, two columns have one name, or pyarrow is missing.
         DiskFullError: the file does not fit.
+
+    Example:
+        >>> import pyarrow
+        >>> mr.from_arrow(pyarrow.table({"x": [1, 2]})).collect()
+        [{'x': 1}, {'x': 2}]
     """
     return _dataset_of("from_arrow", data)
 
 
 @explains_calls(**_REMEDIES)
 def from_polars(data: Any) -> Dataset[dict[str, Any]]:
-    """Returns a dataset of the rows of a Polars ``DataFrame``, ``LazyFrame`` or ``Series``; see :func:`from_arrow`."""
+    """Returns a dataset of the rows of a Polars ``DataFrame``, ``LazyFrame`` or ``Series``; see :func:`from_arrow`.
+
+    Example:
+        >>> import polars
+        >>> mr.from_polars(polars.DataFrame({"x": [1, 2]})).collect()
+        [{'x': 1}, {'x': 2}]
+    """
     return _dataset_of("from_polars", data)
 
 
@@ -68,6 +80,12 @@ def from_pandas(data: Any, *, nan_to_null: bool = True, include_index: bool | No
 
     Raises:
         UsageError: the values of a column have no common type, or as for :func:`from_arrow`.
+
+    Example:
+        >>> import pandas
+        >>> frame = pandas.DataFrame({"x": [1.5, float("nan")]}, index=pandas.Index(["a", "b"], name="id"))
+        >>> mr.from_pandas(frame, include_index=True).collect()
+        [{'id': 'a', 'x': 1.5}, {'id': 'b', 'x': None}]
     """
     if library_of(data) != "pandas":
         return _dataset_of("from_pandas", data)
@@ -78,12 +96,14 @@ def from_pandas(data: Any, *, nan_to_null: bool = True, include_index: bool | No
 def from_dict(data: Mapping[str, Any]) -> Dataset[dict[str, Any]]:
     """Returns a dataset of columns, which are lists or arrays by name; see :func:`from_arrow`.
 
-    >>> mr.from_dict({"country": ["DE", "FR"], "amount": [9.5, None]}).collect()
-
     A single value stands for a column that has it in each row.
 
     Raises:
         UsageError: the columns differ in length, or the values of one have no common type.
+
+    Example:
+        >>> mr.from_dict({"country": ["DE", "FR"], "amount": [9.5, None], "year": 2026}).collect()
+        [{'country': 'DE', 'amount': 9.5, 'year': 2026}, {'country': 'FR', 'amount': None, 'year': 2026}]
     """
     if not isinstance(data, Mapping):
         raise UsageError(f"from_dict() needs columns by name, such as {{'a': [1, 2]}}, got {type(data).__name__}")
@@ -98,13 +118,22 @@ def from_dicts(data: Iterable[Mapping[str, Any]]) -> Dataset[dict[str, Any]]:
 
     Raises:
         UsageError: a row is no dict, or the values of a column have no common type.
+
+    Example:
+        >>> mr.from_dicts([{"name": "ann", "age": 31}, {"name": "bob"}]).collect()
+        [{'name': 'ann', 'age': 31}, {'name': 'bob', 'age': None}]
     """
     return Dataset(stored("from_dicts", of_rows("from_dicts", data)))
 
 
 @explains_calls(**_REMEDIES)
 def DataFrame(data: Any = None) -> Dataset[dict[str, Any]]:  # noqa: N802 - the name that Polars and pandas have
-    """Returns the dataset that :func:`from_dict`, :func:`from_dicts` or :func:`from_arrow` makes of ``data``."""
+    """Returns the dataset that :func:`from_dict`, :func:`from_dicts` or :func:`from_arrow` makes of ``data``.
+
+    Example:
+        >>> mr.DataFrame({"x": [1, 2]}).collect()
+        [{'x': 1}, {'x': 2}]
+    """
     if data is None or isinstance(data, Mapping):
         return Dataset(stored("from_dict", of_columns("DataFrame", data or {})))
     if isinstance(data, Dataset):

@@ -34,6 +34,9 @@ def listen(
     the spool has, and can resume after a disconnect: see docs/reference/formats/spool.md. A malformed line is skipped,
     as is an unterminated last line of a connection. The ``counters`` of the stream's result count both.
 
+    All senders form one partition, so ``disorder`` must cover the skew between them. Senders also block while the disk
+    is full.
+
     Args:
         address: ``tcp:127.0.0.1:7000``, ``unix:events.sock``, or ``-`` for standard input, at whose end the stream is
             drained. With port 0, the system chooses one, which is printed to standard error.
@@ -52,6 +55,13 @@ def listen(
 
     Raises:
         UsageError: an argument is invalid.
+
+    Example:
+        This waits for other programs to send lines to port 7000, and runs until it is interrupted.
+
+        >>> clicks = mr.listen("tcp:127.0.0.1:7000", spool="spool/", schema="ts string, user string")  # doctest: +SKIP
+        >>> counts = clicks.with_time("ts").window(mr.Tumbling("1m")).len()  # doctest: +SKIP
+        >>> counts.write_csv("counts/", state="state/")  # doctest: +SKIP
     """
     from mrcore.connectors.listen.listener import Listener
     from mrcore.dataflow.dataset import Dataset

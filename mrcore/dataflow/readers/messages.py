@@ -29,11 +29,21 @@ def read_kafka(
 ) -> Dataset[dict[str, Any]]:  # fmt: skip
     """Returns a dataset of the messages of a Kafka topic: one row for each. It needs the extra ``kafka``.
 
-    >>> clicks = mr.read_kafka("broker:9092", "clicks", follow=True)  # doctest: +SKIP
-
     Only committed messages are read. Tombstones are skipped and counted. A stream keeps its offsets in its own state,
     and finds new partitions within seconds. If messages expire before they are read, or the topic is created again, it
     fails, unless it has ``on_gap="skip"``. It waits out an outage, during which no partition becomes idle.
+
+    A batch job reads the offsets that exist at its start, and keeps them for ``resume=True``. It opens a connection for
+    each split, so tiny splits are slow. Its byte counts are estimates, it writes nested JSON to Parquet as text, and
+    PBFT clusters refuse it. Topic IDs are compared each second, so a topic that is created again and refilled faster
+    may give some rows before the error.
+
+    Avro's primitives, enum, fixed, date and unions with null become the matching types. Timestamps are truncated to
+    microseconds. A decimal of more than 18 digits, a uuid and a time of day become ``string``. Records, arrays, maps,
+    durations and other unions become ``json``, in which a record's fields keep their types by path, as in
+    ``after.price``. An unknown schema ID, a value that no longer fits its column, nesting beyond 64 records and an
+    array of type null make a message malformed. Redirects of the registry are errors. Schema IDs in headers and the
+    registry's rules need ``decode``.
 
     Args:
         brokers: ``host:port``, or a list of these.
@@ -66,6 +76,13 @@ def read_kafka(
         InputError: the topic does not exist.
         AuthenticationError: the broker or the registry refuses the login.
         Unavailable: no broker answers within ten seconds, or the registry does not.
+
+    Example:
+        This needs a Kafka broker with the topic ``clicks``. The stream runs until it is interrupted.
+
+        >>> mr.read_kafka("localhost:9092", "clicks", metadata=True).show(5)  # doctest: +SKIP
+        >>> clicks = mr.read_kafka("localhost:9092", "clicks", follow=True).with_time("ts")  # doctest: +SKIP
+        >>> clicks.window(mr.Tumbling("1m")).len().write_csv("counts/", state="state/")  # doctest: +SKIP
     """
     from mrcore.connectors.kafka.clients import Brokers, checked_topic, confluent
     from mrcore.connectors.kafka.source import KafkaSource
@@ -117,6 +134,8 @@ def read_source(
 
     The other arguments are those of :func:`mrcore.read_kafka`. ``metadata`` adds the source's ``metadata_columns``.
     For Avro, the source's ``name`` takes the place of the topic in the subject ``TOPIC-value``.
+
+    :class:`mrcore.StreamSource` has an example.
 
     Raises:
         UsageError: an argument is invalid.

@@ -57,8 +57,6 @@ def read_whole_files(
 ) -> Dataset[Any]:  # fmt: skip
     """Returns a dataset with a ``(path, content)`` pair for each file, in the order of :func:`read_text`.
 
-    >>> mr.read_whole_files("books/").map_values(len).collect()
-
     A path begins as in ``paths``. A file of more than 128 MiB follows the executor's ``skip_bad``. For rows, and for
     the corpus steps, use :func:`read_documents`.
 
@@ -69,6 +67,10 @@ def read_whole_files(
 
     Raises:
         UsageError: an argument is invalid.
+
+    Example:
+        >>> mr.read_whole_files("corpus/").map_values(len).collect()
+        [('corpus/bees.txt', 313), ('corpus/bread.txt', 301), ('corpus/tides.txt', 306)]
     """
     from mrcore.corpus.sources import extracted
 

@@ -81,25 +81,38 @@ def read_text(
     paths: Path | Iterable[Path], *, encoding: str | None = None, errors: str = "strict", compression: str = "auto",
     follow: bool = False, all_files: bool = False, delimiter: str | bytes = "\n",
 ) -> Dataset[Any]:
-    """Returns a dataset of the lines of text files, without their LF. Nothing is opened before a result is asked for.
+    r"""Returns a dataset of the lines of text files, without their LF. Nothing is opened before a result is asked for.
+
+    A UTF-8 byte order mark is part of the first word, unless the tokenizer is ``ascii`` or ``unicode``, or the encoding
+    ``utf-8-sig``.
 
     Args:
         paths: a file, a folder with its subfolders, a glob pattern, ``-`` for standard input, or a list of these.
         encoding: of the text. With it, lines, words and n-grams are str; without it, they are bytes, which need not be
-            valid UTF-8.
+            valid UTF-8. With an encoding, invalid text is an error, unless native code writes it straight to files.
         errors: what becomes of bytes that are not in the encoding, as for ``bytes.decode``: ``"strict"`` fails the job,
             ``"replace"`` reads U+FFFD, and ``"ignore"`` drops them. The last two imply UTF-8 if no encoding is given.
+            With them, each line must fit in memory, and ``sort()`` runs in Python; counts and indexes stay native and
+            parallel.
         compression: ``"auto"`` decompresses files, reads text with a byte order mark of UTF-16 or UTF-32 as
             UTF-8, and refuses formats such as Parquet and PDF; ``"none"`` reads all bytes as they are.
         follow: follow growing files and new ones: ``words().count().changes()`` emits the updates.
         all_files: in folders and patterns, also read bookkeeping such as ``.git``, ``_temporary`` and ``*.crc``.
-        delimiter: ends a record in place of LF, such as ``"\\n\\n"`` for paragraphs or ``"\\0"``; up to 1,024 bytes.
+        delimiter: ends a record in place of LF, such as ``"\n\n"`` for paragraphs or ``"\0"``; up to 1,024 bytes.
             The records of a file are those of ``split(delimiter)``, without an empty last one. Steps on them run in
             Python, one task reads each compressed file, and ``follow`` is refused.
 
     Raises:
         UsageError: a path or ``compression`` is invalid, or the encoding is unknown or does not end lines with the byte
             0A.
+
+    Example:
+        >>> mr.read_text("visits.txt").take(2)
+        [b'ann /home 120', b'bob /about 80']
+        >>> mr.read_text("visits.txt", encoding="utf-8").take(2)
+        ['ann /home 120', 'bob /about 80']
+        >>> mr.read_text(["book.txt", "corpus/*.txt"]).size()
+        6
     """
     decoding = ""
     stated = encoding
@@ -142,6 +155,13 @@ def read_csv(
     are ints, ``float`` if all are numbers, and otherwise ``string``. A later value of another type fails the job, with
     an error that says what to do.
 
+    These arguments of Polars work too: ``separator``, ``quote_char``, ``comment_prefix``, ``skip_rows``,
+    ``null_values``, ``decimal_comma``, ``has_header``, ``new_columns``, ``schema_overrides``, ``infer_schema``,
+    ``try_parse_dates``, ``encoding="utf8-lossy"``, ``columns``, ``n_rows``, ``row_index_name`` and
+    ``row_index_offset``. With ``has_header=False`` the columns are ``column_0``, ``column_1`` and so on.
+    ``try_parse_dates`` applies to columns whose first values are dates in digits. ``schema`` matches columns by name,
+    where Polars goes by position. Arguments that only tune Polars, such as ``low_memory``, have no effect.
+
     Args:
         paths: a file, a folder with its subfolders, a glob pattern, or a list. All files have the same columns. An open
             file, such as an ``io.StringIO``, is copied to ``$TMPDIR``.
@@ -155,7 +175,7 @@ def read_csv(
         schema: all columns with their types, which disables inference: a dict of types, such
             as ``{"id": int}``; a file that ``mrcore schema`` has printed; or text, such as ``"id int, amount float"``.
             Rows have only these columns.
-        encoding: of the files, such as ``cp1252`` or ``utf-16``.
+        encoding: of the files, such as ``cp1252`` or ``utf-16``. One process transcodes each file.
         errors: as for :func:`read_text`, but not with ``follow``.
         fill: pad rows that have too few fields with nulls, instead of failing.
         skip_lines: the number of lines to skip at the start of each file, before the header.
@@ -177,6 +197,15 @@ def read_csv(
     Raises:
         UsageError: an argument is invalid.
         InputError: a file cannot be read, is empty, or has other columns.
+
+    Example:
+        >>> mr.read_csv("sales.csv", types={"amount": "decimal(2)"}).head(2).show()
+        country  year  amount
+        string   int   decimal(2)
+        DE       2025  40.00
+        FR       2025  7.25
+        >>> mr.read_csv("visits.txt", delimiter=" ", header=["user", "page", "seconds"]).take(1)
+        [{'user': 'ann', 'page': '/home', 'seconds': 120}]
     """
     found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for_native(found)
@@ -219,6 +248,19 @@ def read_jsonl(
 
     Values inside objects are columns for :meth:`Dataset.group_by`, which names them by their path: ``user.name``.
 
+    Only the keys that a job reads are fully validated. In them, duplicates, lone surrogates, invalid UTF-8, numbers
+    such as ``1e400`` and nesting deeper than 200 are errors; inside a value that is read as a whole, the last duplicate
+    wins. In other keys, only brackets, quotes and the spelling of numbers and literals are checked. In a stream whose
+    rows pass through Python before a window, put ``select`` before ``with_time`` to read fewer keys.
+
+    If the sample has over 20,000 distinct keys, or over 1,000 of which the average row has under 1%, the keys are taken
+    for data, and only those in at least 1% of the rows become columns. ``distinct()`` keeps keys outside the schema and
+    puts their rows last; a ``schema`` saves it a pass.
+
+    As a key, a ``json`` column is compared in Python: ``0``, ``false`` and ``"0"`` differ, ``1`` equals ``1.0``, and
+    booleans sort before numbers, and these before strings. Where it is used as numbers, markers such as ``"NA"`` are
+    null, with a note, and other values are errors.
+
     Args:
         paths: a file, a folder with its subfolders, a glob pattern, or a list.
         types: types by column, overriding inference, as for :func:`read_csv`. Dates and timestamps are
@@ -233,6 +275,13 @@ def read_jsonl(
     Raises:
         UsageError: an argument is invalid.
         InputError: a file cannot be read.
+
+    Example:
+        >>> events = mr.read_jsonl("events.jsonl")
+        >>> events.take(1)
+        [{'user': {'name': 'ann', 'country': 'DE'}, 'amount': 40.0}]
+        >>> events.group_by("user.country").agg(mr.col("amount").sum()).collect()
+        [{'user.country': 'DE', 'amount': 52.5}, {'user.country': 'FR', 'amount': 7.25}]
     """
     found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for_native(found)
@@ -258,24 +307,38 @@ def read_parquet(
     Only the columns that a native job needs are read. Nested columns, rare types and codecs, and ``follow`` need
     pyarrow, of the extra ``arrow``.
 
+    A decimal column has the wide type ``decimal(38,s)`` if a value needs over 64 bits or 18 places; with a precision
+    above 19, also if it has 12 or more places, or has places and a sum that could exceed 64 bits. Without usable
+    statistics, this call scans the column to decide.
+
     Args:
         paths: a file, a folder with its subfolders, a glob pattern, or a list. Their columns are merged by name.
-        schema: as for :func:`read_csv`; the types are those that the files have. Ints may be ``float`` or ``string``,
-            and ``string`` and ``binary`` may each be the other.
+        schema: as for :func:`read_csv`. Beside the type that the files have, ints may be ``float``, ``string``,
+            ``uint64`` or a decimal; decimals ``float`` or any decimal that fits; dates ``timestamp``; strings, UUIDs
+            and intervals ``string`` or ``binary``; and binary ``string``.
         follow: read each new file once it is complete. Otherwise as for :func:`read_csv`.
         all_files, hive_partitioning: as for :func:`read_csv`.
-        pandas_index: a named ``RangeIndex``, which pandas stores only in the metadata, is the last column.
+        pandas_index: a named ``RangeIndex``, which pandas stores only in the metadata, is the last column. It is called
+            ``__index_level_0__`` if a column has its name. An index without a name is left out, with a note unless it
+            counts from 0, and so is one whose length differs from the file's.
         clip_dates: read dates and timestamps outside the years 1 to 9999, such as ``infinity``, as the first or the
-            last one of these years, instead of failing.
+            last one of these years, instead of failing. In nanoseconds, ``infinity`` is stored as a valid time of the
+            year 2262, and is read as that.
         use_statistics: skip row groups by their statistics, where the program that wrote the file is known to get
             them right. False: ignore all statistics.
         rebase_dates: for files that Spark wrote in its legacy Julian calendar. ``"auto"`` reads the times that Spark
             meant, and fails at a timestamp before 1900 unless the file's time zone is UTC; ``"utc"`` assumes that it
-            is; ``"off"`` reads the times as they are stored.
+            is; ``"off"`` reads the times as they are stored. Spark names its time zone from version 3.2 on. With
+            ``"utc"``, times of another zone are off by the change of its offset since then.
 
     Raises:
         UsageError: the files need pyarrow, which is missing.
         InputError: a file cannot be read, is damaged, or has a type that conflicts with another file's.
+
+    Example:
+        >>> result = mr.read_csv("sales.csv").write_parquet("sales.parquet")
+        >>> mr.read_parquet("sales.parquet").filter(year=2026).select("amount").collect()
+        [{'amount': 12.5}, {'amount': 8.0}]
     """
     found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     return _columnar(
@@ -293,6 +356,11 @@ def read_ipc(
     """Returns a dataset of the rows of Arrow files, which are also called Feather, and of streams in files.
 
     Large files are mapped into memory. Arguments and errors are those of :func:`read_parquet`.
+
+    Example:
+        >>> result = mr.read_csv("sales.csv").write_ipc("sales.arrow", single=True)
+        >>> mr.read_ipc("sales.arrow").take(1)
+        [{'country': 'DE', 'year': 2025, 'amount': 40.0}]
     """
     found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     return _columnar(found, "arrow", schema, pandas_index=pandas_index, clip_dates=clip_dates)
@@ -307,10 +375,16 @@ def read_files(
     """Returns a dataset of the rows of files in any format.
 
     ``schema``, ``follow``, ``all_files`` and ``hive_partitioning`` are as in :func:`read_csv`, which has more options.
-    The arguments behind them are those of :func:`read_parquet`, and have no effect on formats that lack them.
+    The remaining arguments are those of :func:`read_parquet`, and have no effect on formats that lack them.
 
     Args:
         format: a value of ``--format``, such as ``"parquet"``. None: detected by magic bytes and file names.
+
+    Example:
+        >>> mr.read_files("sales.csv").columns
+        ['country', 'year', 'amount']
+        >>> mr.read_files("events.jsonl").columns
+        ['user', 'amount']
     """
     from mrcore.formats.table_formats import check_format, format_of
 
@@ -409,6 +483,10 @@ def from_items(items: Iterable[T]) -> Dataset[T]:
     """Returns a dataset of in-memory Python objects, in order.
 
     Objects that cannot be pickled are rejected when the job runs.
+
+    Example:
+        >>> mr.from_items(range(5)).map(lambda number: number**2).collect()
+        [0, 1, 4, 9, 16]
     """
     try:
         each = iter(items)

@@ -30,15 +30,13 @@ if TYPE_CHECKING:
 class View(NamedTuple):
     """A stream sink that keeps a queryable materialized view in memory: the latest row of each key.
 
-    >>> words = mr.read_text("logs/", follow=True).words().count().changes(every="1s")
-    >>> stream = words.submit(mr.View("words"), state="state/")
-    >>> stream.view["error"]
-    12
-
     Other programs of the same user read it with :func:`mrcore.open_view`. It survives a stop or a crash.
 
-    After the first :meth:`~mrcore.streaming.runner.handle.StreamHandle.cut`, it also writes its changes to the
-    state, for :meth:`mrcore.Dataset.write_view` and :func:`mrcore.serve`.
+    After the first :meth:`StreamHandle.cut`, it also writes its changes to the state, for
+    :meth:`mrcore.Dataset.write_view` and :func:`mrcore.serve`.
+
+    Without ``at``, windowed rows spill to disk. Other rows, and those with another ``key``, take about 400 bytes each,
+    and must fit in a quarter of the stream's memory. A ``View`` serves one directory.
 
     Args:
         name: for :func:`mrcore.open_view`.
@@ -47,6 +45,13 @@ class View(NamedTuple):
             otherwise grow without bound.
         at: a folder that stores the rows on disk, with no limit on their number; :func:`mrcore.serve` reads it. If
             the folder has the view of an earlier stream or job, this stream replaces that when it has caught up.
+
+    Example:
+        >>> counts = mr.read_text("corpus/", encoding="utf-8", follow=True).words().count()
+        >>> stream = counts.changes(every="1s").submit(mr.View("words"), state="state/")
+        >>> result = stream.drain()
+        >>> stream.view["the"]
+        15
     """
 
     name: str
@@ -114,13 +119,6 @@ def checked_key(what: str, plan: Node, key: str | Sequence[str]) -> tuple[str, .
 class ForEachEpoch(NamedTuple):
     """A stream sink that calls your function with the rows of each epoch, in order.
 
-    >>> def store(epoch, rows):
-    ...     with database:  # one transaction
-    ...         if database.last_epoch() < epoch:
-    ...             database.add(rows)
-    ...             database.set_last_epoch(epoch)
-    >>> clicks.submit(mr.ForEachEpoch(store), state="state/")
-
     Delivery is at-least-once. If the process dies during a call or just after it, the next start repeats the call with
     the same epoch number and rows. After a power failure several epochs may be repeated, and they have the same rows
     only with ``sync="epoch"``. For exactly-once output, store the epoch number together with the rows, and ignore
@@ -132,6 +130,16 @@ class ForEachEpoch(NamedTuple):
     Args:
         function: ``function(epoch, rows)``. Epoch numbers increase, and empty epochs are skipped. ``rows`` is an
             iterator over what :meth:`mrcore.Dataset.collect` returns.
+
+    Example:
+        >>> users = []
+        >>> def store(epoch, rows):
+        ...     users.extend(row["user"] for row in rows)
+        ...
+        >>> stream = mr.read_csv("clicks/", follow=True).submit(mr.ForEachEpoch(store), state="state/")
+        >>> result = stream.drain()
+        >>> users
+        ['ann', 'bob', 'ann', 'ann', 'bob']
     """
 
     function: Callable[[int, Iterator[Any]], object]
@@ -157,15 +165,23 @@ class ForEachEpoch(NamedTuple):
 def open_view(state: Path, name: str = "") -> StreamView:
     """Returns a view of a stream that another program of the same user runs.
 
-    >>> mr.open_view("state/")["error"]
-    12
-
     Args:
         state: the ``state=`` of the stream.
         name: the view's name; optional if the stream has only one view.
 
     Raises:
         UsageError: no stream runs there, or it has no such view.
+
+    Example:
+        >>> import time
+        >>> counts = mr.read_csv("clicks/", follow=True).group_by("user").agg(n=mr.count())
+        >>> stream = counts.changes(every="100ms").submit(mr.View("totals"), state="state/")
+        >>> while "ann" not in stream.view:
+        ...     time.sleep(0.05)
+        ...
+        >>> mr.open_view("state/")["ann"]  # usually in another program
+        {'user': 'ann', 'n': 3}
+        >>> result = stream.stop()
     """
     from mrcore.streaming.view.view_reader import StreamView
 

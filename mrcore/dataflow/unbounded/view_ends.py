@@ -15,14 +15,20 @@ if TYPE_CHECKING:
 
 
 class ViewResult(NamedTuple):
-    """What :meth:`mrcore.Dataset.write_view` has made.
+    """The result of :meth:`mrcore.Dataset.write_view`.
 
     Attributes:
         path, name: of the view.
-        version: the number of the version that is the current one now.
-        keys: how many its batch part has.
-        cut: the epoch up to which that has the input; None: the view has no stream.
+        version: the number of the new version.
+        keys: the number of keys that the job has written.
+        cut: the last epoch whose input the job has read; None if the view has no stream.
         counters: of the job.
+
+    Example:
+        >>> book = mr.read_text("book.txt", encoding="utf-8")
+        >>> result = book.words().count().write_view("words/")
+        >>> result.name, result.version, result.keys
+        ('words', 1, 18)
     """
 
     path: str
@@ -34,15 +40,13 @@ class ViewResult(NamedTuple):
 
 
 def serve(path: Path, stream: StreamHandle | None = None) -> ServedView:
-    """Returns a view in a folder: its batch part, merged with its stream's later results.
-
-    >>> speed = words.submit(mr.View("words"), state="state/")
-    >>> words.upto(speed.cut()).write_view("views/")
-    >>> view = mr.serve("views/", speed)
-    >>> view["error"], view.top(3), view.prefix("err"), view.scan("a", "b"), view.as_of
+    """Opens a view in a folder: the result of a batch job, merged with the later results of its stream.
 
     It loads nothing: it memory-maps the files, and picks up new epochs and versions automatically. Any program with
     read access can do so, even while the stream is not running.
+
+    A lookup reads one or two blocks of each file. The first ``top`` for a version and column scans the batch part.
+    Later ones look up only the keys of the live part, unless those exceed a sixteenth of all keys.
 
     Args:
         stream: the stream that the view must belong to; the call waits until it has started. None: no check.
@@ -51,6 +55,14 @@ def serve(path: Path, stream: StreamHandle | None = None) -> ServedView:
         InputError: the folder has no view.
         UsageError: the view has another stream, or none.
         CorruptionError: one of its files is corrupt or missing.
+
+    Example:
+        >>> counts = mr.read_text("corpus/", follow=True).words().count()
+        >>> stream = counts.changes().submit(mr.View("words"), state="state/")
+        >>> written = counts.upto(stream.cut()).write_view("views/")
+        >>> result = stream.drain()
+        >>> mr.serve("views/", stream)["the"]
+        15
     """
     folder = folder_of(path)
     if stream is None:

@@ -222,6 +222,13 @@ class Sum(_Native):
     A sum of ints is exact, however large. If a float is among the values, the result is the float nearest to the exact
     sum, as ``math.fsum`` rounds it, so it does not depend on order or grouping. Beyond the largest float it is an
     infinity.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.group_by("country").agg(total=mr.sum("amount")).collect()
+        [{'country': 'DE', 'total': 60.5}, {'country': 'FR', 'total': 7.25}]
+        >>> mr.from_items([("a", 0.1), ("a", 0.2), ("a", 0.3), ("b", 5)]).reduce_by_key(mr.Sum()).collect()
+        [('a', 0.6), ('b', 5)]
     """
 
     native = _kind = "sum"
@@ -229,7 +236,12 @@ class Sum(_Native):
 
 
 class Count(_Native):
-    """The number of values, whatever they are."""
+    """The number of values of a key, or of rows of a group. With a column, the number of its non-null values.
+
+    Example:
+        >>> mr.read_jsonl("events.jsonl").agg(rows=mr.count(), amounts=mr.count("amount")).collect()
+        [{'rows': 4, 'amounts': 3}]
+    """
 
     native = _kind = "sum"
     ones = _counts = True
@@ -237,32 +249,64 @@ class Count(_Native):
 
 
 class Mean(_Native):
-    """The mean of ints and floats: the float nearest to the exact one."""
+    """The mean of ints and floats: the float nearest to the exact one.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.group_by("year").agg(mean=mr.mean("amount")).collect()
+        [{'year': 2025, 'mean': 23.625}, {'year': 2026, 'mean': 10.25}]
+    """
 
     native = _kind = "mean"
     commutative = True
 
 
 class Min(_Native):
-    """The smallest value; among equal ones the first. NaN is rejected, even inside a tuple or a list."""
+    """The smallest value; among equal ones the first. NaN is rejected, even inside a tuple or a list.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.group_by("year").agg(lowest=mr.min("amount")).collect()
+        [{'year': 2025, 'lowest': 7.25}, {'year': 2026, 'lowest': 8.0}]
+    """
 
     native = _kind = "min"
 
 
 class Max(_Native):
-    """The largest value; among equal ones the first. NaN is rejected, even inside a tuple or a list."""
+    """The largest value; among equal ones the first. NaN is rejected, even inside a tuple or a list.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.group_by("year").agg(highest=mr.max("amount")).collect()
+        [{'year': 2025, 'highest': 40.0}, {'year': 2026, 'highest': 12.5}]
+        >>> mr.from_items([("ann", (45, "/about")), ("ann", (120, "/home"))]).reduce_by_key(mr.Max()).collect()
+        [('ann', (120, '/home'))]
+    """
 
     native = _kind = "max"
 
 
 class First(_Native):
-    """The first value in input order."""
+    """The first value in input order.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.group_by("country").agg(first=mr.first("amount")).collect()
+        [{'country': 'DE', 'first': 40.0}, {'country': 'FR', 'first': 7.25}]
+    """
 
     native = _kind = "first"
 
 
 class Last(_Native):
-    """The last value in input order."""
+    """The last value in input order.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.group_by("country").agg(last=mr.last("amount")).collect()
+        [{'country': 'DE', 'last': 8.0}, {'country': 'FR', 'last': 7.25}]
+    """
 
     native, _kind = None, "last"
 

@@ -22,5 +22,11 @@ var = moments.Var
 
 
 def median(column: str | None = None) -> value_aggregates.Quantile:
-    """Returns the median aggregate. For an even number of values, it is the mean of the middle two."""
+    """Returns the median aggregate. For an even number of values, it is the mean of the middle two.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.group_by("year").agg(median=mr.median("amount")).collect()
+        [{'year': 2025, 'median': 23.625}, {'year': 2026, 'median': 10.25}]
+    """
     return value_aggregates.Quantile(column, 0.5, interpolate=True)

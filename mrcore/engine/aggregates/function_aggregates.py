@@ -27,6 +27,11 @@ class Aggregate(Folded):
         commutative: the order of the arguments of ``merge`` does not matter.
         idempotent: merging a state with itself changes nothing.
         exact: results are identical, not merely close, however the values are grouped.
+
+    Example:
+        >>> longest = mr.Aggregate(0, lambda state, word: max(state, len(word)), max, commutative=True)
+        >>> mr.from_items([("a", "fig"), ("a", "banana"), ("b", "pear")]).reduce_by_key(longest).collect()
+        [('a', 6), ('b', 4)]
     """
 
     def __init__(

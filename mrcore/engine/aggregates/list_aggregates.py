@@ -23,6 +23,13 @@ class TopK(Several):
         column: the column to aggregate; omit it for the values of pairs.
         k: the number of values, at least 1.
         key: ``key(value)`` is compared instead of the value itself. Not available for columns.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.group_by("country").agg(best=mr.top_k("amount", 2)).collect()
+        [{'country': 'DE', 'best': [40.0, 12.5]}, {'country': 'FR', 'best': [7.25]}]
+        >>> mr.from_items([("a", "fig"), ("a", "banana")]).reduce_by_key(mr.TopK(1, key=len)).collect()
+        [('a', ['banana'])]
     """
 
     column: str | None = None
@@ -91,6 +98,11 @@ class Collect(Several):
 
     Args:
         column: the column to aggregate; omit it for the values of pairs.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.group_by("country").agg(years=mr.collect("year")).collect()
+        [{'country': 'DE', 'years': [2025, 2026, 2026]}, {'country': 'FR', 'years': [2025]}]
     """
 
     def __init__(self, column: str | None = None) -> None:

@@ -109,6 +109,10 @@ class Var(Moments):
     """The sample variance: squared distances from the mean, divided by n - 1. None for fewer than two values.
 
     The result is the float nearest to the exact one. With an infinity or NaN among the values, it is NaN.
+
+    Example:
+        >>> mr.from_dict({"x": [1, 3, 5]}).agg(variance=mr.var("x")).collect()
+        [{'variance': 4.0}]
     """
 
     name = "Var"
@@ -127,7 +131,12 @@ class Var(Moments):
 
 
 class Std(Var):
-    """The sample standard deviation: the square root of :class:`Var`, also rounded once."""
+    """The sample standard deviation: the square root of :class:`Var`, also rounded once.
+
+    Example:
+        >>> mr.from_dict({"x": [1, 3, 5]}).agg(deviation=mr.std("x")).collect()
+        [{'deviation': 2.0}]
+    """
 
     name = "Std"
     _rounded = staticmethod(nearest_root)
@@ -138,6 +147,10 @@ class Corr(Moments):
 
     The result is the float nearest to the exact one, from -1 to 1. It is None if either side is constant, and NaN if
     there is an infinity or NaN.
+
+    Example:
+        >>> mr.from_dict({"x": [1, 2, 3], "y": [10, 30, 20]}).agg(r=mr.corr("x", "y")).collect()
+        [{'r': 0.5}]
     """
 
     name = "Corr"

@@ -60,11 +60,18 @@ class Quantile(Several):
         column: the column to aggregate; omit it for the values of pairs.
         quantile: from 0 (the minimum) to 1 (the maximum).
         approx: estimate the quantile of numbers, as a float with a relative error of at most 1/128. Each key then keeps
-            only a histogram, whose buckets :func:`bucket_of` defines.
+            only a histogram: values are rounded to seven significant bits and counted, as in DDSketch (Masson, Rim and
+            Lee, VLDB 2019), so the relative error is the same at every quantile. Ints up to 128 and numbers beyond
+            1e290 are exact.
         nearest: instead of interpolating between two numbers, take the nearer one as a float; of equals, the larger.
 
     Raises:
         UsageError: ``quantile`` is out of range, or both ``approx`` and ``interpolate`` are set.
+
+    Example:
+        >>> rows = mr.from_dict({"ms": [10, 20, 30, 40]})
+        >>> rows.agg(p75=mr.quantile("ms", 0.75), linear=mr.quantile("ms", 0.75, interpolate=True)).collect()
+        [{'p75': 30, 'linear': 32.5}]
     """
 
     column: str | None = None
@@ -185,6 +192,11 @@ class Distinct(Several):
         column: the column to aggregate; omit it for the values of pairs.
         approx: estimate the number with a HyperLogLog, whose standard error is 0.81 %. A key then keeps at most 16 KiB.
             Equal numbers of different types may be counted separately.
+
+    Example:
+        >>> sales = mr.read_csv("sales.csv")
+        >>> sales.group_by("country").agg(years=mr.distinct("year")).collect()
+        [{'country': 'DE', 'years': 2}, {'country': 'FR', 'years': 1}]
     """
 
     def __init__(self, column: str | None = None, *, approx: bool = False) -> None:

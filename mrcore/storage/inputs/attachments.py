@@ -189,6 +189,15 @@ def data_file(name: str) -> str:
 
     Raises:
         UsageError: no file of this name was sent.
+
+    Example:
+        >>> def is_blocked(host):
+        ...     with open(mr.data_file("blocked.txt")) as file:
+        ...         return host in file.read().split()
+        ...
+        >>> hosts = mr.from_items(["site1.example", "site4.example"])
+        >>> hosts.filter(is_blocked).collect(mr.Inline(files=["blocked.txt"]))
+        ['site4.example']
     """
     files: dict[str, str] = json.loads(os.environ.get(FILES_VARIABLE, "{}"))
     if name not in files:

@@ -90,7 +90,7 @@ def part_bytes_for(size: int) -> int | None:
 
 
 class Store:
-    """The base class of stores: a bucket, a container or a file system, whose objects have keys.
+    r"""The base class of stores: a bucket, a container or a file system, whose objects have keys.
 
     A read-only store implements :meth:`list`, :meth:`head` and :meth:`read`; a writable one also :meth:`put`,
     :meth:`put_new`, :meth:`copy` and :meth:`delete`. Several threads call the methods at once. A method retries what is
@@ -102,6 +102,25 @@ class Store:
         copy_bytes_max: the largest object that :meth:`copy` takes; None: any.
         can_list: if not, URLs name single objects, and are never patterns.
         credentials: where they come from, for ``mrcore doctor``.
+
+    Example:
+        This read-only store has its objects in a dict.
+
+        >>> class Notes(mr.Store):
+        ...     objects = {"a.txt": b"first\n", "b.txt": b"second\n"}
+        ...
+        ...     def list(self, prefix, deep):
+        ...         return [self.head(key) for key in self.objects if key.startswith(prefix)]
+        ...
+        ...     def head(self, key):
+        ...         return mr.ObjectInfo(key, len(self.objects[key]), "1") if key in self.objects else None
+        ...
+        ...     def read(self, key, version, start, stop):
+        ...         return self.objects[key][start:stop]
+        ...
+        >>> mr.register_store("notes", lambda root, settings: Notes())
+        >>> mr.read_text("notes://mine/").collect()
+        [b'first', b'second']
     """
 
     copy_bytes_max: int | None = None

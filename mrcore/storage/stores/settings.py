@@ -39,8 +39,6 @@ def configure_store(
 ) -> None:  # fmt: skip
     """Says how to reach the URLs under a prefix, for all later jobs of this program. The longest prefix counts.
 
-    >>> mr.configure_store("s3://logs", endpoint="http://127.0.0.1:9000", region="us-east-1")  # doctest: +SKIP
-
     Args:
         prefix: such as ``s3://logs/2026``, ``s3://logs``, or ``s3://`` for all buckets.
         endpoint: the address of a compatible server, such as MinIO.
@@ -53,6 +51,12 @@ def configure_store(
 
     Raises:
         UsageError: an argument is invalid.
+
+    Example:
+        This needs an S3-compatible server with the bucket ``logs``.
+
+        >>> mr.configure_store("s3://logs", endpoint="http://127.0.0.1:9000", region="us-east-1")  # doctest: +SKIP
+        >>> mr.read_text("s3://logs/2026/").size()  # doctest: +SKIP
     """
     if not isinstance(prefix, str) or not is_url(prefix):
         raise UsageError(f"the prefix of a store must be a URL, such as s3://bucket, got {prefix!r}")
@@ -128,6 +132,8 @@ def register_store(scheme: str, factory: Factory) -> None:
     """Makes ``scheme://`` URLs use a store of your own, in this program and its workers.
 
     A package does the same with an entry point in the group ``mrcore.stores``, whose name is the scheme.
+
+    :class:`mrcore.Store` has an example.
 
     Args:
         factory: is called with the root of a URL, such as ``scheme://bucket``, and its :class:`mrcore.StoreSettings`,

@@ -26,9 +26,18 @@ if TYPE_CHECKING:
 
 
 class StreamHandle(JobHandle[StreamResult]):
-    """A stream that runs in the background.
+    """A stream that runs in the background, as ``submit()`` returns it.
 
     The program does not exit before the stream has ended: call :meth:`stop` or :meth:`drain`.
+
+    Example:
+        >>> counts = mr.read_csv("clicks/", follow=True).with_time("ts").window(mr.Tumbling("1m")).len()
+        >>> stream = counts.submit("counts/", state="state/")
+        >>> stream.is_standby
+        False
+        >>> result = stream.drain()
+        >>> mr.read_csv("counts/").field("len").collect()
+        [3, 1, 1]
     """
 
     def __init__(self, plan: StreamPlan) -> None:
@@ -77,6 +86,14 @@ class StreamHandle(JobHandle[StreamResult]):
 
         Raises:
             UsageError: the source is ``listen()``, the stream has ended, or one of its own functions called this.
+
+        Example:
+            >>> import pickle
+            >>> stream = mr.read_csv("clicks/", follow=True).submit("copy/", state="state/")
+            >>> cut = stream.cut()
+            >>> pickle.loads(pickle.dumps(cut)) == cut
+            True
+            >>> result = stream.stop()
         """
         self._check_outside("cut", "call it from another thread")
         return self._begun_loop().cut().result()
@@ -110,6 +127,15 @@ class StreamHandle(JobHandle[StreamResult]):
 
         Raises:
             UsageError: the stream has no view, or several: then use :meth:`view_named`.
+
+        Example:
+            >>> counts = mr.read_csv("clicks/", follow=True).group_by("user").agg(n=mr.count())
+            >>> stream = counts.changes().submit(mr.View("totals"), state="state/")
+            >>> result = stream.drain()
+            >>> stream.view["bob"]
+            {'user': 'bob', 'n': 2}
+            >>> stream.view_named("totals")["ann"]
+            {'user': 'ann', 'n': 3}
         """
         return self.view_named("")
 
@@ -133,16 +159,30 @@ class StreamHandle(JobHandle[StreamResult]):
         Raises:
             MrcoreError: the stream has failed.
             UsageError: one of the stream's own functions called this.
+
+        Example:
+            >>> counts = mr.read_csv("clicks/", follow=True).with_time("ts").window(mr.Tumbling("1m")).len()
+            >>> counts.submit("counts/", state="state/").stop().is_drained
+            False
+            >>> result = counts.submit("counts/", state="state/").drain()  # resumes, and counts each click once
+            >>> mr.read_csv("counts/").field("len").collect()
+            [3, 1, 1]
         """
         return self._end_stream(drains=False)
 
     def drain(self) -> StreamResult:
-        """Closes all windows, emits their rows, and ends the stream permanently.
+        """Reads the input that has arrived, closes all windows, emits their rows, and ends the stream permanently.
 
         A standby does that when it has taken over.
 
         Raises:
             MrcoreError: the stream has failed.
+
+        Example:
+            >>> counts = mr.read_csv("clicks/", follow=True).with_time("ts").window(mr.Tumbling("1h")).len()
+            >>> result = counts.submit("counts/", state="state/").drain()
+            >>> mr.read_csv("counts/").collect()
+            [{'window_start': '2026-03-02T10:00:00', 'window_end': '2026-03-02T11:00:00', 'len': 5}]
         """
         return self._end_stream(drains=True)
 

@@ -103,6 +103,11 @@ class StreamResult(NamedTuple):
             Also in this run: ``workers_lost`` (workers that died), ``files_emptied`` (files truncated or replaced).
         epochs, rows: how many it published in this run; the rows are those of its first sink.
         is_drained: whether it was drained, which ends it permanently.
+
+    Example:
+        >>> result = mr.read_csv("clicks/", follow=True).submit("copy/", state="state/").drain()
+        >>> result.rows, result.is_drained
+        (5, True)
     """
 
     outputs: tuple[str, ...]

@@ -28,6 +28,15 @@ class StreamView:
     Raises:
         UsageError: a key does not match the view's key columns.
         MrcoreError: the stream has failed, or it belongs to another process and has stopped.
+
+    Example:
+        >>> counts = mr.read_text("corpus/", follow=True).words().count()
+        >>> stream = counts.changes().submit(mr.View("words"), state="state/")
+        >>> result = stream.drain()
+        >>> stream.view["the"], stream.view.get("cake", 0)
+        (15, 0)
+        >>> stream.view.scan("t", limit=3)
+        [(b'tables', 1), (b'tells', 2), (b'that', 2)]
     """
 
     def __init__(self, source: ViewSource) -> None:
