@@ -4,7 +4,7 @@ PYTHON ?= python3
 SERVERS ?= build/servers
 BIN = $(abspath $(VENV))/bin
 
-.PHONY: develop test outside stores soak mutants lint sanitize bench deps wheel constraints clean
+.PHONY: develop test outside stores soak mutants lint sanitize bench site deps wheel constraints clean
 
 develop: # an environment with mrcore built in place; again after a change to csrc/ or a .pyx
 	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
@@ -55,6 +55,11 @@ constraints: # the newest releases, to be committed when .ci/run and .ci/release
 
 bench: # each kernel on small input, once over; benchmarks/README.md has the large ones
 	$(BIN)/pytest -q -s --dist=no benchmarks/kernels --benchmark-only --benchmark-columns=min,median,rounds
+
+site: # the manual with search, in build/site; it needs no compiled mrcore
+	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
+	$(BIN)/python .ci/requirements.py docs | xargs -d '\n' $(BIN)/python -m pip install --quiet
+	$(BIN)/python docs/site/make_site.py
 
 clean:
 	rm -rf build dist *.egg-info .mypy_cache .pytest_cache .ruff_cache .hypothesis .benchmarks
