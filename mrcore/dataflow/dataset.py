@@ -1684,12 +1684,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         dataset, and a null in a key matches nothing. A small right side is joined by a broadcast hash join, without a
         shuffle; :meth:`explain` shows the choice.
 
-        A broadcast join is chosen in two cases. First, before aggregates that do not depend on order, also through
-        further joins, the choice is made at run time, and counted in ``adaptive_broadcasts``. The hash table is built
-        from the smaller side of an ``inner`` join, the left side of a ``right`` join, and otherwise the right side. The
-        tables of one pipeline may take 512 MiB, and about half of a worker's memory. Second, when the result is written
-        to part files, the right side of an ``inner``, ``left``, ``semi`` or ``anti`` join is broadcast if its files
-        have up to about 1 MiB.
+        A broadcast join is possible in two cases. The first is a join that feeds aggregates which do not depend on
+        order, directly or through further joins. The choice is then made at run time, and counted in
+        ``adaptive_broadcasts``. The hash table is built from the smaller side of an ``inner`` join, the left side of a
+        ``right`` join, and otherwise the right side. The tables of one pipeline may take 512 MiB, and about half of a
+        worker's memory. The second is a result that is written to part files: the right side of an ``inner``, ``left``,
+        ``semi`` or ``anti`` join is broadcast if its files have up to about 1 MiB.
 
         A ``cross`` join keeps the order of the left side, and takes a right side of any size. With a right side of one
         row, it costs about as much as a constant column.

@@ -239,7 +239,7 @@ class NumberMethods(Operand):
         return call("choose", self.is_nan(), value, self)
 
     def hash(self, seed: int = 0) -> Expr:
-        """An int from 0 to 2**63 - 1, also for null: ``col("id").hash() % 10 == 0`` selects a tenth of the ids.
+        """Hashes the value, also null, to an int from 0 to ``2**63 - 1``, for sampling or splitting by a key.
 
         It is the same on every machine and in every release, but not that of Polars. Equal numbers have the same hash,
         whatever their types. It is not cryptographic.

@@ -36,7 +36,7 @@ class View(NamedTuple):
     :meth:`mrcore.Dataset.write_view` and :func:`mrcore.serve`.
 
     Without ``at``, windowed rows spill to disk. Other rows, and those with another ``key``, take about 400 bytes each,
-    and must fit in a quarter of the stream's memory. A ``View`` serves one directory.
+    and must fit in a quarter of the stream's memory. Each ``View`` can feed only one view folder.
 
     Args:
         name: for :func:`mrcore.open_view`.
