@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 import pytest
+from make_site import navigation_problems
 
 ROOT = Path(__file__).parents[2]
 PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "benchmarks/README.md", *sorted((ROOT / "docs").rglob("*.md"))]
@@ -26,7 +27,7 @@ def broken(page: Path, text: str) -> list[str]:
     found = []
     for path, anchor in LINK.findall(without_code(text)):
         there = page.parent / path if path else page
-        if not there.exists() or (anchor and anchor not in anchors(there.read_text())):
+        if not there.is_file() or (anchor and anchor not in anchors(there.read_text())):
             found.append(f"{path}#{anchor}" if anchor else path)
     return found
 
@@ -37,9 +38,9 @@ def test_links_lead_somewhere(page: Path) -> None:
 
 
 def test_a_broken_link_is_found() -> None:
-    page = ROOT / "docs" / "guides" / "datasets.md"
-    text = "[a](cli.md) [b](#joins) [c](gone.md)\n[d](../reference/limits.md#gone)\n```\n[e](code)\n```\n"
-    assert broken(page, text) == ["gone.md", "../reference/limits.md#gone"]
+    page = ROOT / "docs" / "index.md"
+    text = "[a](guides/cli.md) [b](#start) [c](no.md)\n[d](reference/limits.md#gone) [e](guides)\n```\n[f](code)\n```\n"
+    assert broken(page, text) == ["no.md", "reference/limits.md#gone", "guides"]
 
 
 def test_the_index_names_each_page() -> None:
@@ -47,3 +48,7 @@ def test_the_index_names_each_page() -> None:
     linked = {(index.parent / path).resolve() for path, _ in LINK.findall(index.read_text())}
     pages = [*index.parent.glob("*.md"), *index.parent.glob("*/*.md")]
     assert [str(page.relative_to(ROOT)) for page in pages if page not in linked and page != index] == []
+
+
+def test_the_navigation_of_the_site_has_each_page() -> None:
+    assert navigation_problems(ROOT) == []
