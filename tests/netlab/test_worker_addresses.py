@@ -60,7 +60,8 @@ def test_key_ranges_fetch_only_their_part_of_a_partition(lab, reducers):
     cluster.centre.run(*MRCORE, "cluster", "wait", "--workers", "3", "--coordinator", cluster.address)
     words = "aggregate", "rows.csv", "--by", "id", "--agg", "sum:n", "-R", str(reducers), "--json", "--speculation=off"
     before = sum(machine.received() for machine in cluster.workers)
-    there = "-o", "there", "--executor", "cluster", "--coordinator", cluster.address
+    # Without -q, a job that takes long ends with a line on standard error.
+    there = "-q", "-o", "there", "--executor", "cluster", "--coordinator", cluster.address
     report = json.loads(cluster.centre.run(*MRCORE, *words, *there))
     received = sum(machine.received() for machine in cluster.workers) - before
     assert report["counters"]["reduce_tasks"] > reducers

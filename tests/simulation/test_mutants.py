@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 from tests.simulation import mutants as of
-from tests.simulation.planted import planted
+from tests.simulation.planted import PACKAGE, planted
 
 
 @pytest.mark.slow
@@ -16,6 +16,13 @@ def test_a_mutant_is_found(mutant):
     if not found.law:
         found = of.hunt(mutant)
     assert found.law == mutant.law, found
+
+
+@pytest.mark.parametrize("listing", [of.TEXT, of.CHECKED, of.STREAMS], ids=["scheduler", "checked", "streams"])
+def test_each_mutant_quotes_the_code_of_today(listing):
+    """So a change of a quoted line is noticed at once, and not only when the slow tests run."""
+    mutants = of.mutants(listing)
+    assert [mutant.name for mutant in mutants if (PACKAGE / mutant.file).read_text().count(mutant.old) != 1] == []
 
 
 def test_there_are_enough_of_them():
