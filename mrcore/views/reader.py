@@ -105,6 +105,8 @@ class ServedView:
     def scan(self, start: Any = None, stop: Any = None, limit: int = 1000) -> list[Any]:
         """Returns elements in key order, in the form of :meth:`mrcore.Dataset.collect`.
 
+        The words of ``words().count()`` are bytes here, even if the reader has an ``encoding``.
+
         Args:
             start: the first key, or the leading columns of a composite key. None starts at the first row.
             stop: the exclusive upper bound. None scans to the end.
