@@ -64,7 +64,8 @@ ANSWERS = {
     "How do I run a job on several machines?": "operations/cluster",
     "Can I use Ray?": "operations/dask-and-ray",
     "How do I export metrics to Prometheus?": "operations/observability",
-    "Is mrcore faster than DuckDB?": "benchmarks",
+    "How do I run on Slurm?": "operations/cluster",
+    "How do I contribute?": "CONTRIBUTING",
     "kafk": "guides/kafka",  # unfinished
     "parqet": "guides/parquet",  # misspelled
 }
@@ -156,7 +157,7 @@ def test_the_first_hit_answers_the_question(page, site_url):
 def test_a_question_without_an_answer_is_told_so(page, site_url, question):
     page.goto(site_url)
     assert ask(page, question) == []
-    assert page.locator(".search-results").inner_text().strip() == "No page has these words."
+    assert page.locator(".search-results").inner_text().strip() == "Nothing was found. Try other words."
 
 
 def test_the_keyboard_is_enough_to_search_from_the_disk(page, built):
@@ -194,7 +195,7 @@ def test_the_build_names_what_is_wrong(tmp_path):
     (root / "CONTRIBUTING.md").write_text("# Contributing\n\n| a |\n|---|\n| `b \\| c` |\n")
     (root / "docs/unlisted.md").write_text("# Unlisted\n")
     (root / "docs/index.md").write_text(
-        "# Home\n\n[sound](../CHANGELOG.md#mra_b-c--d) [a](gone.txt) [b](unlisted.md#gone)\n"
+        "# Home\n\n[sound](../CHANGELOG.md#mra_b-c--d) [a](gone.txt) [b](unlisted.md#gone) [e](gone.md)\n"
         "![c](gone.svg) ![d](https://example.invalid/d.png)\n"
     )
     assert build_site(root, tmp_path / "site") == [
@@ -202,6 +203,7 @@ def test_the_build_names_what_is_wrong(tmp_path):
         "index.html: loads https://example.invalid/d.png from another host",
         "index.html: gone.txt leads to no file of the site",
         "index.html: unlisted.html#gone leads to no heading",
+        "index.html: gone.html leads to no file of the site",
         "index.html: gone.svg leads to no file of the site",
     ]
     assert "<code>b | c</code>" in (tmp_path / "site/CONTRIBUTING.html").read_text()

@@ -1,4 +1,4 @@
-// The search box in the header: it loads the text of the manual when it gets the focus, and lists what ranking.js finds.
+// The search box in the header: it loads the manual's text when it gets the focus, and lists what ranking.js finds.
 // These are classic scripts, because a browser refuses modules in a page that is opened from the disk.
 "use strict";
 
@@ -34,7 +34,7 @@
     const hits = index ? index.search(input.value).slice(0, HITS_MAX) : [];
     list.replaceChildren(...hits.map(drawHit));
     if (!index) status.textContent = "The search index could not be loaded.";
-    else status.textContent = hits.length ? "" : "No page has these words.";
+    else status.textContent = hits.length ? "" : "Nothing was found. Try other words.";
     panel.dataset.question = question;
     panel.hidden = !question || !form.contains(document.activeElement);
     panel.scrollTop = 0;
@@ -42,7 +42,8 @@
 
   function drawHit({ path, part, title, section, terms }) {
     const isTop = section.heading === title;
-    const link = element("a", element("small", part), element("strong", isTop ? title : `${title} › ${section.heading}`));
+    const name = isTop ? title : `${title} › ${section.heading}`;
+    const link = element("a", element("small", part), element("strong", name));
     link.append(element("span", ...excerpt(section.prose || section.code, terms)));
     link.href = new URL(isTop ? path : `${path}#${section.anchor}`, siteUrl);
     return element("li", link);
