@@ -3,7 +3,7 @@
  * REFERENCE is a file, and ANSWER one or several: of CSV, with names in the first line of each, or of lines of JSON
  * without objects inside. Columns count by their place. The first KEYS of them say which row it is, or `all` do. Numbers
  * are compared by value, whatever their form; other fields by their bytes, without quotes around them. A number behind
- * the keys may be off by ERROR_MAX of its value, or of LEAST if that is larger; so whole numbers below 10^12 must be
+ * the keys may be off by ERROR_MAX of its value, or of LEAST if that is larger; but whole numbers below 10^12 must be
  * equal. The rows of ANSWER must be in the order of their first SORTED columns, which are numbers then.
  *
  * Prints the number of rows, and by how much a number was off at most.
@@ -19,7 +19,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define ERROR_MAX 1e-12
+#define ERROR_MAX 1e-9 /* a plain sum of 60 million doubles is off by more than 1e-12 */
 #define NUMBERS_MAX 16
 #define KEY_BYTES_MAX 65536
 
@@ -178,11 +178,18 @@ static int compare(const void *a, const void *b)
     return 0;
 }
 
+static int is_exact_integer(double value)
+{
+    return fabs(value) < 1e12 && value == (double)(long long)value;
+}
+
 static double error_of(double found, double right, double least)
 {
     if (found == right || (isnan(found) && isnan(right)))
         return 0;
-    return isnan(found) || isnan(right) ? INFINITY : fabs(found - right) / (fabs(right) > least ? fabs(right) : least);
+    if (isnan(found) || isnan(right) || (is_exact_integer(found) && is_exact_integer(right)))
+        return INFINITY;
+    return fabs(found - right) / (fabs(right) > least ? fabs(right) : least);
 }
 
 int main(int argc, char **argv)

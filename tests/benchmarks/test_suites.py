@@ -200,6 +200,8 @@ COMPARED: list[tuple[str, str, Callable[[list[str]], list[str]]]] = [
     ("a row is missing", "1", lambda rows: [*rows[:-1], rows[-1].replace("name9", "name8")]),
     ("more or fewer rows", "1", lambda rows: rows[1:]),
     ("a number is wrong", "1", lambda rows: [*rows[:-1], rows[-1] + "1"]),
+    ("a number is wrong", "1", lambda rows: [*rows[:-1], rows[-1].replace("9000000000,", "9000000001,")]),
+    ("", "1", lambda rows: [*rows[:-1], rows[-1] + "00000001"]),
     ("", "1", lambda rows: rows[::-1]),
     ("", "all", lambda rows: [row.replace(".5", ".50") for row in rows]),
 ]
@@ -211,7 +213,7 @@ def test_other_rows_are_refused(
     tmp_path: Path, said: str, keys: str, change: Callable[[list[str]], list[str]]
 ) -> None:
     measure = importlib.import_module("measure")
-    rows = [f'"name{number}",{number},{number / 8}' for number in range(10)]
+    rows = [f'"name{number}",{number * 10**9},{number / 8}' for number in range(10)]
     for name, lines in (("right.csv", rows), ("found.csv", change(rows))):
         (tmp_path / name).write_text("\n".join(["a,b,c", *lines, ""]))
     measure.compile_c(tmp_path / "compare_rows", PEERS / "compare_rows.c", ROOT / "csrc" / "base" / "mr_hash.c")
