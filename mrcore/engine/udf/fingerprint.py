@@ -262,8 +262,14 @@ class _ObjectWalk(CanonicalHasher):
         is_open = self.met < OBJECTS_MAX and kind.__module__ not in _BY_ADDRESS
         made = _reduced(value) if is_open else None
         if isinstance(made, str):
-            self.head("named", str(getattr(value, "__module__", "")), made)
+            module = str(getattr(value, "__module__", ""))
+            self.head("named", module, made)
             self.push([kind])
+            # A library's class brings its version, unless the library has it under no name. A class from elsewhere,
+            # such as that of Cython's functions, stays without it, because states of streams hold such fingerprints.
+            is_of_same_library = module.partition(".")[0] == str(kind.__module__).partition(".")[0]
+            if is_of_same_library and not self._installed.place(kind) and (version := self._installed.version(module)):
+                self.push([version])
         elif made is None:
             attributes = _attributes(value) if is_open else {}
             if kind not in _PLAIN and kind.__module__ not in _BY_ADDRESS:

@@ -325,6 +325,19 @@ def test_a_version_of_a_library_counts(monkeypatch):
     assert [one == other for one, other in zip(before, after, strict=True)] == [False, False, True]
 
 
+def test_the_version_counts_for_an_object_whose_class_the_library_hides(monkeypatch):
+    """Such as the functions of NumPy 2.6."""
+    library = types.ModuleType("some_library")
+    library.__file__ = "/lib/site-packages/some_library.py"
+    hidden_class = type("Dispatcher", (), {"__module__": "some_library", "__reduce__": eval("lambda self: 'norm'", {})})
+    library.norm = hidden_class()
+    monkeypatch.setitem(sys.modules, "some_library", library)
+    fingerprints = set()
+    for library.__version__ in "1.0", "1.1":
+        fingerprints.add(fingerprint_of(library.norm))
+    assert len(fingerprints) == 2
+
+
 def test_calls_that_fill_a_cache_do_not_count():
     @functools.lru_cache
     def cached(x):
