@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from published import batch, headline, streams
+from published import batch, clusters, headline, streams
 from published.rows import Measurement, Row
 
 Tables = Mapping[str, Sequence[Row]]
 
-TABLES: Tables = headline.TABLES | batch.TABLES | streams.TABLES
+TABLES: Tables = headline.TABLES | batch.TABLES | streams.TABLES | clusters.TABLES
 CHARTS = headline.CHARTS
 
 

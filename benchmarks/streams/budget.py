@@ -1,11 +1,17 @@
-"""The peak resident memory of each kind of stream, with many keys and with long ones."""
+#!/usr/bin/env python3
+"""Prints the peak private memory of each kind of stream, with many keys and with long ones. It times nothing.
+
+Run: benchmarks/streams/budget.py --keys 1000000 --memory 64MiB
+"""
 
 from __future__ import annotations
 
-import shutil
+import argparse
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-
-from children import measure
 
 PROGRAM = """\
 import operator, sys
@@ -23,6 +29,9 @@ pairs = rows.map(lambda row: (row["k"], row["v"]))
 SLIDING, SESSIONS = mr.Sliding("1d", every="12h"), mr.Sessions("12h")
 end = ({dataset}).write_jsonl(out, run=False)
 mr.submit([end], state=state, executor=mr.Local(memory=memory), snapshot="1s").drain()
+# The budget does not count the mapped files of Python and its libraries.
+status = dict(line.split(":", 1) for line in open("/proc/self/status"))
+print(1024 * (int(status["VmHWM"].split()[0]) - int(status["RssFile"].split()[0])))
 """
 KINDS = {
     "tumbling": "sums(groups(rows))",
@@ -56,22 +65,35 @@ KINDS = {
     "aggregate": "pairs.reduce_by_key(mr.Aggregate(0, operator.add, operator.add)).changes()",
     "distinct": "pairs.map(operator.itemgetter(0)).distinct().changes()",
 }
-LONG_BYTES, LONG_SHARE = 1500, 10
+SHORT_KEY_BYTES = 20
+LONG_KEY_BYTES = 1500
 
 
-def budget(folder: Path, keys: int, memory: str, kinds: list[str]) -> None:
-    """Prints a row for each kind: with so many keys of 20 bytes, and with a tenth as many of 1,500 bytes."""
-    sizes = {keys: 20, keys // LONG_SHARE: LONG_BYTES}
-    for count, size in sizes.items():
-        with (folder / f"{size}.csv").open("w") as file:
+def peaks_of(folder: Path, keys: int, memory: str, kinds: Sequence[str]) -> Iterator[tuple[str, int]]:
+    """Yields the bytes that each kind takes: with so many short keys, and with a tenth as many long ones."""
+    for count, key_bytes in ((keys, SHORT_KEY_BYTES), (keys // 10, LONG_KEY_BYTES)):
+        path = folder / f"{key_bytes}.csv"
+        with path.open("w") as file:
             file.write("t,k,v\n")
-            for at in range(count):
-                file.write(f"{1_700_000_000 + at // 1000},{at * 7919 % count:0{size}},{at % 9}\n")
-    for kind in kinds:
-        found = []
-        for count, size in sizes.items():
-            program, place = PROGRAM.replace("{dataset}", KINDS[kind]), folder / "stream"
-            took = measure(program, folder, folder / f"{size}.csv", place / "out", place / "state", memory)
-            found.append(f"{count:,} keys: {took}")
-            shutil.rmtree(place)
-        print(f"{kind}: {'; '.join(found)}", flush=True)
+            for index in range(count):
+                file.write(f"{1_700_000_000 + index // 1000},{index * 7919 % count:0{key_bytes}},{index % 9}\n")
+        for kind in kinds:
+            program = PROGRAM.replace("{dataset}", KINDS[kind])
+            with tempfile.TemporaryDirectory(dir=folder) as place:
+                command = [sys.executable, "-P", "-c", program, path, f"{place}/out", f"{place}/state", memory]
+                yield f"{kind}, {count:,} keys of {key_bytes} bytes", int(subprocess.check_output(command))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--keys", type=int, default=1_000_000)
+    parser.add_argument("--memory", default="64MiB")
+    parser.add_argument("--kinds", nargs="+", choices=list(KINDS), default=list(KINDS))
+    options = parser.parse_args()
+    with tempfile.TemporaryDirectory(prefix="mrcore-budget-") as folder:
+        for name, peak_bytes in peaks_of(Path(folder), options.keys, options.memory, options.kinds):
+            print(f"{name}: {peak_bytes / 2**20:.0f} MiB", flush=True)
+
+
+if __name__ == "__main__":
+    main()

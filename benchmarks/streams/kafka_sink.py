@@ -1,33 +1,34 @@
 #!/usr/bin/env python3
 """Times ``write_kafka`` in a stream beside a bare transactional loop of confluent-kafka that sends the same messages.
 
-``keyless``: each message is a JSON object of 46 bytes. ``keyed``: it also has one of 1,000 users as its key. The topic
-has four partitions. The stream follows a file of JSON lines, and has its default options. The loop reads finished
-messages and keys from files, and commits every 100,000; it parses nothing and stores no cursor.
+Each message is a JSON object of 46 bytes, and has one of 1,000 users as its key. The topic has four partitions. The
+stream follows a file of JSON lines, and has its default options. The loop reads finished messages and keys from files,
+and commits every 100,000; it parses nothing and stores no cursor.
 
-A consumer with ``read_committed`` must get the same messages from each run, and keyed ones in the same partitions.
-``paired_runs.py`` has the method; the broker's processor time does not count. A ratio above 1 means that the stream is
-faster. Without ``--brokers``, the script starts the broker that ``tests/stores/install`` has installed.
+A consumer with ``read_committed`` must get the same messages from each run, in the same partitions. ``paired_runs.py``
+has the method; the broker's processor time does not count.
 
-Run: benchmarks/streams/kafka_sink.py --rows 3000000 --pairs 3
+Run: tests/stores/install DIR, and set MRCORE_TEST_SERVERS=DIR
+     benchmarks/streams/kafka_sink.py --rows 1000000
 """
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import functools
 import sys
-import tempfile
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from paired_runs import HERE, Program, RunSettings, Workload, report, time_programs
+from paired_runs import Program, Workload, entrant, time_without_startup
 
-CASES = ("keyless", "keyed")
+from benchmarks.timing import benchmark, option_parser, positive
+from tests.stores.kafka_server import kafka
+
+PROGRAMS = {"mrcore": "stream", "a bare transactional loop": "loop"}
 PARTITIONS = 4
 USERS = 1000
 STARTUP_ROWS = 100
@@ -46,7 +47,8 @@ class Topic:
     def __init__(self, brokers: str, name_file: Path) -> None:
         self._brokers = brokers
         self._name_file = name_file
-        self._admin = AdminClient({"bootstrap.servers": brokers})
+        # The client cannot be closed, and would log that the broker has gone. Its requests still raise their errors.
+        self._admin = AdminClient({"bootstrap.servers": brokers, "log_level": 0})
         self._partitions: dict[bytes, int] = {}  # by key, as the first run has chosen them
         self._create()
 
@@ -58,13 +60,13 @@ class Topic:
     def close(self) -> None:
         self._admin.delete_topics([self._name])[self._name].result(WAIT_S)
 
-    def difference(self, case: str, row_count: int, out: Path) -> str | None:
+    def difference(self, row_count: int, out: Path) -> str | None:
         """Says how the topic differs from the input, and replaces it."""
-        expected = sum(hash((key if case == "keyed" else None, value)) for key, value in messages(row_count))
+        expected = sum(map(hash, messages(row_count)))
         found = 0
         count = 0
         for key, value, partition in self._committed():
-            if key is not None and self._partitions.setdefault(key, partition) != partition:
+            if self._partitions.setdefault(key, partition) != partition:
                 return f"key {key!r} is in partitions {self._partitions[key]} and {partition}"
             found += hash((key, value))
             count += 1
@@ -72,7 +74,7 @@ class Topic:
         self._create()
         return None if (count, found) == (row_count, expected) else f"{count:,} messages are not the {row_count:,} rows"
 
-    def _committed(self) -> Iterator[tuple[bytes | None, bytes, int]]:
+    def _committed(self) -> Iterator[tuple[bytes, bytes, int]]:
         settings = {
             "bootstrap.servers": self._brokers,
             "group.id": "benchmark",
@@ -102,35 +104,24 @@ def write_input(folder: Path, row_count: int) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--cases", nargs="+", choices=CASES, default=CASES)
-    parser.add_argument("--rows", type=int, default=3_000_000)
-    parser.add_argument("--pairs", type=int, default=3)
-    parser.add_argument("--cores", type=int, default=2)
-    parser.add_argument("--brokers", help="a running cluster, in which topics named benchmark-* are made and deleted")
+    parser = option_parser(__doc__)
+    parser.add_argument("--rows", type=positive, default=1_000_000)
     options = parser.parse_args()
-    with contextlib.ExitStack() as stack:
-        scratch = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="kafka-sink-")))
-        brokers = options.brokers
-        if brokers is None:
-            sys.path.append(str(HERE.parents[1]))
-            from tests.stores.kafka_server import kafka
-
-            brokers = stack.enter_context(kafka()).brokers
-        topic = stack.enter_context(contextlib.closing(Topic(brokers, scratch / "topic")))
-        sizes = {scratch / "full": options.rows, scratch / "almost-empty": STARTUP_ROWS}
-        for folder, row_count in sizes.items():
+    with (
+        benchmark(options) as (scratch, report),
+        kafka() as broker,
+        contextlib.closing(Topic(broker.brokers, scratch / "topic")) as topic,
+    ):
+        workloads = []
+        for folder, row_count in ((scratch / "full", options.rows), (scratch / "almost-empty", STARTUP_ROWS)):
             write_input(folder, row_count)
-        for case in options.cases:
-            programs = [
-                Program(name, sys.executable, "kafka_sink_programs.py", case, (name, brokers, str(scratch / "topic")))
-                for name in ("stream", "loop")
-            ]
-            full, almost_empty = [
-                Workload(folder, functools.partial(topic.difference, case, size)) for folder, size in sizes.items()
-            ]
-            timings = time_programs(programs, full, almost_empty, RunSettings(scratch, options.cores, options.pairs))
-            report(case, options.rows, timings)
+            workloads.append(Workload(folder, functools.partial(topic.difference, row_count)))
+        target = (broker.brokers, str(scratch / "topic"))
+        entrants = {
+            name: entrant(Program(sys.executable, "kafka_sink_programs.py", kind, target), *workloads, scratch)
+            for name, kind in PROGRAMS.items()
+        }
+        report.add_peers("keyed", time_without_startup(entrants, options.rounds))
 
 
 if __name__ == "__main__":

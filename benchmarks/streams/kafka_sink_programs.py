@@ -1,4 +1,4 @@
-"""The programs that kafka_sink.py times: ``kafka_sink_programs.py CASE INPUT FOLDER PROGRAM BROKERS TOPIC_FILE``."""
+"""The programs that kafka_sink.py times: ``kafka_sink_programs.py stream|loop INPUT FOLDER BROKERS TOPIC_FILE``."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from pathlib import Path
 TRANSACTION_ROWS = 100_000
 
 
-def stream(source: Path, folder: Path, brokers: str, topic: str, *, is_keyed: bool) -> None:
+def stream(source: Path, folder: Path, brokers: str, topic: str) -> None:
     import mrcore as mr
 
     rows = mr.read_jsonl(source / "rows.jsonl", follow=True, schema={"id": "int", "user": "string", "amount": "int"})
-    sink = rows.write_kafka(brokers, topic, key="user" if is_keyed else None, run=False)
+    sink = rows.write_kafka(brokers, topic, key="user", run=False)
     mr.submit([sink], state=folder / "state").drain()
 
 
-def loop(source: Path, folder: Path, brokers: str, topic: str, *, is_keyed: bool) -> None:
+def loop(source: Path, folder: Path, brokers: str, topic: str) -> None:
     from confluent_kafka import Producer
 
     producer = Producer({
@@ -29,16 +29,12 @@ def loop(source: Path, folder: Path, brokers: str, topic: str, *, is_keyed: bool
     with (source / "rows.jsonl").open("rb") as values, (source / "keys.txt").open("rb") as keys:
         while batch := b"".join(itertools.islice(values, TRANSACTION_ROWS)).splitlines():
             producer.begin_transaction()
-            if is_keyed:
-                for value, key in zip(batch, b"".join(itertools.islice(keys, len(batch))).splitlines(), strict=True):
-                    produce(topic, value, key)
-            else:
-                for value in batch:
-                    produce(topic, value)
+            for value, key in zip(batch, b"".join(itertools.islice(keys, len(batch))).splitlines(), strict=True):
+                produce(topic, value, key)
             producer.commit_transaction()
 
 
 if __name__ == "__main__":
-    case, source, folder, program, brokers, topic_file = sys.argv[1:]
+    program, source, folder, brokers, topic_file = sys.argv[1:]
     run = {"stream": stream, "loop": loop}[program]
-    run(Path(source), Path(folder), brokers, Path(topic_file).read_text(), is_keyed=case == "keyed")
+    run(Path(source), Path(folder), brokers, Path(topic_file).read_text())

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Times streams that read Kafka, against a bare consumer, Bytewax and Quix Streams. It starts one broker.
 
-``count``: a one-minute tumbling count by user. ``totals``: a running total by user, emitted now and then.
+``count``: a one-minute tumbling count by user. ``totals``: a running total by user, against the peers alone.
 ``avro``: the count from Avro messages, against a loop that also decodes each with fastavro. The peers are left out.
 
 Messages are 46 bytes of JSON, a millisecond apart, of 1,000 users in four partitions. A user stays in one partition.
@@ -9,13 +9,11 @@ The loop calls ``consume(1000)``, checks each message's error and takes its valu
 recorded from the stream's consumer. The peers have their defaults, so Bytewax keeps no recovery state, and they read
 fewer messages. Every answer is checked; that of the loop is its number of messages.
 
-Rates are per second of processor time of the whole process tree, without the broker. Start-up is the median time of the
-same program on a topic of 2,000 messages; that time and those messages are subtracted. Programs take turns, A B B A,
-and a ratio is the median of those in the rounds. Above 1, mrcore is faster.
+``million_cpu_s`` is the processor time for a million messages, without start-up and without the broker's.
+``paired_runs.py`` has the method.
 
 Run: tests/stores/install DIR, and set MRCORE_TEST_SERVERS=DIR
      benchmarks/streams/kafka_source.py --bytewax PYTHON --quix PYTHON
-     benchmarks/streams/kafka_source.py --cases count --messages 1000000 --pairs 2
 
 Each PYTHON is of an environment with ``bytewax[kafka]`` or ``quixstreams``. Without it, that peer is left out.
 """
@@ -26,25 +24,19 @@ import argparse
 import collections
 import io
 import json
-import os
 import random
-import statistics
 import subprocess
 import sys
-import tempfile
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
 
 import fastavro
 from kafka_source_job import AVRO_SCHEMA, TOTAL_DIVISOR, WINDOW_MS, Topic
-from paired_runs import HERE, MEASURABLE_S_MIN, Program, RunSettings, Workload, part_files, run_checked
+from paired_runs import HERE, Program, Workload, entrant, part_files, time_without_startup
 
-from mrcore.bench.measure import interleaved
-
-sys.path.insert(0, str(HERE.parents[1]))
+from benchmarks.timing import Run, absolute, benchmark, option_parser, positive
 from tests.stores.kafka_server import Kafka, kafka
 from tests.stores.schema_registry import SchemaRegistry
 
@@ -55,13 +47,6 @@ STARTUP_MESSAGES = 2 * USERS
 FIRST_MS = 1_767_225_600_000
 LAST_MS = FIRST_MS + 86_400_000
 """Each user's last message has this time. Quix Streams closes a key's window only at a later message of that key."""
-
-
-class Entrant(NamedTuple):
-    """A program, and how many messages it reads."""
-
-    program: Program
-    message_count: int
 
 
 class Topics:
@@ -161,82 +146,53 @@ def _values_of(row: dict[str, object]) -> tuple[object, ...]:
     return start, row["user"], row["n"]
 
 
-def time_case(case: str, entrants: list[Entrant], topics: Topics, settings: RunSettings) -> None:
-    """Prints each program's rate, and how many times as fast the first one is."""
-
-    def processor_s(program: Program, message_count: int) -> float:
-        return run_checked(program, topics.workload(program.case, message_count), settings).cpu_s
-
-    startups_s: dict[Program, list[float]] = {program: [] for program, _ in entrants}
-    runs_s: dict[Program, list[float]] = {program: [] for program, _ in entrants}
-    for program, message_count in entrants:  # The first run compiles modules.
-        topics.workload(program.case, message_count)
-        processor_s(program, STARTUP_MESSAGES)
-    for program, message_count in interleaved(entrants, settings.pairs):
-        startups_s[program].append(processor_s(program, STARTUP_MESSAGES))
-        runs_s[program].append(processor_s(program, message_count))
-    rates: dict[str, list[float]] = {}
-    for program, message_count in entrants:
-        startup_s = statistics.median(startups_s[program])
-        net_s = [seconds - startup_s for seconds in runs_s[program]]
-        if min(net_s) < MEASURABLE_S_MIN:
-            print(f"{case}: {program.name}: too short to tell")
-            continue
-        rates[program.name] = [(message_count - STARTUP_MESSAGES) / seconds / 1e6 for seconds in net_s]
-        times = f"{message_count:,} in {statistics.median(net_s):.2f} s, after {startup_s:.2f} s of start-up"
-        print(f"{case}: {program.name}: {_spread(rates[program.name], 4)} million messages a second; {times}")
-    own = rates.pop("mrcore", None)
-    for name, others in rates.items() if own else ():
-        ratios = [ours / theirs for ours, theirs in zip(own or (), others, strict=True)]
-        print(f"{case}: rate of mrcore / {name}: {_spread(ratios, 2)}")
-    print(flush=True)
+def time_case(case: str, options: argparse.Namespace, topics: Topics, scratch: Path) -> dict[str, list[Run]]:
+    """Returns the runs of each program."""
+    programs = {"mrcore": Program(sys.executable, "kafka_source_mrcore.py", case)}
+    if case != "totals":
+        name, loop_case = ("a bare loop with fastavro", "loop-avro") if case == "avro" else ("a bare loop", "loop")
+        settings = _consumer_settings(topics, scratch / f"settings-{case}")
+        programs[name] = Program(sys.executable, "kafka_source_loop.py", loop_case, (settings,))
+    message_counts = dict.fromkeys(programs, options.avro_messages if case == "avro" else options.messages)
+    for name, python, script in (
+        ("Bytewax", options.bytewax, "kafka_source_bytewax.py"),
+        ("Quix Streams", options.quix, "kafka_source_quix.py"),
+    ):
+        if python and case != "avro":
+            programs[name] = Program(python, script, case)
+            message_counts[name] = options.peer_messages
+    entrants = {}
+    for name, program in programs.items():
+        full = topics.workload(program.case, message_counts[name])
+        entrants[name] = entrant(program, full, topics.workload(program.case, STARTUP_MESSAGES), scratch)
+    runs = time_without_startup(entrants, options.rounds)
+    for name, message_count in message_counts.items():
+        for run in runs[name]:
+            run["million_cpu_s"] = 1e6 * run["net_cpu_s"] / (message_count - STARTUP_MESSAGES)
+    return runs
 
 
-def _spread(values: list[float], digits: int) -> str:
-    return f"{statistics.median(values):.{digits}f} ({min(values):.{digits}f} to {max(values):.{digits}f})"
-
-
-def _consumer_settings(topics: Topics, scratch: Path) -> str:
+def _consumer_settings(topics: Topics, folder: Path) -> str:
     """Returns the settings of a stream's consumer, as JSON."""
     source = topics.workload("count", STARTUP_MESSAGES).folder
-    command = [sys.executable, HERE / "kafka_source_mrcore.py", "settings", source, scratch / "settings"]
+    command = [sys.executable, HERE / "kafka_source_mrcore.py", "settings", source, folder]
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
-def _entrants(case: str, options: argparse.Namespace, consumer_settings: str) -> list[Entrant]:
-    loop_case = "loop-avro" if case == "avro" else "loop"
-    loop = Program("loop", sys.executable, "kafka_source_loop.py", loop_case, (consumer_settings,))
-    entrants = [
-        Entrant(Program("mrcore", sys.executable, "kafka_source_mrcore.py", case), options.messages),
-        Entrant(loop, options.messages),
-    ]
-    for name, python in (("bytewax", options.bytewax), ("quix", options.quix)):
-        if python and case != "avro":
-            entrants.append(Entrant(Program(name, python, f"kafka_source_{name}.py", case), options.peer_messages))
-    return entrants
-
-
 def main() -> None:
-    """Times the cases."""
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--cases", nargs="+", choices=CASES, default=CASES)
-    parser.add_argument("--messages", type=int, default=3_000_000, help="for mrcore and the loop")
-    parser.add_argument("--peer-messages", type=int, default=200_000, help="for Bytewax and Quix Streams")
-    parser.add_argument("--pairs", type=int, default=3, help="runs of each program")
-    parser.add_argument("--bytewax", metavar="PYTHON", help="an interpreter that has bytewax[kafka]")
-    parser.add_argument("--quix", metavar="PYTHON", help="an interpreter that has quixstreams")
-    parser.add_argument("--scratch", type=Path, help="a folder for states and outputs")
+    parser = option_parser(__doc__, CASES)
+    parser.add_argument("--messages", type=positive, default=3_000_000, help="for mrcore and the loop")
+    parser.add_argument("--avro-messages", type=positive, default=600_000)
+    parser.add_argument("--peer-messages", type=positive, default=200_000, help="for Bytewax and Quix Streams")
+    parser.add_argument("--bytewax", type=absolute, metavar="PYTHON", help="an interpreter that has bytewax[kafka]")
+    parser.add_argument("--quix", type=absolute, metavar="PYTHON", help="an interpreter that has quixstreams")
     options = parser.parse_args()
-    if min(options.messages, options.peer_messages) <= STARTUP_MESSAGES:
+    if min(options.messages, options.avro_messages, options.peer_messages) <= STARTUP_MESSAGES:
         parser.error(f"start-up is timed on {STARTUP_MESSAGES} messages: ask for more than that")
-    with tempfile.TemporaryDirectory(dir=options.scratch) as name, kafka() as broker, SchemaRegistry() as registry:
-        scratch = Path(name)
+    with benchmark(options) as (scratch, report), kafka() as broker, SchemaRegistry() as registry:
         topics = Topics(broker, registry, scratch)
-        consumer_settings = _consumer_settings(topics, scratch)
-        print(f"settings of both consumers: {consumer_settings}", flush=True)
-        settings = RunSettings(scratch, len(os.sched_getaffinity(0)), options.pairs)
         for case in options.cases:
-            time_case(case, _entrants(case, options, consumer_settings), topics, settings)
+            report.add_peers(case, time_case(case, options, topics, scratch))
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 """The cases of ``keyed.py`` as plain Python loops: keyed_loop.py CASE INPUT FOLDER
 
-They give the right answer of each case, and ``totals`` is also timed. It relies on the order of its file, keeps all
-keys in memory and writes no checkpoint. This module must not import mrcore, whose start-up is not the loop's.
+They give the right answer of each case, and those without a join are also timed. They rely on the order of their
+file, keep all keys in memory and write no checkpoint. This module must not import mrcore, whose start-up is not theirs.
 """
 
 from __future__ import annotations
@@ -66,7 +66,6 @@ def abandoned_carts(folder: Path) -> Iterator[Row]:
 
 LOOPS = {
     "totals": totals,
-    "totals-large": totals,
     "table-join": table_join,
     "interval-join": interval_join,
     "timers": abandoned_carts,

@@ -1,4 +1,4 @@
-"""The cases of ``keyed.py`` in mrcore: keyed_mrcore.py CASE INPUT FOLDER stream|batch MEMORY
+"""The cases of ``keyed.py`` in mrcore: keyed_mrcore.py CASE INPUT FOLDER stream|batch
 
 Each has one worker, and writes JSON lines to FOLDER/out. Streams keep their defaults: they put rows in order within
 five seconds, and checkpoint every ten.
@@ -14,6 +14,7 @@ from keyed_loop import CART_TIMEOUT, TOTAL_DIVISOR
 
 import mrcore as mr
 
+MEMORY = "256MiB"
 SCHEMAS = {
     "purchases": "ts int, user string, amount int",
     "users": "user string, country string, age int",
@@ -78,18 +79,17 @@ def abandoned_carts(source: Path, is_stream: bool) -> mr.Dataset:
 
 DATASETS = {
     "totals": totals,
-    "totals-large": totals,
     "table-join": table_join,
     "interval-join": interval_join,
     "timers": abandoned_carts,
 }
 
 
-def run_case(case: str, source: Path, folder: Path, mode: str, memory: str) -> None:
+def run_case(case: str, source: Path, folder: Path, mode: str) -> None:
     """Runs a case as a ``"stream"`` or a ``"batch"`` job, until all rows are read."""
     is_stream = mode == "stream"
     rows = DATASETS[case](source, is_stream)
-    executor = mr.Local(workers=1, memory=memory)
+    executor = mr.Local(workers=1, memory=MEMORY)
     if is_stream:
         mr.submit([rows.write_jsonl(folder / "out", run=False)], state=folder / "state", executor=executor).drain()
     else:
@@ -106,4 +106,4 @@ def _timed(rows: mr.Dataset) -> mr.Dataset:
 
 
 if __name__ == "__main__":
-    run_case(sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3]), sys.argv[4], sys.argv[5])
+    run_case(sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3]), sys.argv[4])

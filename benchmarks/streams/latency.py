@@ -1,204 +1,175 @@
-"""How soon a reader has the rows of a window after the event that closes it (``bench_streams.py latency``).
+#!/usr/bin/env python3
+"""Measures how soon a reader has the rows of a window after the event that closes it.
 
-Four processes take part. One appends events to a file, each millisecond. The stream counts them in windows of 100 ms.
-A reader waits for the last row of each window: in the folder of the output, or by asking the view. The fourth one sends
-it a message each millisecond, which says how quick the machine itself is at that moment.
+One process appends events to a file each millisecond. The stream counts them by key in windows of 100 ms, and writes
+files. This process waits for those. A latency runs from before the first event behind a window is written, until the
+reader has the window's last row. Afterwards, the counts of each window must add up to its events.
 
-The time runs from before the first event behind a window is written, until the reader has the window's last row.
+``few-keys``, ``many-keys``: ``--rate`` events a second, of 1,000 and 100,000 keys.
+``two-workers``: 10,000 events a second with two workers, beside one worker.
+
+Run: benchmarks/streams/latency.py --rate 1000000 --seconds 20
 """
 
 from __future__ import annotations
 
 import contextlib
 import math
+import multiprocessing
 import os
 import select
-import signal
-import socket
-import struct
+import statistics
 import subprocess
 import sys
+import tempfile
 import time
-from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import partial
+from multiprocessing.connection import Connection
 from pathlib import Path
 
-import mrcore as mr
+from expected_rows import connect
+from paired_runs import part_files
+
+from benchmarks.timing import Run, benchmark, in_turns, option_parser, positive
 from mrcore.connectors.files.wake_up import WakeUp
 
 PROGRAM = """\
 import sys
 import mrcore as mr
 
-path, folder, end, workers, snapshot = sys.argv[1:]
-events = mr.read_csv(path, schema={"ts": int, "key": int, "value": int}, follow=True)
+events = mr.read_csv("events.csv", schema={"ts": int, "key": int, "value": int}, follow=True)
 windows = events.with_time("ts", unit="ms", disorder="0s").window(mr.Tumbling("100ms"))
 counts = windows.group_by("key").agg(n=mr.count())
-how = {"state": folder + "/state", "executor": mr.Local(int(workers), "2GiB"), "snapshot": snapshot}
-if end == "file":
-    counts.write_csv(folder + "/out", **how)
-else:
-    counts.submit(mr.View("counts", keep="1s"), **how).wait()
+counts.write_csv("out", state="state", executor=mr.Local(int(sys.argv[1]), "2GiB"))
 """
-START, START_MS = datetime(2001, 9, 9, 1, 46, 40), 1_000_000_000_000  # the same time
-WINDOW, WINDOW_MS = timedelta(milliseconds=100), 100
-FIRST = 10
-"""So many windows are not counted: in them, the stream starts."""
-PATIENCE_S = 20.0
-_SENT = struct.Struct("=qd")  # number of a window, and when the event was written that closes it
+KEYS = {"few-keys": 1000, "many-keys": 100_000}
+TWO_WORKERS = "two-workers"
+TWO_WORKERS_RATE = 10_000
+START_MS = 1_000_000_000_000
+START = datetime(1970, 1, 1) + timedelta(milliseconds=START_MS)
+WINDOW_MS = 100
+WARM_UP_WINDOWS = 10  # These are not counted, because workers start during them.
+PATIENCE_S = 60
+LAST_ROW_BYTES_MAX = 200
 
 
-def latency(folder: Path, rate: int, keys: int, seconds: int, workers: int, end: str, snapshot: str) -> None:
-    """Prints how long rows take, beside a bare message between two processes."""
-    path, live = folder / "live.csv", folder / "live"
-    path.write_text("ts,key,value\n")
-    environment = os.environ | {"PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
-    command = [sys.executable, "-P", "-c", PROGRAM, path, live, end, str(workers), snapshot]
-    with contextlib.ExitStack() as opened:
-        stream = opened.enter_context(subprocess.Popen(command, env=environment))
-        opened.callback(stream.terminate)
-        reader = _Files(live / "out") if end == "file" else _View(live / "state", rate, keys)
-        said = opened.enter_context(_child(lambda out: _send(out, path, rate, keys, seconds)))
-        pinged = opened.enter_context(_child(_ping))
-        found, pings = _observe(reader, said, pinged, seconds * 1000 // WINDOW_MS)
-    print(f"{end}, {rate:,} events a second, {keys:,} keys, a snapshot every {snapshot}")
-    _print("windows", found)
-    _print("pings", pings)
+@dataclass(frozen=True, slots=True)
+class Load:
+    """The events of a run. ``seconds`` is without the warm-up."""
+
+    events_per_ms: int
+    keys: int
+    seconds: int
+
+    @property
+    def windows(self) -> int:
+        return WARM_UP_WINDOWS + 1000 * self.seconds // WINDOW_MS
 
 
-@contextlib.contextmanager
-def _child(work: Callable[[socket.socket], None]) -> Iterator[socket.socket]:
-    """Has another process work, and yields a socket on which it speaks."""
-    here, there = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    child = os.fork()
-    if not child:
-        try:
-            here.close()
-            work(there)
-        finally:
-            os._exit(0)
-    there.close()
-    try:
-        with here:
-            yield here
-    finally:
-        os.kill(child, signal.SIGKILL)
-        os.waitpid(child, 0)
+def time_windows(load: Load, workers: int, scratch: Path) -> Run:
+    with tempfile.TemporaryDirectory(dir=scratch) as name:
+        folder = Path(name)
+        (folder / "events.csv").write_text("ts,key,value\n")
+        with contextlib.ExitStack() as running:
+            command = [sys.executable, "-P", "-c", PROGRAM, str(workers)]
+            stream = running.enter_context(subprocess.Popen(command, cwd=folder))
+            running.callback(stream.terminate)
+            while not (folder / "out/_stream").exists():
+                if stream.poll() is not None:
+                    raise SystemExit(f"the stream has failed with status {stream.returncode}")
+                time.sleep(0.01)
+            wake_up = running.enter_context(contextlib.closing(WakeUp()))
+            wake_up.watch_folder(bytes(folder / "out"))
+            receiver, sender = multiprocessing.Pipe(duplex=False)
+            writer = multiprocessing.get_context("fork").Process(target=_write, args=(folder, load, sender))
+            writer.start()
+            running.callback(writer.kill)
+            read_s = _read_times(wake_up, load.windows)
+            closed_s = receiver.recv()
+        _check_counts(folder / "out", load)
+    latencies_s = sorted(read_s[window] - closed_s[window] for window in range(WARM_UP_WINDOWS, load.windows))
+    return {"median_s": statistics.median(latencies_s), "p99_s": latencies_s[math.ceil(0.99 * len(latencies_s)) - 1]}
 
 
-def _each_ms(steps: int) -> Iterator[int]:
-    """Yields a number each millisecond; those that are late come at once."""
-    start_s = time.monotonic()
-    for step in range(steps):
-        time.sleep(max(0.0, start_s + step / 1000 - time.monotonic()))
-        yield step
-
-
-def _send(out: socket.socket, path: Path, rate: int, keys: int, seconds: int) -> None:
-    """Appends events to the file, and says when a window has been closed."""
-    count = rate // 1000
-    batches = math.lcm(keys, count) // count  # behind which the same keys come again
+def _write(folder: Path, load: Load, sender: Connection) -> None:
+    """Appends the events, and then sends the time at which each window was closed."""
+    count = load.events_per_ms
     mark = b"T" * len(str(START_MS))
-    lines = [
-        b"".join([b"%s,%d,1\n" % (mark, (step * count + one) % keys) for one in range(count)])
-        for step in range(batches)
+    # After these batches, the same keys come again.
+    batches = [
+        b"".join([b"%s,%d,1\n" % (mark, (first + index) % load.keys) for index in range(count)])
+        for first in range(0, math.lcm(load.keys, count), count)
     ]
-    with path.open("ab", buffering=0) as file:
-        for step in _each_ms(seconds * 1000 + 1):
-            made = lines[step % batches].replace(mark, b"%d" % (START_MS + step))
-            now_s = time.monotonic()
-            file.write(made)
+    closed_s = []
+    start_s = time.monotonic()
+    with (folder / "events.csv").open("ab", buffering=0) as file:
+        for step in range(load.windows * WINDOW_MS + 1):
+            time.sleep(max(0.0, start_s + step / 1000 - time.monotonic()))
+            batch = batches[step % len(batches)].replace(mark, b"%d" % (START_MS + step))
             if step and step % WINDOW_MS == 0:
-                out.send(_SENT.pack(step // WINDOW_MS - 1, now_s))
-    time.sleep(PATIENCE_S)
+                closed_s.append(time.monotonic())
+            file.write(batch)
+    sender.send(closed_s)
 
 
-def _ping(out: socket.socket) -> None:
-    for _ in _each_ms(1 << 40):
-        out.send(_SENT.pack(0, time.monotonic()))
+def _read_times(wake_up: WakeUp, windows: int) -> dict[int, float]:
+    """Returns when the last row of each window was read."""
+    read_s: dict[int, float] = {}
+    seen: set[bytes] = set()
+    while len(read_s) < windows:
+        if not select.select([wake_up.fd], [], [], PATIENCE_S)[0]:
+            raise SystemExit(f"no rows for {PATIENCE_S} s")
+        epochs = {path for path in wake_up.take()[0] if b"/epoch-" in path} - seen
+        seen |= epochs
+        for epoch in sorted(epochs):
+            for part in Path(os.fsdecode(epoch)).glob("part-*"):
+                for window in _windows_in(part):
+                    read_s[window] = time.monotonic()
+    return read_s
 
 
-def _observe(
-    reader: _Files | _View, said: socket.socket, pinged: socket.socket, windows: int
-) -> tuple[list[float], list[float]]:
-    """Returns the milliseconds that windows and pings took."""
-    sent, read, pings = dict[int, float](), dict[int, float](), list[float]()
-    heard_s = time.monotonic()
-    while len(read) < windows:
-        waits = reader.patience_s(sent, read)
-        ready, _, _ = select.select([said, pinged, *reader.watched], [], [], waits)
-        now_s = time.monotonic()
-        if pinged in ready:
-            pings.append(1e3 * (now_s - _SENT.unpack(pinged.recv(_SENT.size))[1]))
-        if said in ready:
-            window, sent_s = _SENT.unpack(said.recv(_SENT.size))
-            sent[window] = sent_s
-        for window in reader.look(sent, read):
-            read[window] = heard_s = time.monotonic()
-        if now_s - heard_s > PATIENCE_S:
-            raise SystemExit(f"no rows for {PATIENCE_S:.0f} s")
-    return [1e3 * (read[one] - sent[one]) for one in range(FIRST, windows)], pings
+def _windows_in(part: Path) -> range:
+    """Returns the windows from that of a file's first row to that of its last."""
+    with part.open("rb") as file:
+        file.readline()
+        first_row = file.readline()
+        file.seek(max(0, part.stat().st_size - LAST_ROW_BYTES_MAX))
+        last_row = file.read().splitlines()[-1]
+    return range(_window_of(first_row), _window_of(last_row) + 1)
 
 
-class _Files:
-    """Reads the last row of each file that appears."""
-
-    def __init__(self, out: Path) -> None:
-        while not (out / "_stream").exists():
-            time.sleep(0.01)
-        self._out, self._wake_up, self._seen = os.fsencode(out), WakeUp(), set[bytes]()
-        self._wake_up.watch_folder(self._out)
-        self.watched = [self._wake_up.fd]
-
-    def patience_s(self, sent: dict[int, float], read: dict[int, float]) -> float | None:
-        return None
-
-    def look(self, sent: dict[int, float], read: dict[int, float]) -> Iterator[int]:
-        """Yields the windows whose last rows are there."""
-        for folder in sorted(self._wake_up.take()[0]):
-            if b"/epoch-" in folder and folder not in self._seen:
-                self._seen.add(folder)
-                for name in os.listdir(folder):
-                    yield from _windows_in(os.path.join(folder, name))
+def _window_of(row: bytes) -> int:
+    return (datetime.fromisoformat(row.partition(b",")[0].decode()) - START) // timedelta(milliseconds=WINDOW_MS)
 
 
-def _windows_in(path: bytes) -> Iterator[int]:
-    """Yields the window of the last row of a file, and those before it, if it has several."""
-    with open(path, "rb") as file:
-        head = file.readline() + file.readline()
-        file.seek(max(len(head), os.path.getsize(path) - 200))
-        rows = [head.splitlines()[-1], file.read().splitlines()[-1]]
-    first, last = [(datetime.fromisoformat(row.split(b",")[0].decode()) - START) // WINDOW for row in rows]
-    yield from range(first, last + 1)
+def _check_counts(out: Path, load: Load) -> None:
+    with contextlib.closing(connect()) as database:
+        rows = database.read_csv(list(map(str, part_files(out))), header=True, all_varchar=True)
+        windows = rows.aggregate("count(*), sum(n::BIGINT)", "window_start").fetchall()
+    event_count = load.events_per_ms * WINDOW_MS
+    if windows != [(min(load.keys, event_count), event_count)] * load.windows:
+        raise SystemExit(f"not all {load.windows} windows have counted their {event_count:,} events: {set(windows)}")
 
 
-class _View:
-    """Asks the view for the key of the last event of a window, again and again, once the window has been closed."""
-
-    watched = ()
-
-    def __init__(self, state: Path, rate: int, keys: int) -> None:
-        while not (state / "socket").exists():
-            time.sleep(0.01)
-        self._view, self._count, self._keys = mr.open_view(state), rate // 1000, keys
-
-    def patience_s(self, sent: dict[int, float], read: dict[int, float]) -> float | None:
-        return 0.0002 if len(sent) > len(read) else None
-
-    def look(self, sent: dict[int, float], read: dict[int, float]) -> Iterator[int]:
-        for window in [one for one in sent if one not in read]:
-            last = ((window + 1) * WINDOW_MS * self._count - 1) % self._keys
-            if self._view.get((START + window * WINDOW, last)) is not None:
-                yield window
+def main() -> None:
+    parser = option_parser(__doc__, [*KEYS, TWO_WORKERS])
+    parser.add_argument("--rate", type=positive, default=1_000_000, help="events a second, in whole thousands")
+    parser.add_argument("--seconds", type=positive, default=20, help="of the one run; two-workers takes a fifth")
+    options = parser.parse_args()
+    if options.rate % 1000:
+        parser.error(f"--rate must be a multiple of 1000, got {options.rate}")
+    with benchmark(options) as (scratch, report):
+        for case in options.cases:
+            if case == TWO_WORKERS:
+                load = Load(TWO_WORKERS_RATE // 1000, KEYS["few-keys"], math.ceil(options.seconds / 5))
+                run = partial(time_windows, load, scratch=scratch)
+                programs = {"mrcore": partial(run, 2), "one worker": partial(run, 1)}
+                report.add_peers(case, in_turns(programs, options.rounds))
+            else:
+                report.add(case, [time_windows(Load(options.rate // 1000, KEYS[case], options.seconds), 1, scratch)])
 
 
-def _print(what: str, found: list[float]) -> None:
-    """Prints how many were how quick."""
-    found = sorted(found)
-    p50, p99 = [found[int(share * (len(found) - 1))] for share in (0.5, 0.99)]
-    print(f"{len(found):,} {what}: median {p50:.2f} ms, 99th percentile {p99:.2f} ms, most {found[-1]:.2f} ms")
-    steps = [2.0**power for power in range(-3, 14)]
-    for low, high in zip([0.0, *steps], steps, strict=False):
-        count = sum(low <= one < high for one in found)
-        if count:
-            print(f"  {low:8} to {high:8} ms {count:7,} {'#' * math.ceil(50 * count / len(found))}")
+if __name__ == "__main__":
+    main()

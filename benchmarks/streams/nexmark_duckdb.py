@@ -5,12 +5,10 @@ Windows are computed by arithmetic and the best rows by ranking, so that the ora
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
-import duckdb
+from expected_rows import ExpectedRows
 from nexmark_events import COLUMNS, path_of
-from paired_runs import part_files
 
 SQL_TYPES = {int: "BIGINT", str: "VARCHAR"}
 QUERIES = {
@@ -35,42 +33,10 @@ QUERIES = {
 }
 
 
-class Oracle:
-    """The answer to one query over a folder of events."""
-
-    def __init__(self, query: str, events: Path) -> None:
-        self._database = duckdb.connect(config={"temp_directory": str(events / "spilled")})
-        self._database.execute("SET enable_progress_bar = false")
-        for table, columns in COLUMNS.items():
-            types = {name: SQL_TYPES[kind] for name, kind in columns.items()}
-            self._create_view(table, [path_of(events, table)], types)
-        self._database.execute(f"CREATE TABLE expected AS {QUERIES[query]}")
-        self._types = {name: kind for name, kind, *_ in self._database.execute("DESCRIBE expected").fetchall()}
-        self.row_count: int = self._count("FROM expected")
-
-    def difference(self, out: Path) -> str | None:
-        """Says how the JSON lines in the part files below a folder differ from the answer, or returns None."""
-        parts = part_files(out)
-        if not parts:
-            return f"all {self.row_count:,} rows are missing" if self.row_count else None
-        # DuckDB would ignore a column that it was not asked for.
-        with parts[0].open() as file:
-            names = list(json.loads(file.readline()))
-        if names != list(self._types):
-            return f"the columns are {names}, not {list(self._types)}"
-        self._create_view("written", parts, self._types)
-        missing_count = self._count("FROM expected EXCEPT ALL FROM written")
-        surplus_count = self._count("FROM written") - (self.row_count - missing_count)
-        if missing_count or surplus_count:
-            return f"{missing_count:,} of {self.row_count:,} rows are missing, and {surplus_count:,} are surplus"
-        return None
-
-    def close(self) -> None:
-        self._database.close()
-
-    def _create_view(self, name: str, paths: list[Path], types: dict[str, str]) -> None:
-        rows = self._database.read_json(list(map(str, paths)), columns=types, format="newline_delimited")
-        rows.create_view(name, replace=True)
-
-    def _count(self, sql: str) -> int:
-        return self._database.execute(f"SELECT count(*) FROM ({sql})").fetchall()[0][0]
+def answer_to(query: str, events: Path) -> ExpectedRows:
+    """Returns the answer to one query over a folder of events."""
+    tables = []
+    for table, columns in COLUMNS.items():
+        types = {name: SQL_TYPES[kind] for name, kind in columns.items()}
+        tables.append(f"{table} AS (FROM read_ndjson('{path_of(events, table)}', columns = {types}))")
+    return ExpectedRows(f"WITH {', '.join(tables)} {QUERIES[query]}")

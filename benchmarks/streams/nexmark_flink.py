@@ -1,42 +1,16 @@
-"""The Nexmark queries in Flink SQL: nexmark_flink.py QUERY EVENTS FOLDER PARALLELISM
+"""The Nexmark queries in Flink SQL: nexmark_flink.py QUERY EVENTS FOLDER
 
-EVENTS is a folder that ``nexmark_events.py`` has written. The job runs in streaming mode, writes JSON lines to
-FOLDER/out, and ends with the events. Python only submits it: all rows stay in Java.
-
-As mrcore does, it takes an exactly-once checkpoint to files every ten seconds. The other settings favour Flink: state
-is on the heap and not in RocksDB, memory is not limited to mrcore's budget, objects are reused, and Java has its
-collector for throughput. Queries 5, 7 and 8 are window joins, which drop their old state.
+EVENTS is a folder that ``nexmark_events.py`` has written, and ``flink_tables.py`` has the settings. Queries 5, 7 and 8
+are window joins, which drop their old state.
 """
 
-import os
 import sys
 from pathlib import Path
 
+from flink_tables import FlinkJob, event_time
 from nexmark_events import COLUMNS, DISORDER_S, path_of
-from pyflink.table import EnvironmentSettings, TableEnvironment
 
-JAVA_OPTIONS = "-XX:+UseParallelGC -Xms2g -Xmx4g"
-SETTINGS = {
-    "table.local-time-zone": "UTC",
-    "execution.checkpointing.interval": "10 s",
-    "execution.checkpointing.mode": "EXACTLY_ONCE",
-    "execution.checkpointing.storage": "filesystem",
-    "state.backend.type": "hashmap",
-    "pipeline.object-reuse": "true",
-    "taskmanager.memory.managed.size": "512m",  # Windows buffer their rows there.
-    "restart-strategy.type": "none",  # With checkpoints, a failing job would restart for ever.
-}
 SQL_TYPES = {int: "BIGINT", str: "STRING"}
-EVENT_TIME = f"""
-    happened AS TO_TIMESTAMP_LTZ(date_time, 3), WATERMARK FOR happened AS happened - INTERVAL '{DISORDER_S}' SECOND
-"""
-SOURCE = "CREATE TABLE {table} ({columns}) WITH ('connector' = 'filesystem', 'path' = '{path}', 'format' = 'json')"
-SINK = """
-    CREATE TABLE answer WITH (
-        'connector' = 'filesystem', 'path' = '{path}', 'format' = 'json',
-        'json.timestamp-format.standard' = 'ISO-8601', 'json.encode.decimal-as-plain-number' = 'true')
-    AS {query}
-"""
 UNTIMED_QUERIES = {
     "q0": "SELECT auction, bidder, price, date_time, extra FROM bids",
     "q1": "SELECT auction, bidder, 0.908 * price AS price, date_time, extra FROM bids",
@@ -87,25 +61,17 @@ TIMED_QUERIES = {
 QUERIES = UNTIMED_QUERIES | TIMED_QUERIES
 
 
-def run_job(query: str, events: Path, folder: Path, parallelism: int) -> None:
+def run_job(query: str, events: Path, folder: Path) -> None:
     """Runs a query to its end."""
-    os.environ["JVM_ARGS"] = JAVA_OPTIONS
-    tables = TableEnvironment.create(EnvironmentSettings.in_streaming_mode())
-    job_settings = {
-        "parallelism.default": str(parallelism),
-        "execution.checkpointing.dir": (folder / "checkpoints").resolve().as_uri(),
-    }
-    for key, value in (SETTINGS | job_settings).items():
-        tables.get_config().set(key, value)
+    job = FlinkJob(folder)
     for table, types in COLUMNS.items():
         columns = [f"`{name}` {SQL_TYPES[kind]}" for name, kind in types.items()]
         # Where no window needs them, mrcore computes no watermarks either.
         if query in TIMED_QUERIES:
-            columns.append(EVENT_TIME)
-        source = path_of(events, table).resolve().as_uri()
-        tables.execute_sql(SOURCE.format(table=table, columns=", ".join(columns), path=source))
-    tables.execute_sql(SINK.format(path=(folder / "out").resolve().as_uri(), query=QUERIES[query])).wait()
+            columns.append(event_time("date_time", DISORDER_S))
+        job.add_source(table, columns, path_of(events, table), "json")
+    job.run(QUERIES[query])
 
 
 if __name__ == "__main__":
-    run_job(sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3]), int(sys.argv[4]))
+    run_job(sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3]))

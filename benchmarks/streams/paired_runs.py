@@ -1,39 +1,32 @@
-"""Times programs in turns, checks what they write, and prints their rates and ratios; for nexmark.py and keyed.py.
+"""Times streams and their peers in turns, and subtracts their start-up.
 
-A run is a whole process in a new folder. Its processor time includes all descendants, also Flink's Java, for which
-nobody waits. Runs take turns, A B B A, and a ratio is the median of those in the pairs. Start-up is the median time of
-the same program on an almost empty input.
+A stream runs for days, so its start-up says nothing about its rate, and that of a JVM would dominate a short run.
+Start-up is the median time of the same program on an almost empty input. ``net_s`` and ``net_cpu_s`` are the wall time
+and the processor time without it. They still include the warm-up of Java's compiler: longer runs favour a JVM.
 """
 
 from __future__ import annotations
 
-import os
 import statistics
-import subprocess
-import tempfile
-from collections.abc import Callable, Sequence
+import sys
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
-from typing import NamedTuple
-
-from mrcore.bench.measure import Usage, environment, files_in, interleaved, measure, prepare
 
 HERE = Path(__file__).resolve().parent
-TIMEOUT_S = 3600
-LOG_TAIL_CHARACTERS = 3000
-MEASURABLE_S_MIN = 0.05  # Two starts of the same program differ by about this much.
-CLOCKS: dict[str, Callable[[Usage], float]] = {
-    "wall": lambda usage: usage.seconds,
-    "processor": lambda usage: usage.cpu_s,
-}
+sys.path.append(str(HERE.parents[1]))
+
+from benchmarks.timing import Run, in_turns, timed  # noqa: E402
+
+STARTUP_BUDGET_S = 20  # After this, a program is not started again only to time its start-up.
 
 
 @dataclass(frozen=True, slots=True)
 class Program:
     """A script of this folder, run as ``python script case INPUT FOLDER *options``. It writes to FOLDER/out."""
 
-    name: str
-    python: str
+    python: str | Path
     script: str
     case: str
     options: tuple[str, ...] = ()
@@ -48,113 +41,48 @@ class Workload:
 
 
 @dataclass(frozen=True, slots=True)
-class RunSettings:
-    """How runs are made: in a folder below ``scratch``, on so many cores, and so many times each."""
+class Entrant:
+    """Runs one program: on the full input, or on the almost empty one."""
 
-    scratch: Path
-    cores: int
-    pairs: int
-
-
-class Timings(NamedTuple):
-    """The runs of one program on the full input, and on the almost empty one."""
-
-    runs: list[Usage]
-    startups: list[Usage]
+    run_full: Callable[[], Run]
+    run_almost_empty: Callable[[], Run]
 
 
-def time_programs(
-    programs: Sequence[Program], full: Workload, almost_empty: Workload, settings: RunSettings
-) -> dict[str, Timings]:
-    """Returns the timings of each program by its name.
-
-    Raises:
-        SystemExit: a program has failed, or has written other rows than it should.
-    """
-    timings = {program.name: Timings([], []) for program in programs}
-    for program in programs:  # The first run compiles modules and fills the page cache.
-        run_checked(program, almost_empty, settings)
-    for program in interleaved(programs, settings.pairs):
-        timings[program.name].startups.append(run_checked(program, almost_empty, settings))
-    for program in interleaved(programs, settings.pairs):
-        timings[program.name].runs.append(run_checked(program, full, settings))
-    return timings
+def entrant(program: Program, full: Workload, almost_empty: Workload, scratch: Path) -> Entrant:
+    return Entrant(partial(run_checked, program, full, scratch), partial(run_checked, program, almost_empty, scratch))
 
 
-def run_checked(program: Program, workload: Workload, settings: RunSettings) -> Usage:
+def run_checked(program: Program, workload: Workload, scratch: Path, *, samples_memory: bool = False) -> Run:
     """Runs a program once, checks its answer, and removes its files."""
-    cores = sorted(os.sched_getaffinity(0))[-settings.cores :]
-    pinned = ["taskset", "-c", ",".join(map(str, cores))]
-    with tempfile.TemporaryDirectory(prefix="run-", dir=settings.scratch) as name:
-        folder = Path(name)
-        script = [program.python, HERE / program.script, program.case, workload.folder, folder, *program.options]
-        prepare(files_in(workload.folder))
-        with (folder / "log").open("w") as log:
-            usage = measure(
-                [*pinned, *script],
-                timeout_s=TIMEOUT_S,
-                env=environment(folder),
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-            )
-        if usage.status:
-            log_tail = (folder / "log").read_text(errors="replace")[-LOG_TAIL_CHARACTERS:]
-            raise SystemExit(f"{program.case}: {program.name} has failed with status {usage.status}:\n{log_tail}")
-        if difference := workload.difference(folder / "out"):
-            raise SystemExit(f"{program.case}: {program.name} has a wrong answer: {difference}")
-    return usage
+    command = [program.python, HERE / program.script, program.case, workload.folder, ".", *program.options]
+    return timed(
+        command,
+        scratch,
+        lambda folder: workload.difference(folder / "out"),
+        inputs=[workload.folder],
+        samples_memory=samples_memory,
+    )
+
+
+def time_without_startup(entrants: Mapping[str, Entrant], rounds: int) -> dict[str, list[Run]]:
+    """Returns the runs of each program on the full input."""
+    runs = in_turns({name: entrant.run_full for name, entrant in entrants.items()}, rounds)
+    # Start-up comes last, when the programs' own files are cached.
+    for name, entrant in entrants.items():
+        startups: list[Run] = []
+        while len(startups) < rounds and _total_s(startups) < STARTUP_BUDGET_S:
+            startups.append(entrant.run_almost_empty())
+        for run in runs[name]:
+            run["net_s"] = run["seconds"] - statistics.median(startup["seconds"] for startup in startups)
+            run["net_cpu_s"] = run["cpu_s"] - statistics.median(startup["cpu_s"] for startup in startups)
+    return runs
+
+
+def _total_s(runs: list[Run]) -> float:
+    return sum(run["seconds"] for run in runs)
 
 
 def part_files(out: Path) -> list[Path]:
-    """Returns the published files with rows below an output folder, whether of a stream, a batch job or Flink."""
+    """Returns the published files with rows below an output folder, whether of mrcore, Flink or Spark."""
     paths = [*out.glob("part-*"), *out.glob("epoch-*/part-*")]
     return sorted(path for path in paths if path.stat().st_size)
-
-
-def line_count(path: Path) -> int:
-    with path.open("rb") as file:
-        return sum(1 for _ in file)
-
-
-def report(case: str, row_count: int, timings: dict[str, Timings]) -> None:
-    """Prints each program's times and rates, and how many times as long as the first program the others take."""
-    for name, timing in timings.items():
-        peak_mib = max(usage.rss_bytes for usage in timing.runs) / 2**20
-        startups_s = [usage.seconds for usage in timing.startups]
-        startup = f"start-up {min(startups_s):.2f} to {max(startups_s):.2f} s"
-        print(f"{case}: {name}: {startup}; peak RSS of the largest process {peak_mib:.0f} MiB")
-        for clock in CLOCKS:
-            whole = _rate_text(row_count, _seconds(timing, clock))
-            net = _rate_text(row_count, _net_seconds(timing, clock))
-            print(f"{case}: {name}: {clock} time {whole}; without start-up {net}")
-    first, *others = timings
-    for name in others:
-        for clock in CLOCKS:
-            whole = _ratio_text(_seconds(timings[name], clock), _seconds(timings[first], clock))
-            net = _ratio_text(_net_seconds(timings[name], clock), _net_seconds(timings[first], clock))
-            print(f"{case}: {clock} time, {name} / {first}: {whole}; without start-up {net}")
-    print(flush=True)
-
-
-def _seconds(timing: Timings, clock: str) -> list[float]:
-    return [CLOCKS[clock](usage) for usage in timing.runs]
-
-
-def _net_seconds(timing: Timings, clock: str) -> list[float]:
-    startup_s = statistics.median(map(CLOCKS[clock], timing.startups))
-    return [seconds - startup_s for seconds in _seconds(timing, clock)]
-
-
-def _rate_text(row_count: int, times_s: list[float]) -> str:
-    if min(times_s) < MEASURABLE_S_MIN:
-        return "too short to tell"
-    median_s = statistics.median(times_s)
-    return f"{median_s:.2f} s, {row_count / median_s / 1e6:.3f} million rows a second"
-
-
-def _ratio_text(numerators_s: list[float], denominators_s: list[float]) -> str:
-    if min(*numerators_s, *denominators_s) < MEASURABLE_S_MIN:
-        return "too short to tell"
-    ratios = [numerator / denominator for numerator, denominator in zip(numerators_s, denominators_s, strict=True)]
-    return f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"

@@ -1,35 +1,33 @@
 #!/usr/bin/env python3
-"""Times write_postgres(), as a stream and as a batch job, beside a bare COPY and a bare upsert of the same rows.
+"""Times ``write_postgres`` in a stream beside a bare COPY and a bare upsert of the same rows.
 
 ``copy``: the rows are appended to a table without an index.
 ``upsert``: they are upserted in random order into a table with a primary key, which has half of their keys already.
 
 The bare program sends its input unparsed, while mrcore also parses and formats it. Processor time includes all
 processes of the server, which this starts as the tests do (see tests/stores/install). After each run, the table must
-have the same digest. ``paired_runs.py`` has the method. A ratio of 0.9 means nine tenths of the bare program's speed.
+have the same digest. ``paired_runs.py`` has the method.
 
-Run: benchmarks/streams/postgres.py --rows 3000000 --pairs 5
+Run: benchmarks/streams/postgres.py --rows 2000000
 """
 
 from __future__ import annotations
 
-import argparse
-import dataclasses
 import datetime
 import os
 import random
 import sys
-import tempfile
 import time
+from functools import partial
 from pathlib import Path
-from typing import Any
 
-from paired_runs import HERE, Program, RunSettings, Timings, Workload, report, run_checked
+from paired_runs import Entrant, Program, Workload, run_checked, time_without_startup
 
-from mrcore.bench.measure import Usage, interleaved
+from benchmarks.timing import Run, benchmark, option_parser, positive
+from tests.stores.postgres_server import Database, postgres
 
 STARTUP_ROWS = 100
-PROGRAMS = ("stream", "batch", "bare")
+PEERS = {"copy": "a bare COPY", "upsert": "a bare upsert"}
 COLUMNS = "id bigint, ts timestamptz, name text, amount float8"
 DIGEST = "select count(*), sum(hashtextextended(target::text, 0)::numeric) from target"
 
@@ -46,7 +44,7 @@ def write_input(folder: Path, row_count: int) -> None:
             file.write(f"{key},{at},user{chance.randrange(1000)},{chance.randrange(100_000) / 100}\n")
 
 
-def server_seconds(database: Any) -> float:
+def server_seconds(database: Database) -> float:
     """Returns the processor time of the server's first process and of all its children, once no client is left."""
     with database.connect() as connection:
         others = "select count(*) from pg_stat_activity where backend_type = 'client backend'"
@@ -68,56 +66,61 @@ def _status(pid: int | str) -> list[str]:
         return []
 
 
-def run_once(program: Program, folder: Path, row_count: int, database: Any, settings: RunSettings) -> tuple[Usage, Any]:
-    """Returns what a run on a new table takes, and the table's digest."""
-    database.run("drop table if exists target")
-    database.run(f"create table target ({COLUMNS}) with (autovacuum_enabled = off)")
-    if program.case == "upsert":
-        database.run(f"insert into target (id) select generate_series(0, {row_count - 1}, 2)")
-        database.run("alter table target add primary key (id)")
-        database.run("vacuum analyze target")
-    database.run("checkpoint")
-    before_s = server_seconds(database)
-    usage = run_checked(program, Workload(folder, lambda out: None), settings)
-    spent_s = server_seconds(database) - before_s
-    return dataclasses.replace(usage, cpu_s=usage.cpu_s + spent_s), database.run(DIGEST)[0]
+class Target:
+    """The table for one case and one input. Every run gets a new one, and must leave the same rows in it."""
+
+    def __init__(self, database: Database, case: str, row_count: int, scratch: Path) -> None:
+        self._database = database
+        self._case = case
+        self._row_count = row_count
+        self._scratch = scratch
+        self._source = scratch / f"{case}-{row_count}"
+        self._digests: set[object] = set()
+        write_input(self._source, row_count)
+
+    def run(self, writer: str) -> Run:
+        """Returns what a writer takes, with the processor time of the server."""
+        self._create()
+        before_s = server_seconds(self._database)
+        program = Program(sys.executable, "postgres_writers.py", self._case, (writer,))
+        # The table is checked afterwards, so that the server's time for the digest does not count.
+        run = run_checked(program, Workload(self._source, lambda out: None), self._scratch)
+        run["cpu_s"] += server_seconds(self._database) - before_s
+        [(row_count, digest)] = self._database.run(DIGEST)
+        self._digests.add(digest)
+        if row_count != self._row_count or len(self._digests) > 1:
+            raise SystemExit(f"{self._case}: the {row_count:,} rows of '{writer}' are not the {self._row_count:,} rows")
+        return run
+
+    def _create(self) -> None:
+        execute = self._database.run
+        execute("drop table if exists target")
+        execute(f"create table target ({COLUMNS}) with (autovacuum_enabled = off)")
+        if self._case == "upsert":
+            execute(f"insert into target (id) select generate_series(0, {self._row_count - 1}, 2)")
+            execute("alter table target add primary key (id)")
+            execute("vacuum analyze target")
+        execute("checkpoint")
 
 
-def time_case(case: str, row_count: int, database: Any, settings: RunSettings) -> None:
-    """Prints what the programs take."""
-    programs = [Program(name, sys.executable, "postgres_writers.py", case, (name,)) for name in PROGRAMS]
-    timings = {name: Timings([], []) for name in PROGRAMS}
-    for count in (STARTUP_ROWS, row_count):
-        digests = {}
-        with tempfile.TemporaryDirectory(prefix="input-", dir=settings.scratch) as name:
-            write_input(Path(name, "in"), count)
-            for program in interleaved(programs, settings.pairs):
-                usage, digest = run_once(program, Path(name, "in"), count, database, settings)
-                digests[digest] = program.name
-                timing = timings[program.name]
-                (timing.runs if count == row_count else timing.startups).append(usage)
-        if len(digests) > 1 or next(iter(digests))[0] != count:
-            raise SystemExit(f"{case}: the tables differ, or do not have {count:,} rows: {digests}")
-    for name in ("stream", "batch"):
-        report(case, row_count, {name: timings[name], "bare": timings["bare"]})
-
-
-def main(arguments: list[str] | None = None) -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--cases", nargs="+", choices=("copy", "upsert"), default=("copy", "upsert"))
-    parser.add_argument("--rows", type=int, default=3_000_000, help=f"more than {STARTUP_ROWS}")
-    parser.add_argument("--pairs", type=int, default=5)
-    parser.add_argument("--scratch", type=Path, default=Path(tempfile.gettempdir()))
-    options = parser.parse_args(arguments)
-    sys.path.append(os.fspath(HERE.parent.parent))
-    from tests.stores.postgres_server import postgres
-
-    settings = RunSettings(options.scratch, len(os.sched_getaffinity(0)), options.pairs)
-    with postgres() as server:
+def main() -> None:
+    parser = option_parser(__doc__, PEERS)
+    parser.add_argument("--rows", type=positive, default=2_000_000, help="of copy")
+    parser.add_argument("--upsert-rows", type=positive, default=500_000)
+    options = parser.parse_args()
+    if min(options.rows, options.upsert_rows) <= STARTUP_ROWS:
+        parser.error(f"start-up is timed on {STARTUP_ROWS} rows: ask for more than that")
+    with benchmark(options) as (scratch, report), postgres() as server:
         database = server.new_database()
         os.environ["BENCHMARK_DSN"] = database.dsn
         for case in options.cases:
-            time_case(case, options.rows, database, settings)
+            full = Target(database, case, options.rows if case == "copy" else options.upsert_rows, scratch)
+            almost_empty = Target(database, case, STARTUP_ROWS, scratch)
+            entrants = {
+                name: Entrant(partial(full.run, writer), partial(almost_empty.run, writer))
+                for name, writer in (("mrcore", "stream"), (PEERS[case], "bare"))
+            }
+            report.add_peers(case, time_without_startup(entrants, options.rounds))
 
 
 if __name__ == "__main__":

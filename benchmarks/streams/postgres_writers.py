@@ -1,6 +1,6 @@
 """The programs that postgres.py times. Each writes the rows of a folder of CSV files to the table ``target``.
 
-Run: postgres_writers.py copy|upsert FOLDER SCRATCH bare|stream|batch; the database is in ``BENCHMARK_DSN``.
+Run: postgres_writers.py copy|upsert FOLDER SCRATCH bare|stream; the database is in ``BENCHMARK_DSN``.
 """
 
 from __future__ import annotations
@@ -30,16 +30,13 @@ def write_bare(case: str, folder: Path, dsn: str) -> None:
                     cursor.execute(UPSERT)
 
 
-def write_with_mrcore(case: str, folder: Path, dsn: str, state: Path | None) -> None:
-    """Runs a stream until it is drained; without a state, a batch job."""
+def write_with_mrcore(case: str, folder: Path, dsn: str, state: Path) -> None:
+    """Runs a stream until it is drained."""
     import mrcore as mr
 
-    rows = mr.read_csv(folder, schema=SCHEMA, follow=state is not None)
-    sinks = [rows.write_postgres(dsn, "target", key="id" if case == "upsert" else (), run=False)]
-    if state is None:
-        mr.run(sinks, executor=mr.Inline())
-    else:
-        mr.submit(sinks, state=state).drain()
+    rows = mr.read_csv(folder, schema=SCHEMA, follow=True)
+    sink = rows.write_postgres(dsn, "target", key="id" if case == "upsert" else (), run=False)
+    mr.submit([sink], state=state).drain()
 
 
 def main(case: str, folder: str, scratch: str, program: str) -> None:
@@ -47,7 +44,7 @@ def main(case: str, folder: str, scratch: str, program: str) -> None:
     if program == "bare":
         write_bare(case, Path(folder), dsn)
     else:
-        write_with_mrcore(case, Path(folder), dsn, Path(scratch, "state") if program == "stream" else None)
+        write_with_mrcore(case, Path(folder), dsn, Path(scratch, "state"))
 
 
 if __name__ == "__main__":

@@ -1,61 +1,67 @@
-"""The benchmarks of CRDTs, stamps and jobs, small: the sizes that the docs name hold, and no time is looked at."""
-
-from __future__ import annotations
+"""The benchmarks of clusters, faults, the scheduler and the service, small. No time is looked at."""
 
 import importlib
 import subprocess
 import sys
-from pathlib import Path
-from types import ModuleType
 
 import pytest
-
-SCRIPTS = Path(__file__).resolve().parents[2] / "benchmarks" / "cluster"
-# sync() would wait for all that other programs on this machine write.
-_WITHOUT_SYNC = "import os, runpy, sys; os.sync = lambda: None; runpy.run_path(sys.argv.pop(1), run_name='__main__')"
+from rehearsal import BENCHMARKS, rehearse
 
 
 @pytest.fixture
-def crdts(monkeypatch: pytest.MonkeyPatch) -> ModuleType:
-    monkeypatch.syspath_prepend(str(SCRIPTS))
-    return importlib.import_module("bench_crdts")
+def timing(monkeypatch):
+    monkeypatch.syspath_prepend(BENCHMARKS)
+    module = importlib.import_module("timing")
+    monkeypatch.setattr(module, "prepare", lambda *arguments: None)
+    return module
 
 
-@pytest.mark.soak
-def test_a_set_keeps_nothing_of_what_was_removed(crdts: ModuleType) -> None:
-    state, _ = crdts.churned_set(20_000)
-    assert 0 < len(state) < 16 and len(state.encode()) <= 200 and len(state.context) == 4
-
-
-def test_a_counter_counts_each_increment_once(crdts: ModuleType) -> None:
-    assert crdts.merged(20_000)[0] == 20_000
-
-
-def test_stamps_are_measured(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.syspath_prepend(str(SCRIPTS))
-    assert len(importlib.import_module("bench_stamps").figures(count=10)) == 4
-
-
-@pytest.mark.soak
-@pytest.mark.parametrize("output", ["pulled", "shared"])
-def test_outputs_of_jobs_take_the_way_that_was_asked_for(
-    output: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.syspath_prepend(str(SCRIPTS))
-    hiding = importlib.import_module("bench_jobs").hiding(tmp_path)
-    if output == "pulled" and subprocess.run([*hiding, "true"], check=False, capture_output=True).returncode:
-        pytest.skip("this machine allows no mount namespace")
-    (tmp_path / "zipf-4g.txt").write_text("a few words\n")
-    words = ["words", "--corpora", str(tmp_path), "--pairs", "1", "--output", output]
-    done = subprocess.run([sys.executable, "-P", "-c", _WITHOUT_SYNC, str(SCRIPTS / "bench_jobs.py"), *words],
-                          check=False, capture_output=True, text=True)  # fmt: skip
-    assert done.returncode == 0 and f"output {output}" in done.stdout, done.stderr
-
-
-@pytest.mark.soak
 @pytest.mark.parametrize(
-    ("words", "lines"), [(("files", "--files=300"), 4), (("scale", "--terabytes=0.02", "--slots=64"), 6)]
+    ("program", "message"),
+    [
+        ("open('out', 'w').write('other')", "has a wrong answer: the output differs from that of the first run"),
+        ("open('out', 'w')", "has a wrong answer: the output is empty"),
+        ("exit('no' + ' good')", "has failed with status 1:\nno good"),
+    ],
 )
-def test_the_benchmark_of_the_driver_runs_all_its_jobs(words: tuple[str, ...], lines: int) -> None:
-    command = [sys.executable, "-P", "-c", _WITHOUT_SYNC, SCRIPTS / "bench_driver.py", *words]
-    assert len(subprocess.run(command, capture_output=True, check=True).stdout.splitlines()) == lines
+def test_a_wrong_or_failed_run_ends_the_benchmark(timing, tmp_path, program, message):
+    same_output = timing.SameOutput()
+    timing.timed([sys.executable, "-P", "-c", "open('out', 'w').write('first')"], tmp_path, same_output)
+    with pytest.raises(SystemExit, match=message):
+        timing.timed([sys.executable, "-P", "-c", program], tmp_path, same_output)
+
+
+def test_the_scheduler_finishes_every_task_once(tmp_path):
+    rehearse("scheduler", tmp_path, "--tasks", 500, "--reduces", 10, "--workers", 50)
+
+
+@pytest.mark.slow
+def test_jobs_on_a_cluster_have_the_outputs_of_local_ones(tmp_path, monkeypatch):
+    monkeypatch.syspath_prepend(BENCHMARKS / "cluster")
+    hiding = importlib.import_module("bench_jobs").hiding(tmp_path)
+    if subprocess.run([*hiding, "true"], check=False, capture_output=True).returncode:
+        pytest.skip("this machine allows no mount namespace")
+    text = tmp_path / "text"
+    text.write_text("a few words\n")
+    rehearse("cluster", tmp_path, "--text", text, "--tokens", text, "--tasks", 5, "--rounds", 1)
+
+
+@pytest.mark.slow
+def test_killed_jobs_have_the_output_of_an_undisturbed_one(tmp_path):
+    text = tmp_path / "text"
+    text.write_text("a b c d e f g h\n" * 2_000_000)  # so much that the job outlasts its kills
+    rehearse("faults", tmp_path, "--text", text, "--rounds", 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "words"),
+    [
+        ("replicas", "--tasks 4"),
+        ("driver", "--terabytes 0.02 --slots 64"),
+        ("service", "--jobs 8 --tasks 5000 --requests 3"),
+        ("views", "--keys 3000 --lookups 1000 --requests 100"),
+    ],
+)
+def test_a_measurement_reports_what_its_rows_show(tmp_path, name, words):
+    rehearse(name, tmp_path, *words.split(), "--rounds", 1)

@@ -1,77 +1,79 @@
-"""The benchmarks of streams, small: their events are those that are promised, and streams count them rightly."""
-
-from __future__ import annotations
+"""The benchmarks of streams, small. They check their own answers, and no time is looked at."""
 
 import importlib
-import re
-from collections import Counter
-from pathlib import Path
-from types import ModuleType
 
 import pytest
+from rehearsal import BENCHMARKS, rehearse
 
 import mrcore as mr
 
-SCRIPTS = Path(__file__).resolve().parents[2] / "benchmarks" / "streams"
-PRIME = (1 << 31) - 1
+
+@pytest.fixture
+def load(monkeypatch):
+    """Imports a module of these benchmarks."""
+    monkeypatch.syspath_prepend(BENCHMARKS / "streams")
+    return importlib.import_module
 
 
 @pytest.fixture
-def throughput(monkeypatch: pytest.MonkeyPatch) -> ModuleType:
-    monkeypatch.syspath_prepend(str(SCRIPTS))
-    return importlib.import_module("throughput")
+def duckdb():
+    return pytest.importorskip("duckdb")
 
 
-def events_of(count: int, keys: int) -> list[tuple[int, int, int]]:
-    made = []
-    for number in range(1, count + 1):
-        first = number * 48271 % PRIME
-        second = first * first % PRIME
-        made.append((max(0, number // 10 - second * first % PRIME % 5000), second % keys, first % 1000))
-    return made
+@pytest.fixture(scope="module")
+def auctions(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("nexmark") / "events"
+    with pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(BENCHMARKS / "streams")
+        importlib.import_module("nexmark_events").write_events(folder, 20_000, events_per_s=200)
+    return folder
+
+
+@pytest.mark.parametrize("query", ["q0", "q1", "q2", "q5", "q7", "q8"])
+def test_a_nexmark_query_has_the_answer_of_duckdb(duckdb, load, tmp_path, auctions, query):
+    queries = load("nexmark_mrcore")
+    answer = load("nexmark_duckdb").answer_to(query, auctions)
+    queries.run_stream(query, auctions, tmp_path, workers=2)
+    queries.dataset_of(query, auctions, follow=False).write_jsonl(tmp_path / "batch", executor=mr.Inline())
+    assert answer.row_count > 0
+    assert (answer.difference(tmp_path / "out"), answer.difference(tmp_path / "batch")) == (None, None)
+
+
+@pytest.mark.parametrize(
+    ("lines", "difference"),
+    [
+        (['{"n": 4, "key": 2}', '{"key": 1, "n": 3}'], None),
+        ([], "all 2 rows are missing"),
+        (['{"key": 1, "n": 3}'], "1 rows, not 2"),
+        (['{"key": 1, "n": 4}', '{"key": 2, "n": 3}'], "2 rows as expected, but with other values"),
+        (['{"key": 1, "n": 3, "more": 0}'], "the columns are ['key', 'n', 'more'], not ['key', 'n']"),
+    ],
+)
+def test_other_rows_than_the_expected_ones_are_noticed(duckdb, load, tmp_path, lines, difference):
+    (tmp_path / "part-0").write_text("\n".join(lines))
+    expected = load("expected_rows").ExpectedRows("FROM (VALUES (1, 3), (2, 4)) AS counts (key, n)")
+    assert expected.difference(tmp_path) == difference
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "words"),
+    [
+        ("stream-windows", "--events 150000 --large-events 5000"),
+        ("nexmark", "--events 5000 --cases q0 q5 q7 q5-two-workers"),
+        ("stream-keyed", "--rows 3000"),
+        ("stream-latency", "--rate 10000 --seconds 1"),
+        ("stream-restart", "--keys 1000"),
+    ],
+)
+def test_a_measurement_reports_what_its_rows_show(duckdb, tmp_path, name, words):
+    rehearse(name, tmp_path, *words.split(), "--rounds", 1)
 
 
 @pytest.mark.soak
-def test_events_are_counted(throughput: ModuleType, tmp_path: Path) -> None:
-    events, job = events_of(150_000, 1000), throughput.JOBS["tumbling-1k"]
-    drawn = importlib.import_module("events")
-    drawn.write_events(tmp_path / "events.csv", len(events), 1000)
-    lines = (tmp_path / "events.csv").read_text().splitlines()[1:]
-    assert lines == [f"{ts},{key},{value}" for ts, key, value in events]
-    groups = Counter((ts // 10_000, key) for ts, key, _ in events)
-    took, rows, total = throughput.run(job, drawn.Events(len(events), 1000), tmp_path / "job")
-    assert (rows, total) == (len(groups), len(events))
-    assert took.processor > 0
-
-
-@pytest.mark.parametrize("form", ["csv", "jsonl", "parquet"])
-def test_all_formats_have_the_same_events(throughput: ModuleType, tmp_path: Path, form: str) -> None:
-    importlib.import_module("events").write_events(tmp_path / f"events.{form}", 3000, 10, has_head=False)
-    rows = importlib.import_module("peer_mrcore").read(str(tmp_path / f"events.{form}"))
-    sink = rows.select("ts", "key", "value").write_csv(tmp_path / "out", run=False)
-    mr.submit([sink], state=tmp_path / "state").drain()
-    lines = [line for path in sorted(tmp_path.glob("out/epoch-*/part-*")) for line in path.read_text().splitlines()[1:]]
-    assert lines == [f"{ts},{key},{value}" for ts, key, value in events_of(3000, 10)]
-
-
-@pytest.mark.soak
-def test_workers_share_files(throughput: ModuleType, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    importlib.import_module("workers").share_files(tmp_path, 10_000, 100, 1, 2)
-    lines = capsys.readouterr().out.splitlines()
-    assert [line.split(":")[0] for line in lines] == ["1 workers", "2 workers"]
-    assert len({line.split(";")[1] for line in lines}) == 1
-
-
-@pytest.mark.soak
-def test_a_filter_and_a_loop_agree(throughput: ModuleType, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    importlib.import_module("functions").functions(tmp_path, 2000, 500, 1, "64MiB", "csv")
-    assert "2,000 rows, 500 keys, the same in both" in capsys.readouterr().out
-
-
-@pytest.mark.soak
-def test_streams_keep_their_budget(throughput: ModuleType, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    budget = importlib.import_module("budget")
+def test_streams_keep_their_budget(load, tmp_path):
+    budget = load("budget")
     kinds = [kind for kind in budget.KINDS if kind != "map_batches"]  # pyarrow alone is larger
-    budget.budget(tmp_path, 400_000, "64MiB", kinds)
-    peaks = [int(peak) for peak in re.findall(r"(\d+) private", capsys.readouterr().out)]
-    assert len(peaks) == 2 * len(kinds) and max(peaks) <= 64
+    peaks = dict(budget.peaks_of(tmp_path, 400_000, "64MiB", kinds))
+    assert len(peaks) == 2 * len(kinds)
+    assert {name: size >> 20 for name, size in peaks.items() if round(size / 2**20) > 64} == {}

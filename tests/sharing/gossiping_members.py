@@ -1,6 +1,6 @@
 """Members that gossip over a network of datagrams, each with a clock of its own.
 
-``tests/cluster/membership`` plays stories with them, and ``benchmarks/cluster/bench_membership.py`` measures them.
+``tests/cluster/membership`` plays stories with them.
 """
 
 from __future__ import annotations

@@ -1,5 +1,7 @@
 """What single CRDTs promise beside the laws: what they hold, their names and sizes, and what may be sent twice."""
 
+import random
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -36,6 +38,21 @@ def test_a_location_that_is_registered_again_survives_the_removal_of_the_old_one
         assert one.value() == {"part-7": {("w3", 1)}}
     driver.remove("part-7")
     assert "part-7" not in driver and len(driver) == 0 and len(worker) == 1
+
+
+def test_a_set_keeps_nothing_of_what_was_removed():
+    rng = random.Random(1)
+    states = {Replica(1, f"node-{node}"): ORSet() for node in range(4)}
+    for _ in range(100):
+        deltas = []
+        for replica, state in rng.choices(list(states.items()), k=20):
+            element = rng.randrange(16)
+            deltas.append(state.remove(element) if rng.random() < 0.5 else state.add(replica, element))
+        for state in states.values():
+            for delta in rng.sample(deltas, len(deltas)):
+                state.join(delta)
+    [encoded] = {state.encode() for state in states.values()}
+    assert 0 < len(state) < 16 and len(encoded) <= 200 and len(state.context) == 4
 
 
 def test_a_register_keeps_what_was_written_concurrently_until_somebody_has_seen_it():
