@@ -120,14 +120,23 @@ def stream_of(
     from mrcore.streaming.runner.handle import StreamHandle
     from mrcore.streaming.runner.state_folder import read_begun
 
-    state = _state_of(sinks, how)
     if any(sink.end.is_bounded for sink in sinks):
-        raise UsageError("state= is only for streams: read with follow=True, or remove state=")
+        raise _not_a_stream(how)
+    state = _state_of(sinks, how)
     given = [("in the command" if is_command else "in the call", how), ("in the executor", _of_executor(executor))]
     plan_for = functools.partial(_plan_of, sinks, executor, given, state, Outages(), is_command=is_command)
     if is_url(state):
         _check_sinks(sinks, state)  # before the first request
     return StreamHandle(plan_for(read_begun(state))._replace(replan=plan_for))
+
+
+def _not_a_stream(how: Mapping[str, object]) -> UsageError:
+    """Returns the error for a batch job with options of streams."""
+    name = "state" if "state" in how or not how else min(how)
+    if name == "skip_bad":
+        remedy = f"pass executor=mr.Local(skip_bad={how[name]!r})"
+        return UsageError(f"a batch job takes skip_bad= from its executor: {remedy}")
+    return UsageError(f"{name}= is only for streams: read with follow=True, or remove {name}=")
 
 
 def _plan_of(

@@ -279,7 +279,11 @@ def _find_columns(
         raise InputError("no rows yet, so the columns are unknown: give them, as in schema='ts timestamp, user string'")
     if found is None:
         empty = "no columns: the files are empty: name their columns, with --header, or give other files"
-        raise InputError(cut or (empty if inputs else "no input: all files were skipped: --all-files reads them"))
+        no_files = (
+            "no input: there are no data files: if a stream writes them, wait for its first rows; "
+            "if all files were skipped, --all-files reads them"
+        )
+        raise InputError(cut or (empty if inputs else no_files))
     columns = found.columns(may_grow=may_grow)
     has_commas = any(pair.startswith(",") for _, pair in form.separators)
     if (has_commas or (form.delimiter == ";" and "delimiter" in form.detected)) and (odd := found.may_have_thousands()):
