@@ -33,4 +33,4 @@ def test_each_example_of_the_readme_runs(tmp_path):
         assert how.action != "not", block
         printed = reader.do(block, how, printed)
     assert len(examples) >= 4
-    assert "ann,2" in reader.sh("mrcore head counts/")
+    assert "ann,2" in reader.sh("mrcore head minutes/")

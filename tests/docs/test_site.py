@@ -173,6 +173,27 @@ def test_the_keyboard_is_enough_to_search_from_the_disk(page, built):
     page.wait_for_url(f"{hits[1]}*")
 
 
+def test_a_hit_leads_to_the_top_unless_a_heading_fits_better(page, site_url):
+    page.goto(site_url)
+    for question, place in {
+        "How do I group by a column and sum the values?": "guides/aggregations.html",
+        "How do I join two files on a key?": "guides/datasets.html#joining-two-tables-or-files-on-a-key",
+    }.items():
+        ask(page, question)
+        assert page.locator(".search-results a").first.evaluate("link => link.href") == f"{site_url}{place}"
+
+
+def test_a_copied_example_has_no_prompts_and_no_output(page, site_url):
+    page.context.grant_permissions(["clipboard-read", "clipboard-write"])
+    page.goto(f"{site_url}reference/python/mapreduce.html")
+    example = page.locator("pre", has_text=">>> class").first
+    example.hover()
+    example.locator("button").click()
+    copied = page.evaluate("navigator.clipboard.readText()")
+    assert "(mr.MapReduce):" in copied
+    compile(copied, "copied", "exec")
+
+
 @pytest.mark.parametrize("path", LAYOUTS)
 def test_a_page_loads_and_fits_a_narrow_window(page, site_url, path):
     page.set_viewport_size({"width": NARROW, "height": 800})

@@ -4,16 +4,16 @@ from tests.docs.blocks.how import NOT, How
 
 PAGES: dict[str, dict[str, How]] = {
     "README.md": {
-        "pip install .\\n": How(NOT, "installs: .ci/run runs it, and test_installed.py the rest of it"),
+        "pip install '.[arrow,fast]'": How(NOT, "installs: .ci/run runs it, and test_installed.py the rest"),
         "country,count": How("shown", "mrcore aggregate --by country --agg count,sum:amount sales.csv"),
         "pip install '.[test]'": How(NOT, "installs, and runs these tests: .ci/run runs it"),
-        "import mrcore as mr\\n\\nclicks": How("stream", "counts"),
+        "import mrcore as mr\\n\\nclicks": How("stream", "minutes"),
     },
     "docs/getting-started.md": {
         "python3 -m venv": How(NOT, "makes an environment: .ci/run does the same"),
         "import mrcore as mr\\n\\n\\nclass PageSeconds": How("save", "visits.py"),
         "class Path": How("append", "visits.py"),
-        "echo 'dan /home soon'": How("sh", status=1),
+        "cp visits.txt": How("sh", status=1),
     },
     "CONTRIBUTING.md": {"make develop": How(NOT, "installs, and runs these tests")},
     "docs/examples/README.md": {},

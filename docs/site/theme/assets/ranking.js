@@ -43,6 +43,7 @@ globalThis.ranking = (() => {
   const PAIR_WEIGHT = 0.7; // of two words that follow each other in the question and in the text
   const WEAK_WEIGHT = 0.5;
   const HEADING_BONUS = 0.75; // for a section whose heading, with the page's title, has all words of the question
+  const TOP_PREFERENCE = 1.4;
   const LEAD_WORDS = 50;
   const COMPLETIONS_MAX = 8;
 
@@ -214,9 +215,18 @@ globalThis.ranking = (() => {
           return weight * (pageScore + sectionScore) * (1 + bonus);
         });
         const score = Math.max(...scores);
-        return { path, part, title: sections[0].heading, section: sections[scores.indexOf(score)], terms, score };
+        const section = sections[this.landingOf(scores, firstSection, words)];
+        return { path, part, title: sections[0].heading, section, terms, score };
       });
       return hits.filter(hit => hit.score > 0).sort((left, right) => right.score - left.score);
+    }
+
+    // Where a hit leads: to the best section if its heading adds to the page's title, or if it is far ahead. Otherwise to
+    // the top, where a page has its commonest task.
+    landingOf(scores, firstSection, words) {
+      const best = scores.indexOf(Math.max(...scores));
+      const addsToTitle = shareIn(this.headings[firstSection + best], words) > shareIn(this.headings[firstSection], words);
+      return addsToTitle || scores[best] > TOP_PREFERENCE * scores[0] ? best : 0;
     }
 
     // A clause stands for a word of the question. Any of its alternatives satisfies it, each to a certain degree.
