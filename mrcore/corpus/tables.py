@@ -15,7 +15,7 @@ from mrcore.corpus.steps import Block, Classify, Decontaminate, Dedup, Quality, 
 from mrcore.engine.scan.parquet_splits import owned_groups
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.arrow.arrow_ipc import MAGIC, ArrowFile
-from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_library import import_pyarrow, size_of
 from mrcore.formats.arrow.arrow_types import without_views
 from mrcore.formats.parquet.parquet_intervals import parquet_writer
 from mrcore.formats.parquet.pyarrow_reader import ParquetFile, array_at
@@ -166,7 +166,7 @@ class TableReader:
             self.frame, first = group.number, group.first_row
             for rows in self._file.batches(group, self._read):
                 rows = _cast(rows, _plain(rows.schema, is_coded=True))
-                count = max(1, min(BATCH, BATCH_BYTES * rows.num_rows // max(1, rows.nbytes)))
+                count = max(1, min(BATCH, BATCH_BYTES * rows.num_rows // max(1, size_of(rows))))
                 for start in range(0, rows.num_rows, count):
                     self._load(rows.slice(start, count), first + start)
                     yield
@@ -368,7 +368,7 @@ class TableWriter:
             rows = rows.append_column(
                 key, arrow.array(list(map(_mark_of, filter(None, marks))), self._schema.types[-1])
             )
-        self._hold(rows, rows.nbytes)
+        self._hold(rows, size_of(rows))
         return int(rows.num_rows)
 
     def add_shuffled(self, records: Iterable[tuple[bytes, bytes]]) -> int:

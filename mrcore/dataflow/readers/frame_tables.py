@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from mrcore.errors import UsageError
-from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_library import import_pyarrow, size_of
 from mrcore.formats.arrow.arrow_types import without_views
 from mrcore.formats.discovery.held_files import held_file
 from mrcore.formats.row_form import Arrow, file_format
@@ -175,7 +175,7 @@ def _batches_of(call: str, reader: Any, schema: Any) -> Iterator[Any]:
             for start in range(0, whole.num_rows, BATCH_ROWS):
                 arrays = map(_plain, whole.slice(start, BATCH_ROWS).columns, schema.types)
                 batch = arrow.RecordBatch.from_arrays(list(arrays), schema=schema)
-                step = max(1, batch.num_rows // (1 + batch.nbytes // BATCH_BYTES))
+                step = max(1, batch.num_rows // (1 + size_of(batch) // BATCH_BYTES))
                 yield from (batch.slice(at, step) for at in range(0, batch.num_rows, step))
     except (arrow.ArrowException, OSError) as error:  # the latter is how a stream reports the errors of its producer
         raise UsageError(f"{call}() cannot read the rows: {error}") from error
@@ -193,10 +193,10 @@ def _gathered(batches: Iterable[Any]) -> Iterator[Sequence[Any]]:
     """Yields consecutive batches that together are within the limits."""
     held, rows, size = list[Any](), 0, 0
     for batch in batches:
-        if held and (rows + batch.num_rows > BATCH_ROWS or size + batch.nbytes > BATCH_BYTES):
+        if held and (rows + batch.num_rows > BATCH_ROWS or size + size_of(batch) > BATCH_BYTES):
             yield held
             held, rows, size = [], 0, 0
         held.append(batch)
-        rows, size = rows + batch.num_rows, size + batch.nbytes
+        rows, size = rows + batch.num_rows, size + size_of(batch)
     if held:
         yield held

@@ -19,7 +19,7 @@ from mrcore.formats.arrow.arrow_arrays import (
     native_type,
     typed_array,
 )
-from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_library import import_pyarrow, size_of
 from mrcore.formats.arrow.arrow_types import schema_of, type_of_array
 from mrcore.formats.arrow.kept_columns import restored_texts, restored_values
 from mrcore.formats.arrow.record_batches import batch_of_rows, table_made
@@ -135,7 +135,7 @@ class RowBatches:
             self.offset = offset
         self._waiting.append(batch)
         self._rows += batch.num_rows
-        self._bytes += batch.nbytes
+        self._bytes += size_of(batch)
         if self._rows >= self._code.rows or self._bytes >= BYTES_MAX:
             self.finish()
 

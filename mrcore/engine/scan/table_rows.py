@@ -11,7 +11,7 @@ from mrcore.engine.scan.bad_times import bad_time
 from mrcore.engine.scan.bad_values import bad_value
 from mrcore.engine.spec import RowSource
 from mrcore.formats.arrow.arrow_arrays import native_type
-from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_library import import_pyarrow, size_of
 from mrcore.formats.arrow.arrow_types import STORED, has_own_type, output_type, type_of_array
 from mrcore.formats.row_form import PLAIN_TYPES, Column, columnar_form, file_format, logical_column
 from mrcore.kernels.base.hash import drawn
@@ -120,7 +120,7 @@ class TableReader:
         """Returns how many rows are converted at once: that makes copies, and an Arrow file may be one batch."""
         rows = BATCH if self._has_texts else max(1, batch.num_rows)
         if self._has_cells:
-            fitting = max(1, CELL_BYTES * batch.num_rows // max(1, batch.nbytes))
+            fitting = max(1, CELL_BYTES * batch.num_rows // max(1, size_of(batch)))
             rows = min(rows, fitting if fitting < BATCH else fitting - fitting % BATCH)
         return rows
 

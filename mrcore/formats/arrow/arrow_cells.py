@@ -9,7 +9,7 @@ import functools
 from typing import Any
 
 from mrcore.errors import CorruptionError
-from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_library import import_pyarrow, size_of
 from mrcore.formats.arrow.arrow_types import without_views
 from mrcore.kernels.values import cells
 from mrcore.kernels.values.cell_types import Layout, is_nested, layout_in, logical_type, scale_of
@@ -154,7 +154,7 @@ def cells_of(array: Any, layout: Layout, *, checks_values: bool) -> Any:
     if plain_type != array.type:
         array = array.cast(without_views(array.type, is_coded=True)).cast(plain_type)
     sources = list(_sources(array))
-    size = array.nbytes + 4 * len(array)
+    size = size_of(array) + 4 * len(array)
     try:
         buffers = cells.codec_of(layout).from_arrow(sources, size, checks_values)
     except ValueError as error:

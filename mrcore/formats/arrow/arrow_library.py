@@ -61,6 +61,14 @@ def import_pyarrow(needed_by: str = "Parquet", *, with_compute: bool = False) ->
     return pyarrow
 
 
+def size_of(rows: Any) -> int:
+    """Returns the bytes of an array, a batch or a table of pyarrow."""
+    try:
+        return int(rows.nbytes)
+    except TypeError:  # older releases cannot measure string and binary views; for a slice, this counts too much
+        return int(rows.get_total_buffer_size())
+
+
 def _interval(*parts: int) -> Any:
     return import_pyarrow().MonthDayNano(parts)
 
