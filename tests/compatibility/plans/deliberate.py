@@ -139,7 +139,7 @@ DELIBERATE = [
         "part files behind a cross join or a slice from the end are in order, and follow the splits or reducers=",
         example="",
         program=r"(how='cross'|\.(tail|reverse)\(|\.slice\(-|head\(-).*(reducers|split)=",
-        aspect=r"^(files|outputs|counter bytes_out)$|_manifest.json \.(parts\.|job\.reducers)|^content .*part-",
+        aspect=r"^(files$|outputs$|counter bytes_out)|_manifest.json \.(parts\.|job\.reducers)|^(\w+ )+.*part-",
     ),
     Change(
         "a join whose right side needs no sort, or follows a corpus step, may be broadcast, and has no reduce tasks",
@@ -167,5 +167,34 @@ DELIBERATE = [
         program=r"\.implode\(.*to_arrow",
         aspect="^arrow schema",
         today=r"list<item: decimal",
+    ),
+    Change(
+        "an empty result has one empty part, and had none if the step before it had no rows",
+        example="",
+        program=r"\.write_",
+        aspect=r"^(files$|outputs$|counter bytes_out|encoding |(arrow )?schema |bytes )|json \.(parts$|job\.reducers)",
+        earlier=r"^(0|\[\]|\(absent\)|\['result/_SUCCESS', 'result/_manifest.json'\])$",
+    ),
+    Change(
+        "that part has no rows, and at most a header",
+        example="",
+        program=r"\.write_",
+        aspect="^content result/part-00000",
+        earlier="absent",
+        today="^(0 elements|[01] lines)",
+    ),
+    Change(
+        "steps behind a shuffle of documents work, where planning them raised an internal error",
+        example="",
+        program=r"\.shuffle\(",
+        aspect="^error$",
+        earlier="^AttributeError$",
+        today="^None$",
+    ),
+    Change(
+        "plain_types= turns the lists of a group_by into text in a stage of its own, so the job is no lone aggregation",
+        example="",
+        program=r"\.group_by\(.*(top_k|collect|implode)\(.*plain_types=True",
+        aspect=r"_manifest.json \.job\.(name|stages|verb|by|agg)",
     ),
 ]
