@@ -38,20 +38,27 @@ class Job:
 
     def wait_for_share(self, share: float) -> None:
         """Waits until a share of the map tasks has started, and then for a random part of a task's time."""
-        while (started := len(os.listdir(self._marks))) < share * self._tasks:
-            self._pause(0.01)
-        # A task that is killed at its very start would lose no work.
-        self._pause(self._random.random() * WORKERS * (time.monotonic() - self._first_start_s) / started)
+        while (started := self._started()) < share * self._tasks:
+            self._pause()
+        # A task that is killed at its very start would lose no work. The estimate includes start-ups, so it is too long
+        # for a small job, whose progress then ends the wait.
+        task_s = WORKERS * (time.monotonic() - self._first_start_s) / started
+        end_s = time.monotonic() + self._random.random() * task_s
+        while time.monotonic() < end_s and self._started() <= started + WORKERS:
+            self._pause()
 
     def kill_worker(self) -> None:
         while True:
             with contextlib.suppress(IndexError, ProcessLookupError):
                 os.kill(self._random.choice(resources.children(self.process.pid)), signal.SIGKILL)
                 return
-            self._pause(0.01)
+            self._pause()
 
-    def _pause(self, seconds: float) -> None:
-        time.sleep(seconds)
+    def _started(self) -> int:
+        return len(os.listdir(self._marks))
+
+    def _pause(self) -> None:
+        time.sleep(0.01)
         if self.process.poll() is not None:
             raise SystemExit(f"the job has ended with status {self.process.returncode} before its last kill")
 

@@ -32,7 +32,7 @@ TABLES: dict[str, list[Row]] = {
         Compared("2,000 almost empty tasks, on a cluster", CLUSTER, "tasks"),
         Compared("400 tasks of 50 ms, three coordinators with Raft", REPLICAS, "raft"),
         Compared("the same, four coordinators with PBFT", REPLICAS, "pbft"),
-        Compared("Python word count, 1 GiB, ten workers and the coordinator killed", FAULTS, "kills"),
+        Compared("Python word count, 1 GiB, ten kills of a worker and one of the coordinator", FAULTS, "kills"),
         Compared("the same, killed at 60% and resumed; both runs together", FAULTS, "resume"),
     ],
     "coordinators": [
