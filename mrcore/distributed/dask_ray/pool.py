@@ -65,7 +65,7 @@ class ForeignPool(Protocol):
 
     async def hold(self, node: str, name: str, folder: bytes) -> None:
         """Runs :func:`mrcore.distributed.dask_ray.slots.hold_slot` as a task of the engine. If this is cancelled, so is
-        the task.
+        the task, by :meth:`close` at the latest.
 
         Args:
             node: where it must run.

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _CALLS_MAX = 1000  # of one actor at a time
+_RETURN_S = 1.0  # for a task to notice that its worker has stopped; one that still waits for a slot does not
 
 
 class _Actor:
@@ -59,6 +60,7 @@ class RayPool:
         self.title = "Ray" if address == "auto" else f"Ray at {address}"
         self._actors: dict[str, Any] = {}
         self._waiting: list[Any] = []  # references to tasks that stand for ours without a slot
+        self._abandoned: list[Any] = []  # references to tasks that hold a slot, and that nobody awaits
         self._nodes: list[str] = []  # those with processors, as last seen
 
     async def open(self) -> None:
@@ -110,7 +112,9 @@ class RayPool:
         try:
             await running
         except asyncio.CancelledError:
-            self._ray.cancel(running, force=True)
+            # Its worker is about to stop, which ends the task. Ray aborts the driver if a task returns just as it is
+            # cancelled, so close() cancels only those that are still there.
+            self._abandoned.append(running)
             raise
 
     async def want(self, tasks: int) -> None:
@@ -137,8 +141,17 @@ class RayPool:
         for actor in self._actors.values():
             self._ray.kill(actor)
         self._actors.clear()
+        if self._abandoned:
+            await _beside(self._cancel_abandoned)
         if self._is_ours:
             await _beside(self._ray.shutdown)
+
+    def _cancel_abandoned(self) -> None:
+        tasks = self._abandoned
+        self._abandoned = []
+        _, unfinished = self._ray.wait(tasks, num_returns=len(tasks), timeout=_RETURN_S, fetch_local=False)
+        for task in unfinished:
+            self._ray.cancel(task, force=True)
 
 
 async def _beside(call: Callable[[], T]) -> T:
