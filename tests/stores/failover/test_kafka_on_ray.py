@@ -64,11 +64,12 @@ def test_each_count_comes_once_although_a_node_is_lost(kafka, bucket, shell):
             "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0", "RAY_raylet_start_wait_time_s": "200",
             "RAY_health_check_period_ms": "500",
         }  # fmt: skip
-        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-        cluster = stack.enter_context(subprocess.Popen([sys.executable, "-P", "-c", CLUSTER], env=env, **pipes))
+        # Ray's workers import from the working directory, and a checkout has no kernels.
+        how = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True, "cwd": tmp}
+        cluster = stack.enter_context(subprocess.Popen([sys.executable, "-P", "-c", CLUSTER], env=env, **how))
         env["RAY_ADDRESS"] = next(line.split()[1] for line in cluster.stdout if line.startswith("address"))
         words = [kafka.brokers, topic, output, bucket.url, "--partitions", str(PARTITIONS)]
-        example = stack.enter_context(subprocess.Popen([sys.executable, "-P", EXAMPLE, *words], env=env))
+        example = stack.enter_context(subprocess.Popen([sys.executable, "-P", EXAMPLE, *words], cwd=tmp, env=env))
         stack.callback(example.kill)
 
         send(0)

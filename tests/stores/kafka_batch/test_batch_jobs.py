@@ -310,5 +310,6 @@ def test_the_workers_of_an_engine_get_the_password(kafka, topic, name, tmp_path,
         stack.callback(shutil.rmtree, tmp)
         engine = stack.enter_context(contextlib.closing(Engine(name, tmp_path / "engine", tmp, ENGINES[name][1])))
         monkeypatch.setenv("HOME", engine.environment["HOME"])  # where Ray has put its token
+        monkeypatch.chdir(tmp_path)  # Ray's workers import from the driver's directory, and a checkout has no kernels
         executor = {"dask": mr.Dask, "ray": mr.Ray}[name](engine.address, tmp=str(tmp_path))
         check_that_only_workers_have_the_password(kafka, topic, executor, tmp_path, tmp)
