@@ -29,6 +29,7 @@ def auctions(tmp_path_factory):
     return folder
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("query", ["q0", "q1", "q2", "q5", "q7", "q8"])
 def test_a_nexmark_query_has_the_answer_of_duckdb(duckdb, load, tmp_path, auctions, query):
     queries = load("nexmark_mrcore")

@@ -132,6 +132,7 @@ def test_mrcore_answers_as_plain_python_does(
     check([tuple(row.values()) for row in answer.collect(mr.Inline())], SETS[chosen][question](tables))
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize(("chosen", "question"), EACH)
 def test_duckdb_answers_as_plain_python_does(
     folder: Path, tables: dict[str, list[Row]], chosen: str, question: str

@@ -39,6 +39,7 @@ def test_what_was_mistyped_and_what_it_may_have_been(line, said):
     assert caught.value.exit_code == 2
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("line", "start", "some"), [
     ("", "usage: mrcore [", "mrcore wordcount --top 20"), ("help", "usage: mrcore [", "'mrcore help COMMAND'"),
     ("jobs", "usage: mrcore jobs", "list"), ("help jobs", "usage: mrcore jobs", "cancel"),

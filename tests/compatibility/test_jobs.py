@@ -218,6 +218,7 @@ def resume(shell, name, *more):
     return shell.run(*f"{COMMANDS[name][0]} -o {name}/ {cases.SMALL_TASKS} --resume".replace(" -q", "").split(), *more)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("release", "name"), [case for case in cases_in("interrupted") if case[1] in COMMANDS])
 def test_an_interrupted_job_is_resumed_to_the_bytes_of_a_fresh_one(release, name, shell):
     folder = unpack(release, "interrupted", shell.folder)

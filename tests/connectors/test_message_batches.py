@@ -70,6 +70,7 @@ QUERIES = {
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", QUERIES)
 def test_a_query_gives_what_it_gives_for_files(logs, tmp_path, name):
     (tmp_path / "in").mkdir()

@@ -170,6 +170,7 @@ counts.write_csv(sys.argv[3], split="32KiB", resume=True, executor=mr.Local(work
 """
 
 
+@pytest.mark.slow
 def test_a_chain_resumes_to_the_same_bytes_after_a_kill_in_each_stage(documents, shell):
     def run(fatal_stage, workers, output):
         command = [sys.executable, "-P", "-c", KILLED, str(fatal_stage), str(workers), output]

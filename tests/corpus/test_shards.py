@@ -70,6 +70,7 @@ def test_text_that_spells_a_special_token_stays_text(shell, tokenizer):
     assert [rows[0]["tokens"] for rows in counts] == [9, 33]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("seed", [None, 5])
 @pytest.mark.parametrize("limit", [1, 700, 20_000])
 def test_shards_end_with_the_document_that_fills_them_for_any_tasks(tokenizer, seed, limit):

@@ -115,6 +115,7 @@ def test_many_days_in_a_zone_do_not_overflow(tmp_path):
 STREAMED = [one for one in WINDOWS if any(text in repr(one) for text in ("2w", "5mo", "London", "10mo"))]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("has_function", [False, True], ids=["native", "function"])
 @pytest.mark.parametrize("windows", STREAMED, ids=repr)
 def test_a_stream_that_stops_on_its_way_has_the_rows_of_a_batch_job(tmp_path, monkeypatch, windows, has_function):

@@ -102,6 +102,7 @@ STEPS = {
 }  # fmt: skip
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("name", ["days", "rest"])
 @pytest.mark.parametrize("step", STEPS)
 def test_a_unit_passes_a_step(path, step, name):

@@ -64,6 +64,7 @@ def check_shuffles(folder, kind, draw):
     assert expected[1][0].collect(INLINE) == expected[1][1]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("kind", [*VALUES, ("s", "d", "i"), (("z", "?"), "m")], ids=str)
 def test_all_shuffles_agree_with_python(tmp_path, kind):
     check_shuffles(tmp_path, kind, random.Random(0))

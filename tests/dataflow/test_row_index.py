@@ -50,6 +50,7 @@ QUERIES = {
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("query", QUERIES)
 def test_rows_are_numbered_natively_in_the_order_of_collect(folder, tmp_path, query):
     rows = QUERIES[query](mr.read_csv(folder / "*.csv"))

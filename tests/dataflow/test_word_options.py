@@ -36,6 +36,7 @@ def lines_of(tokenizer, lower, stop):
     return [[word for word in re.findall(PATTERNS[tokenizer], line) if word not in stop] for line in text.split("\n")]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("encoding", ["utf-8", "cp1252", "utf-8-sig"])
 @pytest.mark.parametrize("lower", [False, True])
 @pytest.mark.parametrize("tokenizer", PATTERNS)

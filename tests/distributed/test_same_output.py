@@ -2,6 +2,7 @@
 
 import contextlib
 
+import pytest
 from compared_jobs import JOBS, digests, write_jobs
 
 from tests.distributed.small_cluster import SmallCluster
@@ -15,6 +16,7 @@ def run(shell, name, *where):
         yield digests(shell.folder / f"{name}-{number}")
 
 
+@pytest.mark.slow
 def test_a_cluster_writes_the_bytes_that_one_machine_writes(shell, tmp_path):
     write_jobs(shell.folder)
     text = (shell.folder / "in").read_bytes()

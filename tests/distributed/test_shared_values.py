@@ -107,6 +107,7 @@ def measure(job, folder, files, monkeypatch):
     return executors[-1]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("job", JOBS)
 def test_the_bytes_of_a_task_do_not_grow_with_the_files_of_the_step_before(job, tmp_path, monkeypatch):
     few, many = [measure(job, tmp_path / str(files), files, monkeypatch) for files in (FEW, MANY)]

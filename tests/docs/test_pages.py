@@ -32,6 +32,7 @@ from tests.service.running_service import wait_for
 ROOT = Path(__file__).parents[2]
 EXAMPLES = ROOT / "docs" / "examples"
 LEFT_OUT = "left out"
+SLOW = pytest.mark.slow
 PAGES = start.PAGES | tables.PAGES | commands.PAGES | streams.PAGES | operations.PAGES | internals.PAGES
 CONTEXT = {  # what stands around a block that shows a part of a class
     "combine.py": "import mrcore as mr\n\n\nclass Means(mr.MapReduce):\n    encoding = 'utf-8'\n\n"
@@ -201,7 +202,7 @@ def how_of(page: str, block: Block) -> How:
     return How(block.language or "printed")
 
 
-@pytest.mark.parametrize("page", PAGES)
+@pytest.mark.parametrize("page", [page if page in start.PAGES else pytest.param(page, marks=SLOW) for page in PAGES])
 def test_a_page_as_it_is_printed(tmp_path, page):
     reader, printed, used = Reader(tmp_path), "", set()
     if page.startswith("docs/examples"):

@@ -195,6 +195,7 @@ BETWEEN_STAGES = {
 }
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("case", BETWEEN_STAGES)
 def test_rows_reach_unions_and_limits_without_python_objects(tables, monkeypatch, case):
     rows = BETWEEN_STAGES[case](*tables)

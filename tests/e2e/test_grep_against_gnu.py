@@ -85,6 +85,7 @@ def compare(seeds, folder, monkeypatch, capfdbinary):
     return outcomes
 
 
+@pytest.mark.slow
 def test_random_commands_give_the_bytes_of_gnu_grep(tmp_path, monkeypatch, capfdbinary):
     outcomes = compare(range(200), tmp_path, monkeypatch, capfdbinary)
     assert outcomes["status 0"] > 90 and outcomes["status 1"] > 20 and outcomes["refused"] < 15

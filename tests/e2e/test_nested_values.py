@@ -96,6 +96,7 @@ STEPS = {
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", STEPS)
 def test_a_step_carries_values_and_their_types(name, table, path, written):
     step, expected_of = STEPS[name]

@@ -36,6 +36,7 @@ def text_with(row: str, place: int, plain: str, head: str) -> bytes:
     return (head + before + row + "\n" + after).encode("utf-8", "surrogateescape")
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize(("form", "row"), [*[("csv", row) for row in CSV], *[("jsonl", row) for row in JSON]])
 def test_one_answer_everywhere(tmp_path, form, row, place):

@@ -155,6 +155,7 @@ def test_decontamination_in_scripts_without_spaces(n):
         assert row["match"] in " ".join(words(texts[row["id"]]))
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("step", ["decontaminate", "dedup", "near"])
 def test_more_fields_of_references_never_find_less(step):
     chance = random.Random(6)

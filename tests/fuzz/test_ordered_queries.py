@@ -69,6 +69,7 @@ def check(seed, sizes, folder, monkeypatch):
     return len(rows)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("seed", range(20))
 def test_the_first_seeds(seed, tmp_path, monkeypatch):
     check(seed, SMALL_TABLES, tmp_path, monkeypatch)

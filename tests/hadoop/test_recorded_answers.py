@@ -60,6 +60,7 @@ def test_each_scenario_is_recorded():
     assert [name for name in EQUAL if ANSWERS[name] == FAILED] == list(REASONS)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", SAMPLE)
 def test_the_answer_is_hadoops(in_process, name):
     assert in_process.answer(SCENARIOS[name]) == ANSWERS[name]

@@ -135,6 +135,7 @@ def run(inputs, tmp_path, monkeypatch):
     return run
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("job", "how"), [
     *[(job, {}) for job in JOBS],
     *[(job, {"single": True}) for job in ("series", "sort", "join", "mixed types")],

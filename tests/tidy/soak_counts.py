@@ -25,6 +25,9 @@ HEAD = """# Soak
 |---|---|---|
 """
 
+TESTED_WHOLE = ("compatibility", "docs")
+"""The folders whose slow cases all run with ``--first-cases``."""
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--slow", action="store_true", help="also run the tests marked slow")
@@ -60,13 +63,13 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def _keep_first_cases(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Deselects the slow cases of tests that have an earlier case. What releases have stored is always tested whole."""
+    """Deselects the slow cases of tests that have an earlier case. Stored data and the manual are tested whole."""
     seen = set()
     kept = []
     further = []
     for item in items:
         test = item.nodeid.partition("[")[0]
-        is_further = test in seen and item.get_closest_marker("slow") and item.path.parent.name != "compatibility"
+        is_further = test in seen and item.get_closest_marker("slow") and item.path.parent.name not in TESTED_WHOLE
         (further if is_further else kept).append(item)
         seen.add(test)
     items[:] = kept

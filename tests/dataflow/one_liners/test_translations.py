@@ -11,6 +11,7 @@ import mrcore as mr
 ANSWERS = json.loads(Path(__file__).with_name("answers.json").read_text())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("library", one_liners.LIBRARIES)
 def test_translations_give_the_recorded_answers(library):
     names = {name: mr.from_items(elements) for name, elements in one_liners.ELEMENTS.items()}

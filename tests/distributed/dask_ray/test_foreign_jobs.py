@@ -217,6 +217,7 @@ class GrowingPools(ThreadPools):
         return self.alive if any(self.wanted) else {}
 
 
+@pytest.mark.slow
 def test_an_engine_at_zero_hears_of_the_tasks_that_wait(tmp_path):
     pool = GrowingPools(tmp_path)
     assert count_words(pool, tmp_path)

@@ -46,6 +46,7 @@ def ends_of(name, path):
             yield mr.read_jsonl(path).group_by("town", "half").agg(total=mr.sum("id"))
 
 
+@pytest.mark.slow
 def test_a_job_reads_a_dataset_as_it_reads_the_files(cluster, tmp_path, folder, say):
     assert say("put", "files", folder, "--replicas", 2)[0] == 0
     there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")

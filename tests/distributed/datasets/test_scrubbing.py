@@ -33,6 +33,7 @@ def intact_replicas(cluster):
     return count
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("damage", DAMAGES)
 def test_a_replica_is_repaired_in_the_background(often, put, cluster, damage):
     DAMAGES[damage](put(2)[0])
@@ -40,6 +41,7 @@ def test_a_replica_is_repaired_in_the_background(often, put, cluster, damage):
     assert any("a part of a dataset is damaged" in note for note in cluster.notes)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("damage", DAMAGES)
 def test_the_command_repairs_a_replica(put, cluster, say, damage):
     path = put(2)[0]

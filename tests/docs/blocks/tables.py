@@ -4,7 +4,6 @@ from tests.docs.blocks.how import How
 
 PAGES: dict[str, dict[str, How]] = {
     "docs/guides/datasets.md": {},
-    "docs/guides/coming-from.md": {},
     "docs/guides/pairs.md": {},
     "docs/guides/files.md": {},
     "docs/guides/frames.md": {},

@@ -138,6 +138,7 @@ N = Column("n", "int")
 ROWS = 20 * BATCH
 
 
+@pytest.mark.slow
 @each(("group_rows", "compression"), [(ROWS, "snappy"), (3000, "snappy"), (ROWS, "brotli")])
 def test_balanced_spans_have_each_row_once_and_about_as_many(group_rows, compression):
     path = f"{group_rows}{compression}"

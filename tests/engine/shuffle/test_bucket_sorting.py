@@ -79,6 +79,7 @@ def test_the_largest_counts_of_a_bucket_that_is_merged(tmp_path, keys):
     assert text == b"".join(b"%s\t%d\n" % pair for pair in best)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("unique", [False, True], ids=["stable", "unique"])
 @pytest.mark.parametrize("case", CASES)
 def test_lines_with_equal_keys_keep_their_order(tmp_path, keys, case, unique):

@@ -53,6 +53,7 @@ def as_text(rows):
 TARGETS = [".csv", ".tsv", "-csv/", "-tsv/"]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("target", TARGETS)
 def test_what_was_written_reads_back(tmp_path, target):
     for seed in range(40):

@@ -198,6 +198,7 @@ def test_a_number_is_read_the_same_wherever_it_stands():
             assert math.copysign(1, rows[0][-1]) == math.copysign(1, float(text))
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("kind", ["int", "float"])
 @pytest.mark.parametrize("guessed", [0, GUESSED, GUESSED | GAPS | SHORTEST | EXACT])
 @pytest.mark.parametrize("end", [b"\n", b"\r\n"])

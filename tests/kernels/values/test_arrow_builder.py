@@ -66,6 +66,7 @@ def test_bytes_and_ends_do_not_depend_on_the_batches_of_the_rows(rows_max, bytes
     assert [batch.serialize() for batch in whole] == [batch.serialize() for batch in pieces]
 
 
+@pytest.mark.slow
 def test_long_texts_end_a_record_batch_inside_a_step():
     rows = [("x" * (10 << 20),)] * 8
     assert [batch.num_rows for batch in record_batches([rows[:2], rows[2:]], ("string",))] == [7, 1]

@@ -60,6 +60,7 @@ def run_program(folder, *arguments):
     return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, timeout=120)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("source", ["csv", "jsonl", "parquet"])
 def test_they_start_no_process_and_load_nothing_for_users_functions(rows, tmp_path, source):
     pytest.importorskip("pyarrow")

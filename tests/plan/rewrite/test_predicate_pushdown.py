@@ -110,6 +110,7 @@ PASSED = {
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("operator", PASSED)
 def test_a_filter_skips_row_groups_below_an_operator_and_a_join(sides, tmp_path, operator):
     a, b = sides
