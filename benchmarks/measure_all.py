@@ -114,10 +114,13 @@ def measure_each(
             report = Path(folder, "comparisons.json")
             command = workspace.resolve([python, BENCHMARKS / measurement.script, *measurement.words, "--json", report])
             variables = {name: workspace.resolve([word])[0] for name, word in measurement.variables.items()}
-            if subprocess.run(command, env=os.environ | variables, stdin=subprocess.DEVNULL, check=False).returncode:
+            try:
+                subprocess.run(command, env=os.environ | variables, stdin=subprocess.DEVNULL, check=True)
+                results.comparisons[measurement.name] = read_comparisons(report, quantities_of(measurement, tables))
+            except (subprocess.CalledProcessError, ValueError) as error:
+                print(f"{measurement.name}: {error}", file=sys.stderr, flush=True)
                 failed.append(measurement.name)
                 continue
-            results.comparisons[measurement.name] = read_comparisons(report, quantities_of(measurement, tables))
         results.versions |= versions_of(measurement, workspace)
         results.measured[measurement.name] = {
             "date": datetime.date.today().isoformat(),

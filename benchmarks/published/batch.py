@@ -50,7 +50,7 @@ LANGUAGE_MODEL = Resource("language-model", _fetch_language_model, "lid.176.ftz"
 
 
 def against(job: str, peers: str, pairs: int, *more: str, name: str = "", memory: str = "") -> Measurement:
-    """Returns a job of ``peers/run.py``, which tries all formulations of the peers unless ``peers`` names one."""
+    """Returns a job of ``peers/run.py``, which tries all formulations of the peers."""
     words = [job, "--corpora", CORPORA, "--peers", peers, "--pairs", str(pairs), *more]
     if "--touch" not in more:
         words += ["--touch", "3"]
@@ -80,8 +80,8 @@ TPCH = against("tpch", TABLE_ENGINES, 3, "--touch", "0.5", "--started", "3")
 TPCH_10 = against("tpch-10", TABLE_ENGINES, 1, "--touch", "2")
 CLICKBENCH = against("clickbench", TABLE_ENGINES, 2, "--touch", "0.5", "--started", "3")
 PYTHON_COUNT = against("python-wordcount", "multiprocessing,records", 3, "--pair-below", "1.15")
-PYTHON_COUNT_OTHERS = against("python-wordcount", "dask:split-frequencies,pyspark:coarse", 2, name="python-engines")
-PYTHON_GROUPS = against("python-groupby", "records,pyspark:coarse", 2)
+PYTHON_COUNT_OTHERS = against("python-wordcount", "dask,pyspark", 2, "--pair-below", "100", name="python-engines")
+PYTHON_GROUPS = against("python-groupby", "records", 3)
 STARTUP = alone("startup")
 MEMORY = alone("memory")
 
@@ -101,11 +101,11 @@ METHODS = Measurement("methods", "tables/bench_tables.py")
 _LONG = [DOCUMENTS / "long", "--python", CORPUS_PEERS]
 _SHORT = [DOCUMENTS / "short", "--python", CORPUS_PEERS]
 _CORPUS_JOBS = "corpus/bench_corpus.py"
-LONG = Measurement("corpus-long", _CORPUS_JOBS, [*_LONG, "documents", "near", "ngrams", "tokens", "--pairs=3"])
-SHORT = Measurement("corpus-short", _CORPUS_JOBS, [*_SHORT, "documents", "near", "shuffle", "--pairs=3"])
+LONG = Measurement("corpus-long", _CORPUS_JOBS, [*_LONG, "documents", "near", "ngrams", "tokens"])
+SHORT = Measurement("corpus-short", _CORPUS_JOBS, [*_SHORT, "documents", "near", "shuffle"])
 GOPHER = Measurement("gopher", _CORPUS_JOBS, [*_LONG, "gopher", "--pairs=1"])
 CRAWL_STEPS = Measurement(
-    "crawl", "corpus/bench_crawl.py", [CRAWL, "--model", LANGUAGE_MODEL, "--python", CORPUS_PEERS, "--pairs=3"]
+    "crawl", "corpus/bench_crawl.py", [CRAWL, "--model", LANGUAGE_MODEL, "--python", CORPUS_PEERS]
 )
 
 # Tables.
@@ -173,8 +173,7 @@ TABLES: dict[str, list[Row]] = {
         Compared("word count by `yield word, 1`, 256 MiB", PYTHON_COUNT),
         Compared("the same", PYTHON_COUNT_OTHERS, peer="Dask"),
         Compared("the same", PYTHON_COUNT_OTHERS, peer="PySpark"),
-        Compared("all values by key, 20 million pairs", PYTHON_GROUPS, peer="multiprocessing"),
-        Compared("the same", PYTHON_GROUPS, peer="PySpark"),
+        Compared("all values by key, 20 million pairs", PYTHON_GROUPS),
         Compared("inverted index of 25,000 files", against_fastest("python-index", "multiprocessing,records", 2)),
         Compared("`sort(key=f)`, 32 MiB", PAIRS, "sort"),
         Compared("`top(n, key=f)`", PAIRS, "top"),

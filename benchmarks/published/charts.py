@@ -50,30 +50,32 @@ class Chart:
         # Text stays text, and ids are fixed, so that the same figures give the same file.
         matplotlib.rcParams.update({"svg.fonttype": "none", "svg.hashsalt": "mrcore", "font.size": 10})
         bars = self.bars(results)
-        figure = Figure(figsize=(8.4, 1.1 + 0.34 * len(bars)), layout="constrained")
+        figure = Figure(figsize=(8.4, 1.1 + (0.48 if self.has_points else 0.34) * len(bars)), layout="constrained")
         axes = figure.subplots()
         for place, bar in enumerate(bars):
             colour = FASTER if bar.ratio >= 1 else SLOWER
+            ratio = rounded(bar.ratio, 2)
             if self.has_points:
-                colours = [FASTER if ratio >= 1 else SLOWER for ratio in bar.ratios]
+                colours = [FASTER if of_case >= 1 else SLOWER for of_case in bar.ratios]
                 axes.scatter(bar.ratios, [place] * len(colours), s=26, c=colours, alpha=0.5, linewidths=0)
-                axes.scatter([bar.ratio], [place], s=260, c="black", marker="|")
+                axes.scatter([bar.ratio], [place], s=200, c="black", marker="|")
+                axes.annotate(ratio, (bar.ratio, place), (0, 9), textcoords="offset points", ha="center", color=colour)
             else:
                 axes.barh(place, bar.ratio - 1, left=1, height=0.62, color=colour)
-            remark = f"{rounded(bar.ratio, 2)}" if self.has_points else f"{rounded(bar.ratio, 2)}  vs {bar.peer}"
-            end = max(bar.ratios) if self.has_points else max(bar.ratio, 1)
-            axes.annotate(remark, (end, place), (6, 0), textcoords="offset points", va="center", color=colour)
+                end = (max(bar.ratio, 1), place)
+                remark = f"{ratio} against {bar.peer}"
+                axes.annotate(remark, end, (6, 0), textcoords="offset points", va="center", color=colour)
 
         drawn = [ratio for bar in bars for ratio in (bar.ratios if self.has_points else [bar.ratio])]
         lowest = min(*drawn, 1) / 1.3
-        highest = max(drawn) * (1.6 if self.has_points else 7)  # with room for the remarks
+        highest = max(drawn) * (1.2 if self.has_points else 9)  # with room for the remarks
         axes.set_xscale("log")
         ticks = [tick for tick in TICKS if lowest <= tick <= highest]
         axes.set_xticks(ticks, [f"{tick:g}" for tick in ticks])
         axes.set_xlim(lowest, highest)
         axes.set_xlabel("peer's time / mrcore's time (above 1, mrcore is faster)", color=MUTED)
         axes.set_yticks(range(len(bars)), [bar.label for bar in bars])
-        axes.set_ylim(len(bars) - 0.5, -0.5)
+        axes.set_ylim(len(bars) - 0.5, -0.7)
         axes.minorticks_off()
         axes.tick_params(length=0)
         axes.axvline(1, color="black", linewidth=0.8)

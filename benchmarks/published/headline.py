@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from published import batch
+from published import batch, streams
 from published.charts import Chart
 from published.rows import Compared, Row, Suite
 
@@ -26,6 +26,8 @@ CHARTS = {
             Compared("group 100 million JSON lines", batch.GROUP_JSON),
             Compared("near deduplication, CPU time", batch.LONG, "near", quantity="cpu_s"),
             Compared("word count in Python, 256 MiB", batch.PYTHON_COUNT),
+            Compared("stream of CSV, windowed count", streams.WINDOWS, "csv", quantity="net_s"),
+            Compared("Kafka into a window, CPU time", streams.KAFKA_IN, "count", quantity="million_cpu_s"),
             Compared("grep for a rare literal, 1 GiB", batch.GREP, "plain/rare literal"),
             Suite("TPC-H queries, scale 10", batch.TPCH_10, batch.BETTER),
             Suite("TPC-H queries, scale 1", batch.TPCH, batch.BETTER, "tpch/q"),

@@ -86,10 +86,17 @@ class Results:
 
 
 def read_comparisons(path: Path, quantities: Collection[str]) -> list[Comparison]:
-    """Returns what a script has written, with only some of its numbers, and these rounded."""
+    """Returns what a script has written, with only some of its numbers, and these rounded.
+
+    Raises:
+        ValueError: a time is negative, as when the start-up that is subtracted varies by more than the work takes.
+    """
 
     def trimmed(runs: list[Run]) -> list[Run]:
-        return [{name: float(f"{run[name]:.{DIGITS}g}") for name in run if name in quantities} for run in runs]
+        kept = [{name: float(f"{run[name]:.{DIGITS}g}") for name in run if name in quantities} for run in runs]
+        if any(value < 0 for run in kept for value in run.values()):
+            raise ValueError(f"a run is too short to time: {kept}: repeat it on an idle machine")
+        return kept
 
     return [
         Comparison(entry["case"], entry["peer"], trimmed(entry["ours"]), trimmed(entry["theirs"]))

@@ -72,6 +72,12 @@ def test_nothing_of_a_failed_script_is_kept_or_shown(load, measured):
         load("pages").table_of(tables["wrong"], results)
 
 
+def test_a_negative_time_is_refused(load, tmp_path):
+    (tmp_path / "runs.json").write_text('[{"case": "a", "peer": null, "ours": [{"cpu_s": -0.01}], "theirs": []}]')
+    with pytest.raises(ValueError, match="too short to time"):
+        load("results").read_comparisons(tmp_path / "runs.json", ["cpu_s"])
+
+
 def test_results_of_two_machines_are_not_mixed(load, measured):
     _, _, path = measured
     assert list(load("measure_all").earlier_results(path, SETTING).comparisons) == ["good"]
