@@ -251,7 +251,7 @@ def test_a_view_answers_for_pairs_of_any_type(tmp_path):
 ], ids=["count", "distinct", "groups", "top"])  # fmt: skip
 def test_what_has_no_end_is_refused_with_a_remedy_that_works(tmp_path, make, remedy):
     dataset = program(make, tmp_path, follow=True)
-    with pytest.raises(mr.UsageError, match=r"never has a final result.*changes\(\) after .*upto\(stream\.cut\(\)\)"):
+    with pytest.raises(mr.UsageError, match=r"never has a final result.*upto\(stream\.cut\(\)\)") as refusal:
         dataset.write_jsonl(tmp_path / "out", state=tmp_path / "state")
     has_read = threading.Event()
     lines = program(lambda text, rows: text, tmp_path, follow=True)
@@ -262,4 +262,5 @@ def test_what_has_no_end_is_refused_with_a_remedy_that_works(tmp_path, make, rem
     if better.plan.is_bounded:
         assert len(better.collect(mr.Inline())) == 3
     else:
+        assert "changes() after " in str(refusal.value)
         assert mr.submit([better.write_jsonl(tmp_path / "out", run=False)], state=tmp_path / "state").drain().rows
