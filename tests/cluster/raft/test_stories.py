@@ -14,7 +14,6 @@ from mrcore.cluster.raft.entries import Group
 SEEDS_BLIND = 100  # within so many, a story has to break a law where Raft promises nothing
 
 
-@pytest.mark.sampled(3)
 @pytest.mark.parametrize("first", range(0, 300, 100))
 def test_no_story_breaks_a_law(first):
     counts = [play(seed).counts for seed in range(first, first + 100)]

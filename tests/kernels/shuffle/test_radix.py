@@ -132,7 +132,6 @@ ODD = [b"n" + b"\0" * nuls for nuls in range(20)] + [b"\0", b"\xff" * 7, b"\xff"
 MIXED = b"a bb ccc\tdddddddd eeeeeeeeeeeeeee\nFFFFFFFFFFFFFFFF  a\0 \xc3\xa9t\xc3\xa9,\n\nbb\n a" + b"g" * 40 + b" end"
 
 
-@pytest.mark.sampled(3)
 @each_way
 @each_lower
 @each_tokenizer
