@@ -2,6 +2,7 @@
 
 import importlib
 import json
+import re
 import sys
 from pathlib import Path
 
@@ -128,3 +129,21 @@ def test_each_measurement_has_one_definition_and_a_script(load):
     for row in (row for rows in catalog.TABLES.values() for row in rows):
         assert row.measurement == known[row.measurement.name], row.title
         assert (ROOT / "benchmarks" / row.measurement.script).is_file()
+
+
+def test_the_pages_show_every_table(load):
+    pages = load("pages")
+    shown = [name for page in pages.PAGES for name in pages.GENERATED.findall(page.read_text())]
+    assert sorted(shown) == sorted([*load("catalog").TABLES, "setting"])
+
+
+def test_the_pages_and_charts_are_those_of_the_results(load):
+    catalog = load("catalog")
+    results = load("results").load(load("results").RESULTS_FILE)
+    assert results.comparisons.keys() == catalog.measurements_of(catalog.TABLES).keys()
+    for page in load("pages").PAGES:
+        is_current = load("pages").filled(page.read_text(), catalog.TABLES, results) == page.read_text()
+        assert is_current, f"{page.name} is out of date: run benchmarks/report.py"
+    for name, chart in catalog.CHARTS.items():
+        drawn = re.search(r"<dc:identifier>(\w+)<", (ROOT / f"docs/images/{name}.svg").read_text())[1]
+        assert drawn == chart.digest(results), f"{name}.svg is out of date: run benchmarks/report.py"
