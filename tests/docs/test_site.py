@@ -38,6 +38,7 @@ LAYOUTS = [  # lists, charts, diagrams, screenshots, wide tables and long signat
     "CHANGELOG",
 ]
 ANSWERS = {
+    "What is mrcore for?": "index",
     "How do I join two streams?": "guides/pipelines",
     "How do I join two tables?": "guides/datasets",
     "How do I install mrcore?": "getting-started",

@@ -205,6 +205,7 @@ globalThis.ranking = (() => {
     // Returns the pages that match, best first, each with its best section and the terms that were looked for.
     search(question) {
       const words = [...new Set(termsOf(question))].map(term => this.clauseOf(term));
+      if (!words.length && /mrcore/i.test(question)) return [this.homeHit()];
       const clauses = [...words, ...words.slice(1).map((second, index) => pairOf(words[index], second))];
       const terms = new Set(words.flatMap(word => [...word.alternatives.keys()]));
       const hits = this.pages.map(({ path, part, weight, sections, firstSection }, number) => {
@@ -219,6 +220,12 @@ globalThis.ranking = (() => {
         return { path, part, title: sections[0].heading, section, terms, score };
       });
       return hits.filter(hit => hit.score > 0).sort((left, right) => right.score - left.score);
+    }
+
+    // Every page names mrcore, so that is a stop word. A question about nothing else is for the overview.
+    homeHit() {
+      const { path, part, sections: [section] } = this.pages.find(page => page.part === "Home");
+      return { path, part, title: section.heading, section, terms: new Set(), score: 1 };
     }
 
     // Where a hit leads: to the best section if its heading adds to the page's title, or if it is far ahead. Otherwise to
