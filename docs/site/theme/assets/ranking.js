@@ -1,8 +1,8 @@
 // Ranks the pages of the manual for a question in plain English. It knows nothing of the page around it.
 //
 // A page need not have every word. It is scored by BM25F (Robertson and Zaragoza, "The Probabilistic Relevance
-// Framework: BM25 and Beyond", 2009), once as a whole and once by its best section. Nothing here names a page: if a
-// question finds the wrong one, give the right one a heading in the reader's words.
+// Framework: BM25 and Beyond", 2009), once as a whole and once by its best section. No topic is tied to a page here:
+// if a question finds the wrong one, give the right one a heading in the reader's words.
 "use strict";
 
 globalThis.ranking = (() => {
