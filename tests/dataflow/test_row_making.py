@@ -137,7 +137,7 @@ def test_what_functions_return_has_the_types_that_are_stated():
     (("a", 1.5), "'v' must be int, got float: 1.5"), (("a", "1"), "got str: '1'"), (("a", True), "got bool"),
     ((1, 1), "'k' must be string"), ((b"\xff", 1), "'k' must be string, got bytes"), (("a",), "different length"),
     (("a", 1 << 63), "out of int64 range"), (("a", datetime.date(2026, 1, 1)), "got date"),
-    ("ab", "different length: str: 'ab'"), ({"k": "a"}, "KeyError: 'v'"),
+    ("ab", "different length: str: 'ab'"), ({"k": "a"}, r"KeyError: .*has no key 'v'.*{'k': 'a'}.*rename\(\)"),
 ])  # fmt: skip
 def test_other_elements_are_errors_that_name_the_column(element, said):
     with pytest.raises(mr.UserCodeError, match=said):

@@ -151,7 +151,11 @@ class Named(RowMaker):
 
     def __call__(self, element: Any) -> dict[str, Any]:
         if isinstance(element, dict):
-            parts: Any = [element[column.name] for column in self.columns]
+            try:
+                parts: Any = [element[column.name] for column in self.columns]
+            except KeyError as error:
+                said = f"named(): an element has no key {error} ({_shown(element)})"
+                raise KeyError(f"{said}: give its own keys as names, and call rename() afterwards") from None
         else:
             parts = (element,) if len(self._parts) == 1 else element
             if not isinstance(parts, tuple | list) or len(parts) != len(self._parts):
