@@ -166,8 +166,10 @@ class SinkContract:
             if run:
                 stream.drain()
             else:
-                stream.cut()
-                stream.stop()
+                try:
+                    stream.cut()
+                finally:
+                    stream.stop()  # raises the sink's own error, if that has ended the stream before the cut
         assert _by_id(read_rows()) == _rows(0, 20)
 
 

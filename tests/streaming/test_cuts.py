@@ -98,3 +98,14 @@ def test_a_log_that_is_rotated_before_the_job_runs(tmp_path, rows_now):
     assert past.collect(mr.Inline()) == [{"user": "old"}] * 5
     assert past.field("user").words().count().collect(mr.Inline()) == [("old", 5)]
     stream.stop()
+
+
+def test_a_cut_of_a_failed_stream_names_the_error(tmp_path):
+    log = tmp_path / "app.log"
+    log.write_text("the cat\n")
+    failing = mr.read_text(log, follow=True).map(lambda line: 1 / 0)
+    stream = failing.submit(tmp_path / "out", state=tmp_path / "state")
+    with pytest.raises(mr.UserCodeError):
+        stream.wait()
+    with pytest.raises(mr.UsageError, match=r"has ended with an error: .*ZeroDivisionError"):
+        stream.cut()

@@ -146,6 +146,7 @@ class StreamLoop:
         self._catching_up = CatchingUp(workers) if output.is_behind else None
         self._wanted = collections.deque[StopWanted | CutWanted]()  # by other threads
         self._cuts = collections.deque[Future[Cut]]()  # who waits for one
+        self._failure: str | None = None  # the error that has ended the run, for cuts that come too late
         self._drains, self._looked_s, self._reported_s = False, -math.inf, -math.inf
         self._woken, self._wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self._lock = threading.Lock()
@@ -168,7 +169,7 @@ class StreamLoop:
         future = Future[Cut]()
         with self._lock:
             if self._wake < 0:
-                raise _too_late()
+                raise _too_late(self._failure)
             self._cuts.append(future)
         self._want(CutWanted())
         return future
@@ -211,13 +212,16 @@ class StreamLoop:
             finally:
                 self._workers.close()
                 self._reports.tell_totals(self.counters)
+        except Exception as failure:
+            self._failure = str(failure)
+            raise
         finally:
             with self._lock:
                 os.close(self._wake)
                 os.close(self._woken)
                 self._wake = self._woken = -1
             while self._cuts:
-                self._cuts.popleft().set_exception(_too_late())
+                self._cuts.popleft().set_exception(_too_late(self._failure))
         return self._is_drained
 
     def _go_on(self) -> None:
@@ -410,7 +414,9 @@ class StreamLoop:
         self._workers = self._start_workers(self.source, self._retry)
 
 
-def _too_late() -> UsageError:
+def _too_late(failure: str | None) -> UsageError:
+    if failure is not None:
+        return UsageError(f"cut() of a stream that has ended with an error: {failure}")
     return UsageError("cut() of a stream that has ended: read all of its input instead")
 
 
