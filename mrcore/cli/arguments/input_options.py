@@ -35,6 +35,16 @@ def add_hive_partitioning(group: argparse._ActionsContainer) -> None:
     )  # fmt: skip
 
 
+def add_inference(group: argparse._ActionsContainer) -> None:
+    """Adds the options that say from how much of the input the columns are inferred."""
+    group.add_argument(
+        "--infer-all", action="store_true", help="infer columns and types from all rows, not from the first MiB"
+    )
+    group.add_argument(
+        "--union-by-name", action="store_true", help="accept files with different columns; missing ones are null"
+    )
+
+
 def add_columnar(group: argparse._ActionsContainer) -> None:
     """Adds the options of Parquet and Arrow input."""
     group.add_argument("--no-statistics", action="store_true", help="ignore Parquet statistics, and skip no row groups")
