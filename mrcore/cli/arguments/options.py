@@ -5,7 +5,13 @@ from __future__ import annotations
 import argparse
 import os
 
-from mrcore.cli.arguments.input_options import add_all_files, add_columnar, add_hive_partitioning, add_store
+from mrcore.cli.arguments.input_options import (
+    add_all_files,
+    add_columnar,
+    add_hive_partitioning,
+    add_inference,
+    add_store,
+)
 from mrcore.cli.arguments.output_options import add_output_format
 from mrcore.cli.parser import Commands, Parser, Unstated, add_command
 from mrcore.errors import InputError, UsageError
@@ -67,6 +73,7 @@ def add_form(parser: Parser) -> None:
         help="on a duplicate key in a JSON object, fail (default) or keep the last value",
     )
     add_hive_partitioning(group)
+    add_inference(group)
     csv = parser.group("CSV")
     csv.add_argument("--delimiter", metavar="CHAR", help="field delimiter, or 'tab' (detected: , ; TAB | ^ \\x01)")
     csv.add_argument("--quote", metavar="CHAR", help="quote character (default: \"; '' for none)")
