@@ -37,6 +37,9 @@ class KeyExtraction(msgspec.Struct, frozen=True):
         matches_str: the regular expression is matched against the decoded text, so its classes are those of Unicode.
         decoding: the text is made UTF-8 first; see :mod:`mrcore.engine.scan.lenient_text`.
         delimiter: ends a line in place of LF; see :mod:`mrcore.engine.text.delimited`. Only Python takes such lines.
+        takes_crlf: the LFs of the delimiter also match CR LF.
+        recoding: as ``decoding``, but each file is decoded from its start, like one that is compressed.
+        folds_dotted_i: ``lower`` makes ``i`` of U+0130, which it did not up to mrcore 0.11.0.
     """
 
     tokenizer: str = "whitespace"  # whitespace, ascii, unicode, lines, or regex:PATTERN
@@ -48,6 +51,9 @@ class KeyExtraction(msgspec.Struct, frozen=True):
     matches_str: bool | msgspec.UnsetType = msgspec.UNSET
     decoding: str | msgspec.UnsetType = msgspec.UNSET
     delimiter: bytes | msgspec.UnsetType = msgspec.UNSET
+    takes_crlf: bool | msgspec.UnsetType = msgspec.UNSET
+    recoding: str | msgspec.UnsetType = msgspec.UNSET
+    folds_dotted_i: bool | msgspec.UnsetType = msgspec.UNSET
 
     def __repr__(self) -> str:
         fields = zip(self.__struct_fields__, msgspec.structs.astuple(self), strict=True)

@@ -129,6 +129,7 @@ class DelimitedScan(Scan, frozen=True, eq=False, kw_only=True):
     """
 
     delimiter: bytes
+    takes_crlf: bool = False  # see mrcore.engine.text.delimited
 
 
 class Table(Node, frozen=True, eq=False):

@@ -23,7 +23,7 @@ DELIMITER_BYTES_MAX = 1024  # twice as many must fit well into the window in whi
 
 
 def delimited_records(
-    paths: Paths, delimiter: object, encoding: str | None, errors: str, *, raw: bool, follow: bool
+    paths: Paths, delimiter: object, encoding: str | None, errors: str, *, raw: bool, follow: bool, crlf: bool = True
 ) -> nodes.Node:
     """Returns the plan of :func:`mrcore.read_text` with a delimiter other than LF."""
     if follow:
@@ -38,7 +38,10 @@ def delimited_records(
     if not isinstance(delimiter, bytes) or not 0 < len(delimiter) <= DELIMITER_BYTES_MAX:
         remedy = "such as '\\n\\n'; mr.read_whole_files() does not divide files"
         raise UsageError(f"delimiter={delimiter!r:.80}: write text of 1 to {DELIMITER_BYTES_MAX:,} bytes, {remedy}")
-    return nodes.Apply(nodes.DelimitedScan(paths, raw=raw, delimiter=delimiter), "map", Record(encoding, errors))
+    # A delimiter whose only LF is its first byte is found in a file with CR LF as it is.
+    takes_crlf = bool(crlf) and b"\n" in delimiter[1:] and b"\r" not in delimiter
+    scan = nodes.DelimitedScan(paths, raw=raw, delimiter=delimiter, takes_crlf=takes_crlf)
+    return nodes.Apply(scan, "map", Record(encoding, errors))
 
 
 @overload

@@ -85,7 +85,7 @@ def record_feed(
     if keys.delimiter:
         from mrcore.engine.text.delimited import DelimitedFeed
 
-        return DelimitedFeed(chain, keys.delimiter, cell=cell)
+        return DelimitedFeed(chain, keys.delimiter, takes_crlf=bool(keys.takes_crlf), cell=cell)
     tokenizer, lower = table_keys(keys)
     if program.batches is not None and not isinstance(program.batches, BatchFunction):
         from mrcore.engine.python.batches import BatchFeed

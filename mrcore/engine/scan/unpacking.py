@@ -61,7 +61,7 @@ def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> Iterator[
     """
     rows = source.rows if isinstance(source, TextSource) else source
     if is_object(span.copy) and not (span.start or span.raw or (rows and isinstance(rows.form, Columnar))):
-        span = _with_packing(span, rows)
+        span = _with_packing(span, rows, stated_encoding(source))
     if not span.packing:
         yield span
         return
@@ -81,7 +81,14 @@ def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> Iterator[
         yield _span_in(fd, span, *piece)
 
 
-def _with_packing(span: Span, rows: RowSource | None) -> Span:
+def stated_encoding(source: TextSource | RowSource) -> str:
+    """Returns the encoding in which each file of a source is decoded from its start; empty if there is none."""
+    if isinstance(source, RowSource):
+        return source.form.encoding
+    return source.keys.recoding or "" if source.rows is None else source.rows.form.encoding
+
+
+def _with_packing(span: Span, rows: RowSource | None, encoding: str) -> Span:
     """Returns the span of an object with the packing that its first bytes show. The planner may know only its name."""
     head = sample(span.copy, 0, HEAD_BYTES)
     if rows is not None and (content := content_of(span.path, head)):
@@ -89,7 +96,7 @@ def _with_packing(span: Span, rows: RowSource | None) -> Span:
     if span.stop < span.size:
         check_head(span.path, head)
         return span
-    packing = packing_of(span.path, head) or (RECODED if rows is not None and rows.form.encoding else "")
+    packing = packing_of(span.path, head) or (RECODED if encoding else "")
     return span if kind_of(packing) == kind_of(span.packing) else msgspec.structs.replace(span, packing=packing)
 
 
@@ -145,7 +152,7 @@ def feed_text(
     from mrcore.engine.text.text_feed import check_window, feed_bytes, feed_span
 
     try:
-        if source.rows is None and (small := _small_text(span)) is not None:
+        if source.rows is None and not source.keys.recoding and (small := _small_text(span)) is not None:
             on_open(0, len(small))
             return feed_bytes(feed, span.path, small, env.progress, copied=copied)
         with plain(span, source, env) as text:
@@ -264,13 +271,10 @@ def _read(path: bytes) -> bytes:
         os.close(fd)
 
 
-def _text_of(
-    packed: int, span: Span, rows: RowSource | None, *, may_be_cut: bool
-) -> tuple[Reading, Decompressor | None]:  # fmt: skip
+def _text_of(packed: int, span: Span, encoding: str, *, may_be_cut: bool) -> tuple[Reading, Decompressor | None]:
     """Returns what reads the text of a file, and what unpacks it, unless the user states its encoding."""
     from mrcore.formats.codecs.decompression import Decompressor, is_followed_log, memory_of, planned_text, reader_of
 
-    encoding = "" if rows is None else rows.form.encoding
     if encoding or span.is_growing or is_followed_log(span) or not memory_of(span.packing):
         return planned_text(packed, span, encoding), None
     read = reader_of(packed, span.state)
@@ -314,8 +318,7 @@ def _unpacked(
             with open_input(span.original, span.state) as packed, reading(span.path):
                 if entry[0]:
                     os.lseek(packed, entry[0], os.SEEK_SET)
-                rows = source.rows if isinstance(source, TextSource) else source
-                text, unpacker = _text_of(packed, span, rows, may_be_cut=may_be_cut)
+                text, unpacker = _text_of(packed, span, stated_encoding(source), may_be_cut=may_be_cut)
                 cutter = PieceCutter(text, borders_of(source, span.path), take, entry[1])
                 for skipped in (*range(entry[1] + _SKIP_BYTES, first, _SKIP_BYTES), *([first] if first else [])):
                     cutter.write(fd, skipped)

@@ -119,7 +119,7 @@ class KeyFeed:
         if keys.delimiter:
             from mrcore.engine.text import delimited
 
-            self._borders = delimited.DelimiterBorders(keys.delimiter)
+            self._borders = delimited.DelimiterBorders(keys.delimiter, takes_crlf=bool(keys.takes_crlf))
             self.lookback = self._borders.lookback
             self.can_map = False
         self.can_cut = not keys.cross_lines  # whether a span may be fed as several, which end where align() says

@@ -121,7 +121,7 @@ def scan_of(node: Node) -> Source | None:
     if isinstance(node, nodes.Scan):
         keys = decoded_keys(nodes.LINES, node.paths)
         if isinstance(node, nodes.DelimitedScan):
-            keys = msgspec.structs.replace(keys, delimiter=node.delimiter)
+            keys = msgspec.structs.replace(keys, delimiter=node.delimiter, takes_crlf=node.takes_crlf or msgspec.UNSET)
         return Source(Text(node.paths, keys, node.encoding, node.raw, node.form, node.column, node.cut))
     if isinstance(node, nodes.Table):
         sample = node.sample if isinstance(node, nodes.SampledTable) else None

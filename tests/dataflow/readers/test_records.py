@@ -30,6 +30,28 @@ def test_records_do_not_depend_on_the_splits(delimiter, tmp_path, monkeypatch):
         assert list(records.run(split=split, executor=HERE).read()) == records_of(data, delimiter), split
 
 
+@pytest.mark.parametrize("delimiter", [b"\n\n", b"\n%\n", b";\n", b"\n\n\n"])
+def test_a_file_with_crlf_has_the_records_of_the_same_file_with_lf(delimiter, tmp_path, monkeypatch):
+    monkeypatch.setattr(text_feed, "ALIGN_BYTES", 16)
+    monkeypatch.setattr(text_feed, "STREAM_BUFFER", 8)
+    data = b"".join(random.Random(delimiter).choices([delimiter, delimiter[:-1], b"\n", b"b", b"x" * 20], k=60))
+    (tmp_path / "a").write_bytes(data.replace(b"\n", b"\r\n"))
+    records = mr.read_text(tmp_path / "a", delimiter=delimiter)
+    expected = [record.replace(b"\n", b"\r\n") for record in records_of(data, delimiter)]
+    for split in None, 5, 7, 50:
+        assert list(records.run(split=split, executor=HERE).read()) == expected, split
+
+
+def test_mixed_line_ends_end_paragraphs_and_what_split_found_stays(tmp_path):
+    (tmp_path / "a").write_bytes(b"a\r\n\r\nb\n\r\nc\r\n\nd\n\ne\r\n#f")
+    for split in None, 1, 2, 3:
+        paragraphs = mr.read_text(tmp_path / "a", delimiter="\n\n").run(split=split, executor=HERE)
+        assert list(paragraphs.read()) == [b"a", b"b", b"c\r", b"d", b"e\r\n#f"]
+    for delimiter in b"\n#", b"\r\n\r\n":
+        expected = records_of((tmp_path / "a").read_bytes(), delimiter)
+        assert mr.read_text(tmp_path / "a", delimiter=delimiter).collect(HERE) == expected
+
+
 def test_records_of_compressed_and_empty_files_are_text_for_later_steps(tmp_path):
     (tmp_path / "a.gz").write_bytes(gzip.compress("é b\nc¶d¶".encode() * 50))
     (tmp_path / "b.txt").write_bytes(b"")
