@@ -1,7 +1,8 @@
 """Decides by their names which files of a folder or a pattern are not data.
 
-Every reader skips the bookkeeping of other programs. Readers of tables also skip names that begin with ``.`` or ``_``,
-as Hadoop and pyarrow do, and documentation. A file that the user names, or a folder ``name=value``, is never skipped.
+Every reader skips the bookkeeping of other programs, and the staging folders in which their jobs keep uncommitted
+output. Readers of tables also skip names that begin with ``.`` or ``_``, as Hadoop and pyarrow do, except for folders
+``name=value``, and documentation. A file that the user names is never skipped.
 Streams also skip what somebody may still be writing, and rename later. The bookkeeping beside mrcore's own output is no
 input with any option (:mod:`mrcore.formats.discovery.inputs`), nor are deleted files that are still open
 (:mod:`mrcore.storage.filesystem.removal`). Files that Databricks marks as uncommitted
@@ -36,7 +37,13 @@ EXAMPLES = 3  # paths in a note
 
 _FOLDERS = (b".git", b".hg", b".svn", b".ipynb_checkpoints", b"_temporary", b"_spark_metadata", b"__MACOSX")
 # The patterns are compiled when a name needs them, because every job loads this module.
-_FILES = rb"(?s)_SUCCESS|\.git|\.DS_Store|\._.*|_(committed|started)_(vacuum)?[0-9]+"
+_FILES = rb"(?s)_SUCCESS|\.git|\.DS_Store|\._.*|_(committed|started)_(vacuum)?[0-9]+|_tmp\.[0-9]+_[0-9]+.*"
+_STAGING_FOLDERS = rb"""(?sx)
+      \.hive-staging.* | _(task_)?tmp\..+ | _(SCRATCH|DYN)[0-9].*  # Hive and HCatalog
+    | _impala_insert_staging
+    | \.spark-staging-.* | \.sparkStaging | \.emrfs_staging_.*
+    | __magic(_job-.*)?  # S3A, whose .pending and .pendingset files are all in there
+"""
 _BESIDE_TABLES = rb"""(?sx)
       (?i: readme([-_. ].*)? | (licen[cs]e|copying)(\.txt)? | .*\.(md|markdown|rst) )
     | (LICEN[CS]E|COPYING|NOTICE|CITATION|CHANGELOG|AUTHORS)([-.].*)?
@@ -131,7 +138,7 @@ class Skipping:
             return False
         if is_folder and self._is_table and (kind := format_by_log(path, self._names_in)):
             raise _versioned(kind, folder or b".")
-        is_skipped = name in _FOLDERS if is_folder else _is_bookkeeping(name)
+        is_skipped = _is_bookkeeping_folder(name) if is_folder else _is_bookkeeping(name)
         is_skipped |= name == b"_work" and os.path.lexists(path + b"/lock")  # of an unfinished job of mrcore
         is_skipped |= self._paths.skips_hidden and name.startswith((b".", b"_"))
         if self._is_table and not is_skipped:
@@ -211,6 +218,10 @@ def _is_asked(path: bytes, asked: Sequence[bytes]) -> bool:
     import fnmatch
 
     return any(part[:1] == name[:1] and fnmatch.fnmatchcase(name, part) for part in asked)
+
+
+def _is_bookkeeping_folder(name: bytes) -> bool:
+    return name in _FOLDERS or (name.startswith((b".", b"_")) and re.fullmatch(_STAGING_FOLDERS, name) is not None)
 
 
 def _is_bookkeeping(name: bytes) -> bool:

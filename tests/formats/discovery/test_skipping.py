@@ -20,13 +20,16 @@ HERE = mr.Inline()
 BOOKKEEPING = [
     ".git/config", ".ipynb_checkpoints/a-checkpoint.csv", "_temporary/0/part-00000", ".a.csv.crc", "._a.csv",
     "__MACOSX/a.csv", ".DS_Store", "_committed_123", "_started_123", "_spark_metadata/0",
+    ".hive-staging_hive_2026-01-05_10-00-00_1/-ext-10000/000000_0", "_tmp.-ext-10000/000000_0", "_tmp.000000_0",
+    "_task_tmp.-ext-10000/000000_0", "_SCRATCH0.5/part-m-00000", "_impala_insert_staging/1/a.0",
+    "sub/.spark-staging-5f0c/part-00000", "__magic/job-1/a.csv.pending", "__magic_job-1/task_1.pendingset",
 ]  # fmt: skip
 BESIDE_TABLES = [
     ".hidden", "_notes.csv", "__init__.py", "_old/a.csv", "README", "README.md", "readme.txt", "sub/Readme_de.txt",
     "LICENSE", "LICENSE-MIT", "license.txt", "card.md", "dataset_info.json", "_metadata", "_common_metadata",
-    "~$a.csv", "a.csv~",
+    "~$a.csv", "a.csv~", "_tmp/a.txt", "_tmp.txt", "__magic__/a.txt", ".staging/a.txt", ".hive-staging.txt",
 ]  # fmt: skip
-DATA = ["readme.csv", "licenses.txt", "LICENSE.csv", "state.json", "a_b/c.csv", "x.tmp", "metadata/a.csv"]
+DATA = ["readme.csv", "licenses.txt", "LICENSE.csv", "state.json", "a_b/c.csv", "x.tmp", "x.pending", "metadata/a.csv"]
 
 
 @pytest.fixture(autouse=True)
