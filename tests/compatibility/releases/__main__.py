@@ -2,7 +2,8 @@
 
 For each CSV or TSV file in a fixed list of Debian and PyPI packages, it compares the dialect, the header, the types,
 the number of rows and the values. For each example in the manuals that the earlier release can run, it compares what
-the example prints. Exits with 1 if anything differs: each difference must be a listed correction.
+the example prints. Exits with 1 if anything differs, and with 2 if it cannot compare. Each difference must be a
+correction that docs/reference/compatibility.md lists.
 """
 
 import argparse
@@ -32,12 +33,17 @@ def parse_arguments():
     return parser.parse_args()
 
 
+def give_up(reason):
+    print(reason, file=sys.stderr)
+    sys.exit(2)
+
+
 def run_program(command, names, folder):
     """Returns the answers of a program that reads names, and writes one line of JSON for each."""
     result = subprocess.run(command, input="\n".join(names), cwd=folder, capture_output=True, text=True, check=False)
     answers = [json.loads(line) for line in result.stdout.splitlines()]
     if result.returncode:
-        sys.exit(f"{command[2]} failed at {names[len(answers) : len(answers) + 1]}:\n{result.stderr[-2000:]}")
+        give_up(f"{command[2]} failed at {names[len(answers) : len(answers) + 1]}:\n{result.stderr[-2000:]}")
     return answers
 
 
@@ -98,7 +104,7 @@ def compare_tables(options):
         print("# left out, because they could not be fetched:", *missing_packages)
     names = sorted(str(path.relative_to(folder)) for path in folder.glob("*/*"))
     if len(names) < TABLES_MIN:
-        sys.exit(f"{folder} has only {len(names)} files. Run apt-get update, and check that pip can download.")
+        give_up(f"{folder} has only {len(names)} files. Run apt-get update, and check that pip can download.")
     return compare(lambda python: [python, "-P", HERE / "read_tables.py"], names, folder, options)
 
 
@@ -136,4 +142,7 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    try:
+        sys.exit(main())
+    except (OSError, subprocess.CalledProcessError) as error:
+        give_up(error)
